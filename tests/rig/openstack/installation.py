@@ -35,7 +35,8 @@ class NoPython(Exception):
 def find_python() -> tuple[str, str] | None:
     """Path and full version of a Python 3.11; None when there is none."""
     ask = "import platform, sys; print(sys._base_executable, platform.python_version())"
-    for name in ("python3.11", "/usr/bin/python3.11", "/usr/bin/python3", "python3"):
+    # Debian's first: it is built with optimizations, which pyenv leaves out.
+    for name in ("/usr/bin/python3.11", "python3.11", "python3"):
         try:
             # From `/`: pyenv's python would heed a .python-version of the folder it is called in.
             said = subprocess.run(
