@@ -6,9 +6,6 @@ It runs last (conftest.py), because it kills site A and creates it again.
 from __future__ import annotations
 
 import json
-import os
-import re
-import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -19,19 +16,14 @@ import pytest
 
 from tests.e2e.conftest import Running, Scene
 from tests.stage.cloud import Content
+from tests.stage.docs import blocks, prepared, shell
 from tests.stage.operator_process import ROOT
 from tests.stage.site import Stage, backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster]
 
-RUNBOOK = ROOT / "docs" / "disaster-recovery.md"
 VOLUMES = 4
 OF_SITE_A = ("site-a.", "cluster-a.")
-
-
-def commands() -> list[str]:
-    """The blocks of the runbook that are there to be run."""
-    return re.findall(r"^```bash\n(.*?)^```$", RUNBOOK.read_text(), re.MULTILINE | re.DOTALL)
 
 
 @dataclass
@@ -76,25 +68,15 @@ def lost(stage: Stage, a: Running, b: Running, scene: Scene) -> Iterator[Lost]:
 def test_the_runbook_as_written(stage: Stage, b: Running, scene: Scene, lost: Lost, tmp_path: Path) -> None:
     there = b.site.namespace("recovered")
     there.run("delete", "namespace", "recovered", "--ignore-not-found")
-    folder = _beside_the_operator(stage, b, tmp_path)
-    kubectl = there.kubectl.parent
+    folder = prepared(tmp_path, b.site)
     environment = {
-        **{name: os.environ[name] for name in ("HOME", "LANG") if name in os.environ},
-        "PATH": f"{kubectl}{os.pathsep}{os.environ['PATH']}",
         "KUBECONFIG": str(there.kubeconfig),
         "S3_ENDPOINT": stage.environment["S3_ENDPOINT"],
         "S3_BUCKET": stage.environment["S3_BUCKET"],
         "S3_PREFIX": lost.prefix,
         "SITE": "site-a",
     }
-    said = ""
-    for block in commands():
-        done = subprocess.run(
-            ["bash", "-euo", "pipefail", "-c", block],
-            cwd=folder, env=environment, capture_output=True, text=True, timeout=1500,
-        )  # fmt: skip
-        assert done.returncode == 0, f"{block}\n{done.stdout}{done.stderr}"
-        said = done.stdout
+    *_, said = [shell(block, folder, there.kubectl, **environment) for block in blocks("docs/disaster-recovery.md")]
     listed = dict(line.split()[:2] for line in said.splitlines()[1:])
     restored = json.loads(there.run("get", "vrs", "-o", "json"))["items"]
     assert listed == {it["metadata"]["name"]: it["status"]["volumeID"] for it in restored}
@@ -106,15 +88,3 @@ def test_the_runbook_as_written(stage: Stage, b: Running, scene: Scene, lost: Lo
     assert b.site.cloud.temporaries() == []
     for new in listed.values():
         b.site.cloud.delete_volume(new)
-
-
-def _beside_the_operator(stage: Stage, b: Running, folder: Path) -> Path:
-    """What the runbook says must lie in the folder."""
-    shutil.copytree(ROOT / "deploy", folder / "deploy")
-    for name, text in {
-        "clouds.yaml": b.site.cloud.clouds_yaml,
-        "access-key-id": stage.environment["S3_ACCESS_KEY"],
-        "secret-access-key": stage.environment["S3_SECRET_KEY"],
-    }.items():
-        (folder / name).write_text(text)
-    return folder

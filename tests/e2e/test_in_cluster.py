@@ -1,170 +1,214 @@
-"""Installs the operator in a cluster with a real node, as a user would."""
+"""Installs the operator in an empty cluster with a real node, by the commands of the documentation. Then kills its parts."""
 
 from __future__ import annotations
 
 import json
 import os
-import subprocess
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
 from cinderbank.jobs.job import TRANSFER as TRANSFER_JOB
 from cinderbank.kube.jobs import KIND_LABEL
-from tests.e2e.conftest import Running
 from tests.rig import node
+from tests.rig.helm import helm
 from tests.rig.up import up
 from tests.stage.cloud import Content, until
+from tests.stage.docs import blocks, prepared, shell
 from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
-from tests.stage.namespace import Namespace, Object, condition
+from tests.stage.namespace import Object, condition
 from tests.stage.operator_process import ROOT
 from tests.stage.site import OPERATOR_NAMESPACE, Site, Stage, backup, restore
 
-pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.nightly]
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
-IMAGE, TAG = "registry.example.org/backups/cinderbank", "of-the-test"
+PUSH, WITH_HELM, WITH_KUBECTL, READY, UNINSTALL, SECRETS, BANK, BACKUP, POLICY, RESTORE = blocks(
+    "docs/getting-started.md"
+)
+[README] = blocks("README.md")
 OPERATOR, TRANSFER = "app.kubernetes.io/component=operator", f"{KIND_LABEL}={TRANSFER_JOB.name}"
 CONTENT = Content(size_gib=1, used_mib=64, seed=31)
 STORED_BEFORE = 20
 """Chunks of 1 MiB that are in the bank when something goes wrong."""
 
 
-def kustomization(folder: Path, served: str) -> Object:
-    """A user's own, over deploy/. The settings are the rig's: Pods share its loopback, and other tests leave
-    namespaces behind."""
-    settings = [
-        {"name": "CINDERBANK_LISTEN_ADDRESS", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
-        {"name": "CINDERBANK_NAMESPACES", "value": served},
-        {"name": "CINDERBANK_ALLOW_LOOPBACK", "value": "true"},
-    ]
-    patch = {
-        "apiVersion": "apps/v1",
-        "kind": "Deployment",
-        "metadata": {"name": "cinderbank-operator", "namespace": OPERATOR_NAMESPACE},
-        "spec": {"template": {"spec": {"containers": [{"name": "operator", "env": settings}]}}},
-    }
-    return {
-        "resources": [os.path.relpath(ROOT / "deploy", folder.resolve())],
-        "images": [{"name": "localhost/cinderbank", "newName": IMAGE, "newTag": TAG}],
-        "patches": [{"patch": json.dumps(patch)}],
-    }
+@pytest.fixture(scope="module")
+def image(stage: Stage, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    """The repository to which the image was pushed."""
+    up(only=("node", "helm"))
+    registry = node.registry(stage.rig)
+    settings = tmp_path_factory.mktemp("skopeo") / "registries.conf"
+    settings.write_text(f'[[registry]]\nlocation = "{registry}"\ninsecure = true\n')
+    shell(
+        PUSH,
+        ROOT,
+        IMAGE=f"{registry}/cinderbank",
+        CONTAINERS_REGISTRIES_CONF=str(settings),
+        REGISTRIES_CONFIG_PATH=str(settings),
+    )
+    yield f"{registry}/cinderbank"
+    node.remove(stage.rig)
 
 
-@dataclass
-class Installed:
-    """The operator in the cluster of site A, and the one namespace that it works for."""
+@pytest.fixture(scope="module")
+def volume_id(stage: Stage) -> Iterator[str]:
+    site = stage.site("a")
+    found = site.make_volume("in-cluster", CONTENT)
+    yield found
+    site.cloud.delete_volume(found)
 
-    site: Site
-    system: Namespace
-    served: Namespace
+
+class User:
+    """Has an empty cluster, a volume, and a folder with the credentials and the edited samples."""
+
+    def __init__(self, site: Site, folder: Path, image: str, volume_id: str) -> None:
+        node.remove(site.stage.rig)
+        up(only=("node",))
+        self.site, self.image, self.volume_id = site, image, volume_id
+        self.system, self.own = site.namespace(OPERATOR_NAMESPACE), site.namespace("default")
+        self.folder = prepared(folder, site)
+        self.prefix = f"in-cluster-{os.urandom(3).hex()}"
+        for name, example, value in (
+            ("bank", "https://s3.example.org:9000", site.stage.environment["S3_ENDPOINT"]),
+            ("bank", "bucket: cinderbank", f"bucket: {site.stage.environment['S3_BUCKET']}"),
+            ("bank", "prefix: backups", f"prefix: {self.prefix}"),
+            ("backup", "00000000-0000-0000-0000-000000000000", volume_id),
+        ):
+            sample = folder / "deploy" / "samples" / f"{name}.yaml"
+            sample.write_text(sample.read_text().replace(example, value))
+
+    def runs(self, *commands: str, **variables: str) -> None:
+        variables |= {"IMAGE": self.image, "VOLUME": self.volume_id, "KUBECONFIG": str(self.own.kubeconfig)}
+        for each in commands:
+            print(shell(each, self.folder, helm(), self.own.kubectl, OS_CLIENT_CONFIG_FILE="", **variables))
 
     def pods(self, label: str) -> list[Object]:
         found = json.loads(self.system.run("get", "pods", "-l", label, "-o", "json"))["items"]
         return [pod for pod in found if "deletionTimestamp" not in pod["metadata"]]
 
-    def pod(self, label: str) -> Object:
-        """The only one that runs."""
-        [found] = [pod for pod in self.pods(label) if pod["status"]["phase"] == "Running"]
-        return found
+    def transfer(self) -> Object:
+        """Return the metadata of the only transfer's Pod."""
+        [found] = self.pods(TRANSFER)
+        return dict(found["metadata"])
 
-    def is_ready(self) -> bool:
-        pods = self.pods(OPERATOR)
-        return len(pods) == 1 and condition(pods[0], "Ready")["status"] == "True"
+    def holder(self) -> str:
+        return self.system.run("get", "lease", "-o", "jsonpath={.items[0].spec.holderIdentity}")
 
+    def leader(self) -> Object:
+        """Return the metadata of the Pod that holds the Lease."""
+        holder = self.holder()
+        [found] = [pod["metadata"] for pod in self.pods(OPERATOR) if pod["metadata"]["name"] in holder]
+        return dict(found)
 
-@pytest.fixture(scope="module")
-def installed(stage: Stage, a: Running, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installed]:
-    """Once the Deployment is rolled out."""
-    name = f"in-cluster-{os.urandom(3).hex()}"
-    served = a.site.namespace(name)
-    a.site.furnish(served, prefix=name)
-    a.operator.stop()
-    up(only=("node",))
-    subprocess.run(["make", "image"], cwd=ROOT, env={**os.environ, "TAG": f"{IMAGE}:{TAG}"}, check=True)
-    node.load_image(stage.rig, ROOT / "dist" / "cinderbank-image.tar")
+    def completed(self, kind: str, name: str) -> Object:
+        return dict(self.own.wait_phase(kind, name, "Completed", seconds=LIMIT_SECONDS)["status"])
 
-    folder = tmp_path_factory.mktemp("installation")
-    (folder / "kustomization.yaml").write_text(json.dumps(kustomization(folder, served.name)))
-    system = a.site.namespace(OPERATOR_NAMESPACE)
-    system.run("apply", "--server-side", "--force-conflicts", "-k", str(folder))
-    system.run("rollout", "status", "deployment/cinderbank-operator", "--timeout=230s")
-    yield Installed(a.site, system, served)
-    system.run("delete", "deployment", "cinderbank-operator", "--cascade=foreground", "--timeout=230s")
-    node.remove(stage.rig)
-    a.operator.start()
+    def compares(self, name: str) -> None:
+        """The restore of that name gives the bytes of the volume, and nothing else is left."""
+        restored = self.completed("vrs", name)["volumeID"]
+        self.completed("vbk", name)
+        assert self.site.volume_sha256(restored) == self.site.volume_sha256(self.volume_id)
+        assert self.site.cloud.temporaries() == []
+        self.site.cloud.delete_volume(restored)
+        left = ("get", "jobs,pods,secrets", "-l", TRANSFER, "-o", "name")
+        until(lambda: not self.system.run(*left), LIMIT_SECONDS, "the end of all transfers")
 
 
-@pytest.fixture(scope="module")
-def volume_id(installed: Installed) -> Iterator[str]:
-    found = installed.site.make_volume("in-cluster", CONTENT)
-    yield found
-    installed.site.cloud.delete_volume(found)
+def test_the_readme(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
+    user = User(stage.site("a"), tmp_path, image, volume_id)
+    user.runs(README)
+    user.compares("db")
+    user.runs("helm uninstall cinderbank -n cinderbank-system --wait")
+    assert user.own.get("vbk", "db") is not None
 
 
-def test_the_pod_runs_the_image_that_the_user_named_and_is_ready(installed: Installed) -> None:
-    pod = installed.pod(OPERATOR)
+def test_getting_started(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
+    user = User(stage.site("a"), tmp_path, image, volume_id)
+    user.runs(WITH_KUBECTL, READY, SECRETS, BANK, BACKUP, POLICY)
+    user.runs(RESTORE, BACKUP_ID=user.completed("vbk", "db")["backupID"])
+    user.compares("db")
+    user.own.wait("vbp", "nightly", lambda o: condition(o, "Ready").get("status") == "True", seconds=LIMIT_SECONDS)
+    [pod] = user.pods(OPERATOR)
     [container] = pod["status"]["containerStatuses"]
-    assert container["image"] == f"{IMAGE}:{TAG}"
-    assert condition(pod, "Ready")["status"] == "True"
-    assert container["restartCount"] == 0
+    assert (container["image"], container["restartCount"]) == (f"{image}:0.1.0", 0)
+    user.runs(UNINSTALL)
+    assert user.own.get("vbk", "db") is not None
 
 
-def kill_operator(installed: Installed) -> None:
-    """kill -9 of the operator's process: the kubelet starts its container again."""
-    node.kill(installed.pod(OPERATOR)["metadata"]["uid"])
+@pytest.fixture(scope="module")
+def user(stage: Stage, tmp_path_factory: pytest.TempPathFactory, image: str, volume_id: str) -> User:
+    """With two replicas of the operator."""
+    found = User(stage.site("a"), tmp_path_factory.mktemp("user"), image, volume_id)
+    found.runs(WITH_HELM, READY, SECRETS)
+    upgrade(found, "replicas=2")
+    return found
 
 
-def kill_job(installed: Installed) -> None:
-    """kill -9 of the transfer's process."""
-    node.kill(installed.pod(TRANSFER)["metadata"]["uid"])
+def upgrade(user: User, value: str = "settings.CINDERBANK_MAX_CONCURRENT_TRANSFERS=4") -> None:
+    user.runs(f"helm upgrade cinderbank deploy/chart -n cinderbank-system --reuse-values --set {value}", READY)
 
 
-def lose_the_node(installed: Installed) -> None:
+def kill_operator(user: User) -> None:
+    holder = user.holder()
+    node.kill(user.leader()["uid"])
+    until(lambda: user.holder() not in ("", holder), LIMIT_SECONDS, "another leader")
+
+
+def delete_operator_pod(user: User) -> None:
+    holder = user.holder()
+    user.system.run("delete", "pod", user.leader()["name"], "--force", "--grace-period=0")
+    until(lambda: user.holder() not in ("", holder), LIMIT_SECONDS, "another leader")
+
+
+def kill_kubelet(user: User) -> None:
+    node.kill_daemon(user.site.stage.rig, "kubelet")
+
+
+def kill_containerd(user: User) -> None:
+    node.kill_daemon(user.site.stage.rig, "containerd")
+
+
+def kill_job(user: User) -> None:
+    node.kill(user.transfer()["uid"])
+
+
+def delete_job_pod(user: User) -> None:
+    user.system.run("delete", "pod", user.transfer()["name"], "--now")
+
+
+def drain(user: User) -> None:
+    # This is the only node, so the PodDisruptionBudget would keep the last operator on it for ever.
+    upgrade(user, "replicas=1")
+    user.system.run("drain", node.ADDRESS, "--delete-emptydir-data", "--timeout=230s")
+    user.system.run("uncordon", node.ADDRESS)
+
+
+def lose_the_node(user: User) -> None:
     """kill -9 of kubelet and containerd, and of every container with them; then the node boots."""
-    supervisor = installed.site.stage.rig.supervisor
-    supervisor.kill(f"{installed.site.cluster.name}.{node.NAME}")
+    user.site.stage.rig.supervisor.kill(f"{user.site.cluster.name}.{node.NAME}")
     up(only=("node",))
 
 
-def drain(installed: Installed) -> None:
-    installed.system.run("drain", node.ADDRESS, "--delete-emptydir-data", "--force", "--timeout=230s")
-    installed.system.run("uncordon", node.ADDRESS)
+JOB_SURVIVES = (kill_operator, delete_operator_pod, upgrade, kill_kubelet, kill_containerd)
 
 
-def upgrade(installed: Installed) -> None:
-    """A new version of the Deployment."""
-    installed.system.run("rollout", "restart", "deployment/cinderbank-operator")
-    installed.system.run("rollout", "status", "deployment/cinderbank-operator", "--timeout=230s")
-
-
-@pytest.mark.parametrize(
-    ("fault", "attempts"), [(kill_operator, 1), (upgrade, 1), (kill_job, 2), (drain, 2), (lose_the_node, 2)]
-)
-def test_a_backup_continues_after(
-    installed: Installed, volume_id: str, gate: Gate, fault: Callable[[Installed], None], attempts: int
-) -> None:
-    """A Job that still runs is not started again; one that was lost continues where it was."""
-    site, served, name = installed.site, installed.served, fault.__name__.replace("_", "-")
-    bank = site.bank(name, prefix=f"{served.name}/{name}", endpoint=gate.url)
+@pytest.mark.parametrize("fault", [*JOB_SURVIVES, kill_job, delete_job_pod, drain, lose_the_node])
+def test_a_backup_continues_after(user: User, gate: Gate, fault: Callable[[User], None]) -> None:
+    """A Job that still runs is not started again. One that was lost is, once."""
+    name = fault.__name__.replace("_", "-")
+    bank = user.site.bank(name, prefix=f"{user.prefix}/{name}", endpoint=gate.url)
     bank["spec"]["chunkSizeMiB"] = 1
-    served.apply(bank)
+    user.own.apply(bank)
     with gate.holding(Hold("PUT", "/chunks/", passing=STORED_BEFORE)) as hold:
-        served.apply(backup(name, source={"volumeID": volume_id}, bankRef={"name": name}))
+        user.own.apply(backup(name, source={"volumeID": user.volume_id}, bankRef={"name": name}))
         hold.wait()
-        fault(installed)
-        until(installed.is_ready, LIMIT_SECONDS, "the operator")
-    done = served.wait_phase("vbk", name, "Completed", seconds=LIMIT_SECONDS)
-    assert done["status"]["transferAttempt"] == attempts
-    assert done["status"]["temporaries"] == []
-    assert site.cloud.temporaries() == []
+        fault(user)
+    done = user.completed("vbk", name)
+    assert done["transferAttempt"] == (1 if fault in JOB_SURVIVES else 2)
 
-    body = restore(name, backup_id=done["status"]["backupID"])
+    body = restore(name, backup_id=done["backupID"])
     body["spec"]["source"]["bank"]["bankRef"]["name"] = name
-    served.apply(body)
-    restored = served.wait_phase("vrs", name, "Completed", seconds=LIMIT_SECONDS)["status"]["volumeID"]
-    assert site.volume_sha256(restored) == site.volume_sha256(volume_id)
-    assert site.cloud.temporaries() == []
-    site.cloud.delete_volume(restored)
-    until(lambda: not installed.pods(TRANSFER), LIMIT_SECONDS, "the end of all transfers")
+    user.own.apply(body)
+    user.compares(name)
+    user.own.delete("bank", name)  # its gate closes

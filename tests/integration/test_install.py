@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -18,19 +17,14 @@ from cinderbank.kube.claims import KubeClaims
 from tests.rig.helm import helm
 from tests.rig.up import up
 from tests.stage.cloud import until
+from tests.stage.docs import blocks, shell
 from tests.stage.namespace import Namespace
 from tests.stage.site import OPERATOR_NAMESPACE, PERSISTENT_VOLUMES, ROOT, Site
 
 DOCS = {path.name: path.read_text() for path in (ROOT / "docs").glob("*.md")}
-IMAGE = "registry.example.org/cinderbank:0.1.0"
-
-
-def blocks(page: str) -> list[str]:
-    """The commands of a page that are there to be run."""
-    return re.findall(r"^```bash\n(.*?)^```$", DOCS[page], re.MULTILINE | re.DOTALL)
-
-
-WITH_HELM, WITH_KUBECTL, UNINSTALL = blocks("getting-started.md")
+REPOSITORY = "registry.example.org/cinderbank"
+IMAGE = f"{REPOSITORY}:0.1.0"
+_, WITH_HELM, WITH_KUBECTL, _, UNINSTALL, *_ = blocks("docs/getting-started.md")
 VALUES = sorted({each for text in DOCS.values() for each in re.findall(r"--set ('[^']+'|[^\s`]+)", text)})
 
 
@@ -43,16 +37,9 @@ def folder(tmp_path: Path) -> Path:
 
 def run(command: str, folder: Path, namespace: Namespace | None = None) -> str:
     """In a shell, with kubectl and Helm on its PATH."""
-    programs = [str(helm().parent), *([str(namespace.kubectl.parent)] if namespace else [])]
-    environment = {**os.environ, "PATH": os.pathsep.join([*programs, os.environ["PATH"]])}
-    if namespace is not None:
-        environment["KUBECONFIG"] = str(namespace.kubeconfig)
-    done = subprocess.run(
-        ["bash", "-euo", "pipefail", "-c", command],
-        cwd=folder, env=environment, capture_output=True, text=True, timeout=600,
-    )  # fmt: skip
-    assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
-    return done.stdout
+    if namespace is None:
+        return shell(command, folder, helm(), IMAGE=REPOSITORY)
+    return shell(command, folder, helm(), namespace.kubectl, IMAGE=REPOSITORY, KUBECONFIG=str(namespace.kubeconfig))
 
 
 def rendered(folder: Path, *options: str) -> list[dict[str, Any]]:
@@ -107,7 +94,7 @@ def test_several_replicas_are_on_several_nodes_if_possible(folder: Path) -> None
 
 
 def test_the_network_policy_keeps_from_what_is_listed(folder: Path) -> None:
-    [command] = blocks("security.md")
+    [command] = blocks("docs/security.md")
     policy = only("NetworkPolicy", rendered(folder, *re.findall(r"--set (?:'[^']+'|\S+)", command)))
     dns, rest = policy["spec"]["egress"]
     assert {each["port"] for each in dns["ports"]} == {53}
@@ -134,7 +121,7 @@ def test_helm_installs_upgrades_and_uninstalls(folder: Path, beside: Namespace) 
     release = f"--namespace {beside.name} --set crds=false"
     run(f"{WITH_HELM.rstrip()} {release}", folder, beside)
     assert images(beside) == {IMAGE}
-    [policy] = blocks("security.md")
+    [policy] = blocks("docs/security.md")
     run(
         f"{policy.rstrip()} {release} --set persistentVolumes=true --set 'namespaces={{{beside.name}}}'", folder, beside
     )

@@ -4,8 +4,8 @@ An optional part: the tests that need it bring it up (`up(only=("node",))`), bes
 with a node is enough: what runs in Pods is tested there, and with site B it has only the bank in common.
 
 Pods reach the rig's servers on 127.0.0.1 (runc.py says how), and each has an address of its own there, so that two
-that listen on the same port do so side by side if they listen on `status.podIP`. There is no registry: `load_image`
-takes the file that `make image` writes. Services have no addresses that lead anywhere.
+that listen on the same port do so side by side if they listen on `status.podIP`. The node pulls images from a
+registry on loopback. Services have no addresses that lead anywhere.
 
 The node is one service: `stop` and `kill` are a power cut, with every container, and `start` is a boot. For logs and
 exec the API server finds the kubelet by the name of the node, 127.0.0.1.
@@ -28,7 +28,7 @@ from tests.rig.cluster import ApiError, Cluster
 from tests.rig.commands import run
 from tests.rig.part import Part
 from tests.rig.ports import BLOCK_PORTS, FIRST_PORT, Ports
-from tests.rig.service import Service, ServiceFailed
+from tests.rig.service import Service
 
 if TYPE_CHECKING:
     from tests.rig.rig import Rig
@@ -47,6 +47,8 @@ PACKAGES = {
     "runc": "runc",
     "/usr/lib/cni/host-local": "containernetworking-plugins",
     "catatonit": "catatonit",
+    "docker-registry": "docker-registry",
+    "skopeo": "skopeo",
     # `make image`, where no registry can be reached.
     "buildah": "buildah",
     "debootstrap": "debootstrap",
@@ -68,19 +70,20 @@ def before_start(rig: Rig) -> None:
     (folder / "containerd.toml").write_text(CONTAINERD.format(folder=folder, runc=HERE / "runc.py", pause=PAUSE_IMAGE))
     (folder / "kubelet.json").write_text(json.dumps(_kubelet_settings(rig), indent=1))
     (folder / "cni" / "rig.conflist").write_text(json.dumps(_pod_addresses(rig), indent=1))
+    stored = {"filesystem": {"rootdirectory": str(folder / "registry")}}
+    (folder / "registry.json").write_text(
+        json.dumps({"version": 0.1, "storage": stored, "http": {"addr": registry(rig)}})
+    )
     _write_pause_image(folder / "pause.tar")
 
 
 def services(rig: Rig) -> list[Service]:
-    return [_scheduler(rig), _node(rig)]
+    return [_scheduler(rig), _registry(rig), _node(rig)]
 
 
-def load_image(rig: Rig, archive: Path) -> None:
-    """Makes the images of a docker-archive known to the node, as a pull would."""
-    pid = rig.supervisor.pid(_node(rig).name)
-    if pid is None:
-        raise ServiceFailed("the node is down: python3 -m tests.rig up --only node")
-    run("nsenter", "--mount", "--target", pid, "ctr", "--namespace", "k8s.io", "images", "import", archive.resolve())
+def registry(rig: Rig) -> str:
+    """Return the host and port of the registry. It has no TLS, which containerd accepts on loopback."""
+    return f"127.0.0.1:{_cluster(rig).port('registry')}"
 
 
 def kill(pod_uid: str) -> None:
@@ -94,11 +97,21 @@ def kill(pod_uid: str) -> None:
             os.kill(int(entry.name), signal.SIGKILL)
 
 
+def kill_daemon(rig: Rig, program: str) -> None:
+    """`kill -9` of the node's `kubelet` or `containerd` alone. It is started again; the containers keep running."""
+    pid = rig.supervisor.pid(_node(rig).name)
+    inside = (_folder(_cluster(rig)) / "run" / f"{program}.pid").read_text().strip()
+    run("nsenter", f"--pid=/proc/{pid}/ns/pid_for_children", "sh", "-c", f"kill -9 {inside}")
+
+
 def remove(rig: Rig) -> None:
-    """Ends the node and takes it out of the cluster, so that its Pods are not waited for."""
-    for service in services(rig):
-        rig.supervisor.stop(service.name)
-    _cluster(rig).request("DELETE", f"/api/v1/nodes/{ADDRESS}")
+    """Ends the node, and replaces its cluster by an empty one."""
+    cluster = _cluster(rig)
+    for name in rig.supervisor.recorded():
+        if name.startswith(f"{cluster.name}."):
+            rig.supervisor.kill(name)
+    shutil.rmtree(cluster.folder / "etcd")
+    kubernetes.start(rig)
     rig.mark_up()
 
 
@@ -153,6 +166,19 @@ def _scheduler(rig: Rig) -> Service:
         log=rig.log(name),
         ports=(port,),
         ready=lambda: loopback.answers(f"https://127.0.0.1:{port}/readyz", loopback.unverified()),
+    )
+
+
+def _registry(rig: Rig) -> Service:
+    cluster = _cluster(rig)
+    name = f"{cluster.name}.registry"
+    return Service(
+        name=name,
+        argv=("docker-registry", "serve", "registry.json"),
+        cwd=_folder(cluster),
+        log=rig.log(name),
+        ports=(cluster.port("registry"),),
+        ready=lambda: loopback.answers(f"http://{registry(rig)}/v2/"),
     )
 
 

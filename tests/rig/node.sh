@@ -30,11 +30,23 @@ else
     done
 fi
 
-containerd --config "$1/containerd.toml" &
+# As systemd does, but only after kill -9: any other end of a daemon ends the node.
+run=$1/run
+keep_running() {
+    local code=137
+    while [ $code = 137 ]; do
+        "$@" &
+        echo $! > "$run/${1##*/}.pid"
+        wait $! && code=0 || code=$?
+    done
+}
+
+keep_running containerd --config "$1/containerd.toml" &
 until [ -S /run/containerd/containerd.sock ]; do
     kill -0 $!
     sleep 0.1
 done
 ctr --namespace k8s.io images import "$1/pause.tar"
-"$1/../../bin/kubelet" --config="$1/kubelet.json" --kubeconfig="$1/../admin.kubeconfig" --hostname-override=127.0.0.1 &
+keep_running "$1/../../bin/kubelet" --config="$1/kubelet.json" --kubeconfig="$1/../admin.kubeconfig" \
+    --hostname-override=127.0.0.1 &
 wait -n

@@ -60,6 +60,7 @@ NAMES = (
     "site-b.barbican",
     "cluster-a.kubelet",
     "cluster-a.kube-scheduler",
+    "cluster-a.registry",
 )
 
 # Below 32768, where Linux hands out ports to outgoing connections.

@@ -3,7 +3,8 @@
 
 The rig's servers listen on loopback, and OpenStack's catalogue names them so. A Pod with `hostNetwork` would
 reach them too, but Pod Security `restricted` refuses it. There is no kube-proxy: the containers' variables name
-the API server itself, not the Service in front of it.
+the API server itself, not the Service in front of it. Two settings tell the operator about this network, so that the
+documented installation runs unchanged.
 """
 
 from __future__ import annotations
@@ -20,8 +21,12 @@ def move_to_machine(config: Path, api_server: dict[str, str]) -> None:
     """Changes the container's OCI configuration."""
     spec = json.loads(config.read_text())
     spec["linux"]["namespaces"] = [each for each in spec["linux"]["namespaces"] if each["type"] != "network"]
-    others = [each for each in spec["process"].get("env", ()) if each.split("=")[0] not in api_server]
-    spec["process"]["env"] = others + [f"{name}={value}" for name, value in api_server.items()]
+    added = {**api_server, "CINDERBANK_ALLOW_LOOPBACK": "true"}
+    for mount in spec["mounts"]:
+        if mount["destination"] == "/etc/hosts":  # its last line has the Pod's address
+            added["CINDERBANK_LISTEN_ADDRESS"] = Path(mount["source"]).read_text().splitlines()[-1].split()[0]
+    others = [each for each in spec["process"].get("env", ()) if each.split("=")[0] not in added]
+    spec["process"]["env"] = others + [f"{name}={value}" for name, value in added.items()]
     config.write_text(json.dumps(spec))
 
 

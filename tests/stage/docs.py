@@ -1,0 +1,38 @@
+"""Runs the commands of the documentation as they are written."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+from tests.stage.operator_process import ROOT
+from tests.stage.site import Site
+
+
+def blocks(page: str) -> list[str]:
+    """Return the `bash` blocks of a page, such as docs/security.md."""
+    return re.findall(r"^```bash\n(.*?)^```$", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
+
+
+def prepared(folder: Path, site: Site) -> Path:
+    """Return the folder, with the files that the pages ask for: deploy/ and the credentials."""
+    shutil.copytree(ROOT / "deploy", folder / "deploy")
+    (folder / "clouds.yaml").write_text(site.cloud.clouds_yaml)
+    # With a line break at the end, as an editor saves them.
+    (folder / "access-key-id").write_text(site.stage.environment["S3_ACCESS_KEY"] + "\n")
+    (folder / "secret-access-key").write_text(site.stage.environment["S3_SECRET_KEY"] + "\n")
+    return folder
+
+
+def shell(commands: str, folder: Path, *programs: Path, **variables: str) -> str:
+    """Run them in the folder, with these programs on PATH. Returns their output; each must succeed."""
+    path = os.pathsep.join([*(str(each.parent) for each in programs), os.environ["PATH"]])
+    done = subprocess.run(
+        ["bash", "-euo", "pipefail", "-c", commands],
+        cwd=folder, env={**os.environ, "PATH": path, **variables}, capture_output=True, text=True, timeout=1500,
+    )  # fmt: skip
+    assert done.returncode == 0, f"{commands}\n{done.stdout}{done.stderr}"
+    return done.stdout
