@@ -340,6 +340,14 @@ template:
         # In memory: what passes through here may be credentials, which no node's disk should keep.
         medium: Memory
         sizeLimit: 64Mi
+    topologySpreadConstraints:  # the scheduler does not see that transfers share the network of their node
+    - maxSkew: 1
+      topologyKey: kubernetes.io/hostname
+      whenUnsatisfiable: ScheduleAnyway
+      labelSelector:
+        matchLabels:
+          app.kubernetes.io/name: cinderbank
+          app.kubernetes.io/component: job
     containers:
     - name: job
       args: ["job"]

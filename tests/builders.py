@@ -116,7 +116,7 @@ def found_backup(**changes: Any) -> BackupDescription:
         site="site-a",
         size_bytes=GIB,
         data_bytes=None,
-        content_hash="sha512-data",
+        content_hash=b"data".hex(),
         snapshot_at=LONG_AGO,
         volume_id=VolumeId("source"),
     )
@@ -130,7 +130,7 @@ def restore_memory(*intents: Intent, **changes: Any) -> RestoreMemory:
         site="site-a",
         source=volume(),
         size_bytes=GIB,
-        content_hash="sha512-data",
+        content_hash=b"data".hex(),
         transport=Transport.RAW,
         placement=Placement("ssd", Why.SAME_NAME, None, Why.DEFAULT),
         intents=(seen("pin"), *intents),

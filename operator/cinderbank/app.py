@@ -38,7 +38,7 @@ from cinderbank.kube.jobs import KubeJobs, Runner
 from cinderbank.kube.kinds import collection_path
 from cinderbank.kube.lease import REQUEST_SECONDS, Lease
 from cinderbank.kube.left import LeftInCloud
-from cinderbank.kube.queue import Work, Workers, WorkQueue, reconcile
+from cinderbank.kube.queue import Turns, Work, Workers, WorkQueue, reconcile
 from cinderbank.kube.records import KubeEvents, StatusWriter
 from cinderbank.kube.runs import BackupReconciler, RestoreReconciler
 from cinderbank.kube.watch import Informer, Resync
@@ -123,15 +123,13 @@ class Operator:
         self._resting = 0
         self._queue: WorkQueue[Key] = WorkQueue(settings.max_concurrent_ticks, lambda key: key.namespace)
         self._context = self._make_context(api)
-        self._backups = BackupReconciler(self._context)
-        self._restores = RestoreReconciler(self._context)
+        self._runs = {VOLUME_BACKUP: BackupReconciler(self._context), VOLUME_RESTORE: RestoreReconciler(self._context)}
         self._banks = BankReconciler(self._context)
         self._copies = CopyReconciler(self._context, self._banks.reconcile)
         works: dict[str, Work] = {
             VOLUME_BACKUP_POLICY: PolicyReconciler(self._context).reconcile,
             BACKUP_BANK: self._copies.reconcile,
-            VOLUME_BACKUP: self._backups.reconcile,
-            VOLUME_RESTORE: self._restores.reconcile,
+            **{kind: runs.reconcile for kind, runs in self._runs.items()},
             BANK_CHECK: CheckReconciler(self._context).reconcile,
         }
         others: dict[str, Callable[[Key], float | None]] = {
@@ -220,6 +218,8 @@ class Operator:
     def _see(self, raw: Raw) -> Key:
         seen = self._context.inventory.see(raw)
         if seen.must_run:
+            if seen.key.kind in self._runs:
+                self._runs[seen.key.kind].see(seen.key, raw)
             self._queue.add(seen.key, self._rest_seconds(seen.next_try_at))
         for secret in seen.secrets:
             self._queue.remind(secret, self._settings.blocked_retry_seconds)
@@ -265,7 +265,7 @@ class Operator:
         for dependent in self._context.inventory.forget(key):
             self._queue.wake(dependent)
         self._context.writer.forget(key.uid)
-        for work in (self._backups, self._restores):
+        for work in self._runs.values():
             work.forget(key)
         self._banks.forget(key)
         self._copies.forget(key)
@@ -284,16 +284,18 @@ class Operator:
         as_pods = runner == "kubernetes" or (runner == "auto" and is_in_pod())
         transfer_slots = settings.max_concurrent_transfers or TRANSFERS_AT_ONCE[as_pods]
         secrets = self._secrets = KubeSecrets(api, self._on_secret)
-        budget = Budget(settings.cloud_requests_per_second, metrics.cloud_request)
+        budget = Budget(
+            settings.cloud_requests_per_second, lambda outcome: metrics.cloud_requests.labels(outcome).inc()
+        )
         transfers = self._runner(api, TRANSFER, transfer_slots, as_pods)
-        checks = self._runner(api, CHECK, CHECKS_AT_ONCE, as_pods)
-        collections = self._runner(api, COLLECTION, COLLECTIONS_AT_ONCE, as_pods)
+        checks = self._runner(api, CHECK, CHECKS_AT_ONCE, as_pods, spare_pods=transfer_slots)
+        collections = self._runner(api, COLLECTION, COLLECTIONS_AT_ONCE, as_pods, spare_pods=transfer_slots)
         self._jobs = (transfers, checks, collections)
         events = KubeEvents(api, socket.gethostname(), clean=redact)
         clouds = Clouds(secrets, settings.connection_cache_size, folder / "ca", budget)
         return Context(
             api=api,
-            writer=StatusWriter(api, events, count=metrics.status_write),
+            writer=StatusWriter(api, events, count=lambda outcome: metrics.status_writes.labels(outcome).inc()),
             events=events,
             metrics=metrics,
             inventory=Inventory(),
@@ -307,12 +309,13 @@ class Operator:
             transfer_slots=transfer_slots,
             retry_seconds=settings.blocked_retry_seconds,
             left=LeftInCloud(api, own_namespace(), events, clock, clouds.projects, metrics.left_in_cloud.set),
+            turns=Turns(transfer_slots, self._queue.wake),
             csi_auth_urls=settings.csi_auth_urls,
         )
 
-    def _runner(self, api: KubeApi, kind: Kind, slots: int, as_pods: bool) -> Runner:
+    def _runner(self, api: KubeApi, kind: Kind, slots: int, as_pods: bool, spare_pods: int = 1) -> Runner:
         if as_pods:
-            return KubeJobs(kind, api, own_namespace(), slots, self._on_job_end)
+            return KubeJobs(kind, api, own_namespace(), slots, self._on_job_end, spare_pods)
         folder = self._folder / "jobs"
         return JobProcesses[Key](
             kind, folder, slots, self._on_progress, self._queue.add, namespace_of=lambda key: key.namespace

@@ -131,10 +131,12 @@ def naming(where: str) -> Iterator[None]:
         raise
 
 
-CORRECTED_BY_PEOPLE = frozenset({"AuthenticationFailed", "BankCredentialsRefused", "BucketNotFound", "TLSNotTrusted"})
+CORRECTED_BY_PEOPLE = frozenset(
+    {"AuthenticationFailed", "BankCredentialsRefused", "BucketNotFound", "JobRefused", "QuotaTooSmall", "TLSNotTrusted"}
+)
 """Reasons of errors that are retried, but hardly ever go away before someone has corrected something."""
 
 
 def needs_human(reason: str, *, retryable: bool) -> bool:
     """True if the condition Stalled shows this error, so that Flux and Argo CD do not wait for a timeout."""
-    return not retryable or reason in CORRECTED_BY_PEOPLE
+    return not retryable or reason in CORRECTED_BY_PEOPLE or reason == BrokenInvariant.default_reason

@@ -19,6 +19,7 @@ ImageId = NewType("ImageId", str)
 BackupId = NewType("BackupId", str)
 """A ULID: 26 Crockford base32 characters in upper case, which sort by creation time."""
 
+MIB = 1 << 20
 GIB = 1 << 30
 
 

@@ -66,7 +66,7 @@ Gauges = Mapping[str, Mapping[Any, float | None]]
 """The values of gauges in GAUGES, by label value (a tuple if there are several). None is left out."""
 
 
-class Metrics:
+class Metrics(Collector):
     """All metrics; thread-safe."""
 
     def __init__(self) -> None:
@@ -79,22 +79,17 @@ class Metrics:
         self._lock = threading.Lock()
         self.labels: dict[str, Sequence[str]] = {name: of for name, (of, _) in GAUGES.items()}
         """Labels of every metric, by its name without prefix."""
-        self.labels["leader"] = ()
-        self.leader = Gauge(
-            "cinderbank_leader",
-            "1 if this operator works; 0 if it stands by, and then most other metrics are missing.",
-            registry=self.registry,
+        self.leader = self._gauge(
+            "leader", "1 if this operator works; 0 if it stands by, and then most other metrics are missing."
         )
-        self.labels["left_in_cloud"] = ()
-        self.left_in_cloud = Gauge(
-            "cinderbank_left_in_cloud",
+        self.left_in_cloud = self._gauge(
+            "left_in_cloud",
             "Number of objects that were deleted with their namespace and may have left temporary resources in a cloud.",
-            registry=self.registry,
         )
-        self._bytes = self._counter(
+        self.bytes = self._counter(
             "bytes", "Bytes of volume data that transfers have processed, by direction (backup, restore).", "direction"
         )
-        self._durations = {
+        self.durations = {
             f"Volume{what.capitalize()}": self._histogram(
                 f"{what}_duration_seconds",
                 f"Seconds from start to end of a {what}, by result (Completed, Failed, Canceled).",
@@ -106,23 +101,27 @@ class Metrics:
         self._errors = self._counter(
             "errors", "Errors of custom resources by reason. A repeated error counts each time.", "reason"
         )
-        self._ticks = self._counter("ticks", "Ticks by kind and result (ok, retryable, failed).", "kind", "result")
-        self._tick_seconds = self._histogram(
+        self.ticks = self._counter("ticks", "Ticks by kind and result (ok, retryable, failed).", "kind", "result")
+        self.tick_seconds = self._histogram(
             "tick_duration_seconds", "Duration of a tick by kind.", "kind", TICK_BUCKETS_SECONDS
         )
-        self._status_writes = self._counter(
+        self.status_writes = self._counter(
             "status_writes",
             "Status updates by outcome: written, unchanged, held_back (only the progress changed, too soon after the last write),"
             " refused (by the API server; an Event names the object).",
             "outcome",
         )
 
-        self._cloud_requests = self._counter(
+        self.cloud_requests = self._counter(
             "cloud_requests",
             "Requests to OpenStack clouds by outcome: answered, refused (429, 503 or Retry-After), held_back (not sent, as"
             " the cloud asked to wait), shared (not sent, as another one had the answer).",
             "outcome",
         )
+
+    def _gauge(self, name: str, text: str) -> Gauge:
+        self.labels[name] = ()
+        return Gauge(f"cinderbank_{name}", text, registry=self.registry)
 
     def _counter(self, name: str, text: str, *labels: str) -> Counter:
         self.labels[name] = labels
@@ -132,13 +131,6 @@ class Metrics:
         self.labels[name] = (label,)
         return Histogram(f"cinderbank_{name}", text, (label,), registry=self.registry, buckets=buckets)
 
-    def moved(self, direction: str, byte_count: int) -> None:
-        self._bytes.labels(direction).inc(byte_count)
-
-    def ended(self, kind: str, result: str, seconds: float) -> None:
-        if kind in self._durations:
-            self._durations[kind].labels(result).observe(seconds)
-
     def error(self, reason: str) -> None:
         with self._lock:
             if reason not in self._reasons and len(self._reasons) >= MOST_REASONS:
@@ -146,28 +138,14 @@ class Metrics:
             self._reasons.add(reason)
         self._errors.labels(reason).inc()
 
-    def ticked(self, kind: str, result: str, seconds: float) -> None:
-        self._ticks.labels(kind, result).inc()
-        self._tick_seconds.labels(kind).observe(seconds)
-
-    def status_write(self, outcome: str) -> None:
-        self._status_writes.labels(outcome).inc()
-
-    def cloud_request(self, outcome: str) -> None:
-        self._cloud_requests.labels(outcome).inc()
-
     def count_at_scrape(self, count: Callable[[], Gauges]) -> None:
         """`count` returns the values of all GAUGES; it is called at each scrape."""
-        self.registry.register(_AtScrape(count))
+        self._count = count
+        self.registry.register(self)
 
     def render(self) -> tuple[bytes, str]:
         """Returns the page for Prometheus and its content type."""
         return generate_latest(self.registry), CONTENT_TYPE_LATEST
-
-
-class _AtScrape(Collector):
-    def __init__(self, count: Callable[[], Gauges]) -> None:
-        self._count = count
 
     def collect(self) -> Iterator[Metric]:
         counted = self._count()

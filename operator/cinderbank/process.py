@@ -118,7 +118,7 @@ class JsonFormatter(_Formatter):
             "logger": record.name,
             "message": self._message(record),
         }
-        return json.dumps({**fields, **line, **{k: v for k, v in fields.items() if k not in line}})
+        return json.dumps({**fields, **line})
 
 
 class TextFormatter(_Formatter):

@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.errors import Forbidden, InvalidSpec, OutcomeUnknown, OverQuota, SourceGone, Unavailable
-from cinderbank.facts import GIB
+from cinderbank.facts import GIB, ChunksFound, QuotaLeft
 from cinderbank.runs.record import Outcome, Phase, Timeouts
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, Simulation, run
 from tests.crash.test_backup import assert_backed_up, assert_no_leftovers
@@ -474,3 +474,41 @@ def test_a_status_that_is_refused_holds_the_backup_until_it_is_taken() -> None:
     waits = [each.requeue_after_seconds for each in simulation.results if each.error is refusal]
     assert waits == [80] * 6
     assert_backed_up(simulation)
+
+
+@pytest.mark.parametrize(
+    ("left", "spec"), [(QuotaLeft(0, 9), {}), (QuotaLeft(9, 4), {"size_gib": 5}), (QuotaLeft(None, 0), {"drill": True})]
+)
+def test_a_restore_larger_than_the_quota_waits_before_the_first_byte(left: QuotaLeft, spec: dict[str, Any]) -> None:
+    simulation = RestoreSimulation(**spec)
+    simulation.cloud.quota_left = left
+    run(simulation, until=lambda s: len(s.results) == 40)
+    assert conditions_of(simulation)["Stalled"] == ("True", "QuotaTooSmall")
+    assert not simulation.cloud.images and not simulation.transfers.attempts
+    assert simulation.bank.pins, "retention must not take the backup in the meantime"
+    simulation.cloud.quota_left = QuotaLeft(1, 5)
+    assert phase_of(run(simulation)) is Phase.COMPLETED
+
+
+def test_missing_chunks_are_found_before_the_first_byte() -> None:
+    plain, salvage = RestoreSimulation(), RestoreSimulation(salvage=True)
+    plain.bank.chunks = salvage.bank.chunks = ChunksFound(256, 256, 2)
+    assert conditions_of(run(plain))["Stalled"] == ("True", "BackupDamaged")
+    assert "create_image" not in plain.faults.effects
+    assert phase_of(run(salvage)) is Phase.COMPLETED
+
+
+def test_nothing_is_held_for_a_quota_that_nobody_raises() -> None:
+    """Snapshots that wait for their volumes could use up the quota among themselves."""
+    simulation = BackupSimulation()
+    simulation.faults.fail_next("create_volume_from_snapshot", OverQuota("gigabytes"), times=10_000)
+    run(simulation)
+    assert "refused 12 times" in assert_failed(simulation, "QuotaExceeded").message
+
+
+def test_a_volume_that_was_deleted_meanwhile_is_not_called_a_wrong_value() -> None:
+    simulation = BackupSimulation()
+    run(simulation, until=lambda s: s.steps[-1:] == ["PinSource"])
+    simulation.cloud.volumes.clear()
+    outcome = run(simulation).stored.record.memory.outcome
+    assert outcome is not None and "existed when this backup began" in outcome.message

@@ -42,8 +42,8 @@ class Session:
 
 
 def sha512_of(content: str) -> str:
-    """Not a real hash: readable in a failing test."""
-    return f"sha512-{content}"
+    """Not a real hash, but hex digits, as a status demands."""
+    return content.encode().hex()
 
 
 @dataclass
@@ -72,7 +72,7 @@ class FakeBank:
             manifest=session.manifest,
             sealed=session.sealed,
             has_tombstone=session.has_tombstone,
-            manifest_digest=f"sha256:{backup_id}" if session.manifest else None,
+            manifest_digest=f"sha256:{backup_id.encode().hex():0>64}" if session.manifest else None,
             size_bytes=session.size_bytes if session.manifest else None,
             content_format=(content_format(session.content) if session.manifest and not session.sealed else None),
             stored_bytes=session.size_bytes // 2 if session.manifest else None,
@@ -109,7 +109,7 @@ class FakeBank:
             if not session.manifest:
                 raise BrokenInvariant("seal without a manifest")
             session.sealed, session.intent = True, False
-        return f"sha256:{backup_id}"
+        return f"sha256:{backup_id.encode().hex():0>64}"
 
     def discard(self, site: str, backup_id: BackupId) -> bool:
         with self.faults.effect("discard"):

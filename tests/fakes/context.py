@@ -7,6 +7,7 @@ from typing import Any
 
 from cinderbank.kube.context import Context
 from cinderbank.kube.inventory import Inventory, Raw
+from cinderbank.kube.queue import Turns
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 
@@ -29,6 +30,7 @@ class FakeContext(Context):
             "inventory": Inventory(),
             "clock": FakeClock(),
             "transfer_slots": 1,
+            "turns": Turns(1, lambda key: None),
             "retry_seconds": 60.0,
             "csi_auth_urls": (),
         }

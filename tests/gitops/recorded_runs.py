@@ -7,10 +7,9 @@ a person has to act, from the situation.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import Any
 
-from cinderbank.backup.steps import BackupMemory, DeletionPolicy
+from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
 from cinderbank.kube.kinds import RESOURCES
 from cinderbank.restore.steps import OnDelete
@@ -152,10 +151,6 @@ def _recorded(
     kind: str, situation: str, result: TickResult, expected: str, *, generation: int = 1, previous: object = None
 ) -> Recorded:
     memory, report = result.memory, result.report
-    if memory.content_hash is not None:  # the fakes' own are no hashes that the schema takes
-        memory = replace(memory, content_hash="ab" * 32)
-    if isinstance(memory, BackupMemory) and memory.manifest_digest is not None:
-        memory = replace(memory, manifest_digest="sha256:" + "ab" * 32)
     now = result.memory.completed_at or result.memory.started_at or START
     status = STATUSES[kind].of(memory, report, previous, generation, now).dump()
     deleting = report.phase is Phase.DELETING

@@ -111,7 +111,8 @@ class Operator:
         """A bank that has every backup."""
         facts = BankFacts(manifest=True, sealed=True)
         bank = SimpleNamespace(observe=lambda site, backup_id: facts, damaged_backups=frozenset)
-        return SimpleNamespace(bank=bank, accepts_plain=False)
+        bank.accepts_plain = False
+        return SimpleNamespace(bank=bank)
 
 
 def test_from_a_policy_to_backups_to_retention(api: KubeApi, namespace: Namespace) -> None:

@@ -13,6 +13,14 @@ template:
     restartPolicy: Never
     automountServiceAccountToken: false
     {{- include "cinderbank.pod" . | nindent 4 }}
+    topologySpreadConstraints:  # the scheduler does not see that transfers share the network of their node
+    - maxSkew: 1
+      topologyKey: kubernetes.io/hostname
+      whenUnsatisfiable: ScheduleAnyway
+      labelSelector:
+        matchLabels:
+          app.kubernetes.io/name: cinderbank
+          app.kubernetes.io/component: job
     {{- with .Values.jobs.placement }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

@@ -15,6 +15,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
 | source | no source volume is pinned yet | BackOff, Conclude(Failed), AddFinalizer, PinSource |
 | guarded | someone removed our finalizer | AddFinalizer |
+| queued | nothing is created yet, and other backups come first (`Turns` in kube/queue.py) | BackOff |
 | session | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | transport | no transport is chosen yet | ChooseTransport |
 | sealing | the manifest exists and no transfer runs | Seal, or Conclude(Failed) if the manifest is not ours |
@@ -68,6 +69,7 @@ from cinderbank.runs.rules import (
     held_back,
     late,
     paced,
+    queued,
     released,
     remove_failed,
     settling,
@@ -334,6 +336,12 @@ def _checked_source(o: BackupObserved) -> VolumeFacts:
 
 
 def _not_found(o: BackupObserved) -> SourceGone:
+    if (was := o.memory.source) is not None:
+        return SourceGone(
+            f'volume {was.id} ("{was.name}") existed when this backup began, and was deleted or moved to another '
+            "project before its snapshot was taken. Its earlier backups can still be restored",
+            reason="VolumeNotFound",
+        )
     field, value = ("volumeName", o.request.volume_name)
     if o.request.volume_id is not None:
         field, value = ("volumeID", o.request.volume_id)
@@ -480,6 +488,7 @@ RULES = (
     canceled,
     source,
     guarded,
+    queued,
     session,
     transport,
     sealing,

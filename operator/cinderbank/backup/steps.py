@@ -233,7 +233,6 @@ def _way_out_of_quota(memory: BackupMemory) -> Iterator[None]:
     except OverQuota as error:
         error.message += (
             f". While it runs, a backup needs quota for 1 more volume, 1 more snapshot and 2 times"
-            f" {known(memory.source).size_gib} GiB in the project. Free some or ask for more; the backup then"
-            " continues by itself"
+            f" {known(memory.source).size_gib} GiB in the project. Free some or ask for more"
         )
         raise

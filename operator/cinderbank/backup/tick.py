@@ -30,16 +30,12 @@ from cinderbank.runs.tick import Kind
 from cinderbank.runs.upload import failed_uploads
 
 
-def observe(o: BackupObserved, context: TickContext) -> BackupObserved:
+def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
     """Observe everything that the present state needs. Volumes are read before images; see Observed.
 
     Raises what the ports raise. During clean-up an unreadable bank is tolerated, so that the cloud can still be
     cleaned.
     """
-    return with_updated_memory(_observe(o, context))
-
-
-def _observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
     identity, request, memory = seen.identity, seen.request, seen.memory
     has_ended = memory.outcome is not None and memory.outcome.final and not intents.has_lost(memory)
     if has_ended or (identity.deleting and not identity.has_finalizer):
@@ -49,7 +45,12 @@ def _observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
         return seen if cleaning else _with_source(seen, context)
     backup_id = memory.backup_id
     memory = replace(memory, site=memory.site or context.site)
-    seen = replace(seen, memory=memory, transfer=context.transfers.observe())
+    seen = replace(seen, memory=memory)
+    if not cleaning and not intents.has_created(memory):
+        seen = replace(seen, no_room=context.take_turn())
+    if seen.no_room is not None and memory.source is not None and not intents.find(memory, intents.SESSION):
+        return seen  # thousands may wait, so that must cost no request
+    seen = replace(seen, transfer=context.transfers.observe())
     # Nothing exists before its intent. Not asking for it saves a sixth of all requests to the cloud.
     if cleaning or intents.find(memory, intents.SNAPSHOT):
         seen = replace(seen, snapshots=context.cinder.snapshots_tagged(intents.BACKUP_TAG, backup_id))
@@ -189,6 +190,7 @@ def _banked(s: Situation) -> Condition:
 BACKUP = Kind(
     observation=BackupObserved,
     observe=observe,
+    with_updated_memory=with_updated_memory,
     next_step=next_step,
     phases=(
         (intents.SEAL, Phase.COMMITTING),

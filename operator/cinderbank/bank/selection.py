@@ -24,12 +24,13 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
 from cinderbank.bank import catalog, scrub, state
+from cinderbank.bank.inventory import Volume
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.scrub import Damage
 from cinderbank.bank.store import ObjectStore, OutOfTime
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
-from cinderbank.facts import BackupSelector, Chosen, ChunksFound, NoneChosen, Selection, VolumeId
+from cinderbank.facts import BackupSelector, Chosen, ChunksFound, NoneChosen, Selection
 from cinderbank.ports import BackupDescription
 
 MAX_KEYS = 20_000
@@ -40,8 +41,6 @@ MAX_VERIFIED = 20
 """The maximum number of backups whose chunks are checked when only verified ones are wanted."""
 CLOCK_SKEW = timedelta(hours=1)
 """Tolerance for `asOf`: the id of a backup has the time of our clock, its snapshot that of the cloud's clock."""
-Volume = tuple[str, VolumeId]
-"""Site and id."""
 
 
 @dataclass

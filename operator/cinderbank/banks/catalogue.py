@@ -29,7 +29,7 @@ from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.context import Context
-from cinderbank.kube.inventory import RECOVERY_POINT, Key, Raw
+from cinderbank.kube.inventory import RECOVERY_POINT, Key, Raw, time_of
 from cinderbank.kube.kinds import collection_path, object_path
 from cinderbank.kube.records import apply_status
 from cinderbank.ports import Choice, Clock, Described, Unreadable
@@ -124,10 +124,7 @@ class Catalogue:
         else:
             for reason in one_slice.newly_unreadable:
                 self._context.metrics.error(reason)
-            if not found.pending:
-                tried["last_sync_time"] = tried["last_try_time"]
-            else:
-                tried["last_sync_time"] = before.last_sync_time
+            tried["last_sync_time"] = before.last_sync_time if found.pending else tried["last_try_time"]
             return found.model_copy(update=tried)
         tried |= {"reason": failure.reason[:64], "message": clipped(failure.message, 1024)}
         return before.model_copy(update=tried)
@@ -362,7 +359,7 @@ def present_of(raw: Mapping[str, Any], bank_uid: str, tags: Mapping[str, str]) -
         ),
         key=_key(raw.get("spec") or {}),
         state=state,
-        read_at=_time(status.get("lastReadTime")),
+        read_at=time_of(status.get("lastReadTime")),
         deleting="deletionTimestamp" in metadata,
         chosen=state in (PointState.UNREADABLE, PointState.UNSEEN)
         or all(shown.get(name) == value for name, value in tags.items()),
@@ -384,10 +381,3 @@ def _state(status: Mapping[str, Any]) -> PointState:
         return PointState.READABLE
     degraded = found[0].get("reason") == DAMAGE_FOUND
     return PointState.DEGRADED if degraded else PointState.UNREADABLE
-
-
-def _time(text: object) -> datetime | None:
-    try:
-        return datetime.fromisoformat(str(text))
-    except ValueError:
-        return None

@@ -16,7 +16,7 @@ from cinderbank.bank.layout import CROCKFORD, SealKey
 from cinderbank.bank.marks import SEAL_OK, SEAL_VOID, Cause
 from cinderbank.bank.store import ObjectStore, is_older
 from cinderbank.banks.backup_bank import COPIED, BackupBankSpec, BackupBankStatus, CopiesStatus, CopyTo, PlainCopy
-from cinderbank.banks.work import is_served
+from cinderbank.banks.work import NEXT_SECONDS, POLL_SECONDS, is_served
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, SourceGone
 from cinderbank.facts import BackupId, Condition, JobAbsent, JobFailed, JobRunning, TransferSucceeded
 from cinderbank.kube.context import Context, merged
@@ -160,9 +160,6 @@ def delete_copy(source: StoredBank, target: StoredBank, copy: Unwanted) -> bool:
 # copies by comparing both banks, so a restart loses only the delays after failures.
 
 COMPARE_EVERY = timedelta(minutes=5)
-POLL_SECONDS = 60.0
-"""Delay while a copy is running (its end triggers a tick at once) and while the other bank cannot be opened."""
-NEXT_SECONDS = 1.0
 RETRIES = Curve(10, 600)
 """Delay of all copies after an error that may go away by itself, such as a bank that does not answer."""
 STALLS = Curve(300, 6 * 3600)

@@ -317,17 +317,9 @@ def plan(bank: str, newest: Iterable[PointKey], present: Iterable[Present], dama
                 delete.append(each)
             elif each.state is PointState.UNREADABLE:
                 unreadable.append((each, found))
-            elif each.state is _state_of(found, damaged):
+            elif each.state is (PointState.DEGRADED if found in damaged else PointState.READABLE):
                 kept += 1
             else:
                 again.append((each, found))
-    unreadable.sort(key=lambda pair: (_read_at(pair[0]), pair[0].name))
+    unreadable.sort(key=lambda pair: (pair[0].read_at.timestamp() if pair[0].read_at else 0.0, pair[0].name))
     return Plan(tuple(delete), tuple(left.items()), tuple(again), tuple(unreadable), taken, kept)
-
-
-def _state_of(key: PointKey, damaged: Set[PointKey]) -> PointState:
-    return PointState.DEGRADED if key in damaged else PointState.READABLE
-
-
-def _read_at(each: Present) -> float:
-    return 0.0 if each.read_at is None else each.read_at.timestamp()

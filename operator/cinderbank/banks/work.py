@@ -47,7 +47,7 @@ from cinderbank.kube.inventory import BANK_CHECK, Key, Raw
 from cinderbank.kube.kinds import collection_path, object_path
 from cinderbank.ports import CheckEnded, CheckProgress, Checks, CollectionEnded, CollectionRequest, Collections
 from cinderbank.runs.conditions import blocked, reconciling, stalled
-from cinderbank.runs.model import API_VERSION, Condition, parse_duration, seconds_left
+from cinderbank.runs.model import API_VERSION, Condition, condition_of, parse_duration, seconds_left
 from cinderbank.runs.status import shown_bytes
 
 log = logging.getLogger(__name__)
@@ -61,6 +61,7 @@ ROLLED_BACK_DAYS = 7
 COLLECTION_RETRY = timedelta(hours=1)
 """Delay after a collection that failed or was incomplete, unless the interval is shorter."""
 POLL_SECONDS = 60.0
+"""The end of a job triggers a tick at once; this is the fallback."""
 NEXT_SECONDS = 1.0
 MAX_MESSAGE_CHARACTERS = 1024
 WORKING = reconciling("Checking", "The check is running")
@@ -184,7 +185,7 @@ class BankReconciler:
         ready = verdict.conditions[0]
         if not verdict.ready:
             self._context.metrics.error(ready.reason)
-        last = _condition(before, "Ready")
+        last = condition_of(before.conditions, "Ready")
         if last is not None and (last.status, last.reason) == (ready.status, ready.reason):
             return
         level = logging.INFO if verdict.ready else logging.WARNING
@@ -202,7 +203,7 @@ class BankReconciler:
 
 def is_served(before: BackupBankStatus) -> bool:
     """Returns `BankVerdict.is_served` of the last validation."""
-    ready = _condition(before, "Ready")
+    ready = condition_of(before.conditions, "Ready")
     return ready is not None and (ready.status == "True" or ready.reason == StoreFull.default_reason)
 
 
@@ -243,12 +244,8 @@ def _is_kept(each: Condition, verdict: BankVerdict, now: datetime) -> bool:
 
 
 def _is_true(status: BackupBankStatus, type_: str) -> bool:
-    found = _condition(status, type_)
+    found = condition_of(status.conditions, type_)
     return found is not None and found.status == "True"
-
-
-def _condition(status: BackupBankStatus, type_: str) -> Condition | None:
-    return next((each for each in status.conditions or () if each.type == type_), None)
 
 
 # Maintenance: collections, which delete chunks that no backup needs, and scheduled BankChecks.
@@ -380,8 +377,6 @@ def make_check(api: KubeApi, key: Key, schedule: ScheduledCheck, at: datetime) -
 
 FIRST_RETRY_SECONDS = 15.0
 LONGEST_RETRY = timedelta(minutes=15)
-CHECK_POLL_SECONDS = 60.0
-"""The end of a check triggers a tick at once; this is the fallback."""
 
 
 class CheckReconciler:
@@ -405,7 +400,7 @@ class CheckReconciler:
                 return self._start(raw, before, spec, checks)
             case JobRunning() as running:
                 self._write(raw, before, "Running", WORKING, running.progress)
-                return CHECK_POLL_SECONDS
+                return POLL_SECONDS
             case CheckEnded() as ended:
                 self._ended(raw, before, ended)
                 checks.forget()
@@ -428,7 +423,7 @@ class CheckReconciler:
             raw, before, "Running", WORKING,
             seed=seed, attempts=(before.attempts or 0) + 1, started_time=before.started_time or now, next_try_time=None,
         )  # fmt: skip
-        return CHECK_POLL_SECONDS
+        return POLL_SECONDS
 
     def _ended(self, raw: Raw, before: BankCheckStatus, ended: CheckEnded) -> None:
         conditions = ended_conditions(ended)

@@ -32,10 +32,6 @@ def clean(text: str) -> str:
     return "".join(c if c.isprintable() else "?" for c in text)
 
 
-def shown_time(moment: datetime) -> str:
-    return moment.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%SZ")
-
-
 def print_table(columns: str, rows: Iterable[Row]) -> int:
     """Print rows while they are read, aligned in blocks of 1000. Returns their number.
 
@@ -67,7 +63,7 @@ def _cell(name: str, value: Any) -> str:
     if value is None:
         return "?" if name.endswith(("Bytes", "ID")) else ""
     if isinstance(value, datetime):
-        return shown_time(value)
+        return value.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%SZ")
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, list):

@@ -25,6 +25,7 @@ from cinderbank.cli.bank_file import find_seal, open_backup, open_bank, open_sto
 from cinderbank.cli.bank_read import flaw_document
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, JobFailed, TransferProgress
+from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS
 from cinderbank.ports import BackupDescription, CollectionEnded, CollectionRequest, CopyTransfer
 from cinderbank.process import SystemClock, UlidMint
 from cinderbank.runs.status import shown_bytes
@@ -158,7 +159,6 @@ def _delete(bank: StoredBank, site: str, backup_id: BackupId, left: Traces | Non
 # --- gc ------------------------------------------------------------------------------------------
 
 MAX_TOLD_SESSIONS = 1000
-MAX_MESSAGE_CHARACTERS = 2000
 
 _DEFAULTS = CollectRules()
 _ALSO_TOLD = {

@@ -20,19 +20,20 @@ import hashlib
 import json
 import logging
 import sys
+import time
 from collections import Counter
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any, Generic, TypeVar
 
 from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 from pydantic_core import from_json
 
 from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobFailed, JobRunning, TransferProgress, TransferSucceeded
 from cinderbank.ports import (
     BackupTransfer,
@@ -53,6 +54,8 @@ K = TypeVar("K", bound=Hashable)
 
 RETRY_SECONDS = 600.0
 """An object that waits for a slot is notified of it. It also retries by itself, seldom: thousands may be waiting."""
+CLAIM_SECONDS = 30.0
+"""How long a free slot is reserved for the object that was notified of it."""
 
 Request = BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer | CheckRequest | CollectionRequest
 
@@ -137,43 +140,84 @@ class ObjectJobs:
     forget: Callable[[], None]
 
 
-def reached_limit(
-    kind: str, slots: int, running: Sequence[tuple[Hashable, Collection[str]]], namespace: Hashable, access: JobAccess
-) -> str:
-    """Return which limit prevents one more job of this kind; empty when it may start.
+Running = Sequence[tuple[Hashable, Collection[str]]]
+"""The namespace and `JobAccess.places` of each running job."""
 
-    At most `slots` jobs of one namespace run at once, and one more in all, so that no namespace can hold every slot.
-    `running` has the namespace and `JobAccess.places` of each running job.
+
+class Slots(Generic[K]):
+    """Decides which objects may start a job of one kind. The runner calls it under its lock.
+
+    At most `slots` jobs of one namespace run at once, and `spare` more in all, so that no namespace can hold every slot.
+    A free slot goes to the namespace with the fewest jobs, then to the one whose last turn is longest ago, and there to
+    the object that has waited longest.
     """
-    if sum(each == namespace for each, _ in running) >= slots:
-        return f"all {slots} {kind} slots"
-    if len(running) > slots:
-        return f"all {slots + 1} {kind} slots of the operator"
-    for bank, place in zip(access.banks, access.places, strict=True):
-        limit = bank.concurrent_transfers
-        if limit is not None and sum(place in places for _, places in running) >= limit:
-            return f"all {limit} transfers that the bank's spec.limits.concurrentTransfers allows"
-    return ""
+
+    def __init__(self, kind: Kind, slots: int, namespace_of: Callable[[K], Hashable], spare: int = 1) -> None:
+        self._kind = kind
+        self._slots = slots
+        self._in_all = slots + spare
+        self._namespace_of = namespace_of
+        self.waiting: dict[K, JobAccess] = {}
+        self._offered_at: dict[K, float] = {}
+        self._turn_at: dict[Hashable, float] = {}
+
+    def take(self, key: K, access: JobAccess, running: Running) -> None:
+        """Raises Unavailable (No...Slot) if the object must wait. It then keeps its position."""
+        self.waiting[key] = access
+        limit = self._reached_limit(key, running)
+        if not limit and key in self._next(running):
+            self.leave(key)
+            return
+        self._offered_at.pop(key, None)
+        line = [each for each in self.waiting if self._namespace_of(each) == self._namespace_of(key)]
+        why = f"{limit} are in use" if limit else "another object has its turn"
+        raise no_slot(self._kind, line.index(key) + 1, why)
+
+    def leave(self, key: K) -> None:
+        self._offered_at.pop(key, None)
+        if self.waiting.pop(key, None) is not None:
+            self._turn_at[self._namespace_of(key)] = time.monotonic()
+
+    def offer(self, running: Running) -> list[K]:
+        """Return the objects to notify of a free slot. One that does not take it in time loses its position."""
+        now = time.monotonic()
+        for key in [key for key, at in self._offered_at.items() if now - at >= CLAIM_SECONDS]:
+            self.leave(key)
+        notified = [key for key in self._next(running) if key not in self._offered_at]
+        self._offered_at |= dict.fromkeys(notified, now)
+        return notified
+
+    def _next(self, running: Running) -> list[K]:
+        """Return the waiting objects that may start now."""
+        held, ranks = Counter(namespace for namespace, _ in running), {}
+        for key in self.waiting:
+            namespace = self._namespace_of(key)
+            held[namespace] += 1
+            ranks[key] = held[namespace], self._turn_at.get(namespace, 0.0)
+        taken, found = [*running], []
+        for key in sorted(ranks, key=lambda each: ranks[each]):
+            if not self._reached_limit(key, taken):
+                taken.append((self._namespace_of(key), self.waiting[key].places))
+                found.append(key)
+        return found
+
+    def _reached_limit(self, key: K, running: Running) -> str:
+        """Return which limit prevents one more job; empty if none does."""
+        namespace, access = self._namespace_of(key), self.waiting[key]
+        if sum(each == namespace for each, _ in running) >= self._slots:
+            return f"all {self._slots} {self._kind.name} slots"
+        if len(running) >= self._in_all:
+            return f"all {self._in_all} {self._kind.name} slots of the operator"
+        for bank, place in zip(access.banks, access.places, strict=True):
+            limit = bank.concurrent_transfers
+            if limit is not None and sum(place in places for _, places in running) >= limit:
+                return f"all {limit} transfers that the bank's spec.limits.concurrentTransfers allows"
+        return ""
 
 
-def first_in_line(
-    kind: str,
-    slots: int,
-    running: Iterable[tuple[Hashable, Collection[str]]],
-    waiting: Mapping[K, JobAccess],
-    namespace_of: Callable[[K], Hashable],
-) -> list[K]:
-    """Return which waiting objects may start now: those of the namespaces with the fewest jobs first, then those that
-    wait longest. No more than there are free slots, because each of them costs a tick.
-    """
-    taken = [*running]
-    held = Counter(namespace for namespace, _ in taken)
-    found = []
-    for key, access in sorted(waiting.items(), key=lambda each: held[namespace_of(each[0])]):
-        if not reached_limit(kind, slots, taken, namespace_of(key), access):
-            taken.append((namespace_of(key), access.places))
-            found.append(key)
-    return found
+def no_slot(kind: Kind, position: int, why: str) -> Unavailable:
+    message = f"position {position} in the queue: {why}"
+    return Unavailable(message, reason=kind.reason("No{}Slot"), retry_after_seconds=RETRY_SECONDS)
 
 
 class Job(

@@ -15,7 +15,6 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 from collections import deque
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from functools import partial
@@ -24,18 +23,7 @@ from typing import IO, Any, Generic, TypeVar
 
 from cinderbank.errors import Conflict, Unavailable
 from cinderbank.facts import JobAbsent, JobRunning
-from cinderbank.jobs.job import (
-    MAX_LINE_BYTES,
-    RETRY_SECONDS,
-    Events,
-    Job,
-    JobAccess,
-    Kind,
-    ObjectJobs,
-    Request,
-    first_in_line,
-    reached_limit,
-)
+from cinderbank.jobs.job import CLAIM_SECONDS, MAX_LINE_BYTES, Events, Job, JobAccess, Kind, ObjectJobs, Request, Slots
 from cinderbank.openstack.calls import tidy
 from cinderbank.ports import Jobs
 from cinderbank.process import write_secret_files
@@ -44,8 +32,6 @@ K = TypeVar("K", bound=Hashable)
 
 KEPT_LINES = 5
 TERM_SECONDS = 5.0
-CLAIM_SECONDS = 30.0
-"""How long a free slot is reserved for a notified object whose namespace has fewer jobs."""
 
 PASSED_ENVIRONMENT = (
     "PATH", "LANG", "LC_ALL", "TZ", "PYTHONPATH", "PYTHONHOME", "LD_LIBRARY_PATH",
@@ -79,8 +65,7 @@ def environment(folder: Path) -> dict[str, str]:
 
 
 class JobProcesses(Generic[K]):
-    """Runs all jobs of one kind, at most `slots` of one namespace at once, and one more in all, so that no namespace can
-    hold every slot. Thread-safe. Close it at the end.
+    """Runs all jobs of one kind, as many at once as `Slots` allows. Thread-safe. Close it at the end.
 
     `on_progress` is called with the key of an object whose job made progress. `on_end` is called with the key of an
     object whose job has ended, or which was refused for lack of a slot when one is free. Both are called from internal
@@ -99,7 +84,7 @@ class JobProcesses(Generic[K]):
     ) -> None:
         self._kind = kind
         self._folder = folder
-        self._slots = slots
+        self._slots = Slots(kind, slots, namespace_of)
         self._on_progress = on_progress
         self._on_end = on_end
         self._command = command
@@ -107,11 +92,6 @@ class JobProcesses(Generic[K]):
         self._lock = threading.Lock()
         self._closed = False
         self._children: dict[K, _Child] = {}
-        # In the order of their first refusal. Slots are not reserved, so a waiting object that was deleted blocks no
-        # other.
-        self._waiting: dict[K, JobAccess] = {}
-        self._woken: dict[K, float] = {}
-        """The objects that were notified of a free slot, and when."""
 
     def of(self, key: K, access: JobAccess) -> Jobs[Any, Any]:
         """Return the jobs of one object; `key` must not change while the operator runs."""
@@ -130,33 +110,9 @@ class JobProcesses(Generic[K]):
             child = self._children.get(key)
             if child is not None and child.is_running:
                 raise Conflict(f"a {kind.name} of {key} is running already", reason=kind.reason("{}Running"))
-            if why := self._full(key, access) or self._claimed(key):
-                self._waiting[key] = access  # an object that waits already keeps its place
-                raise Unavailable(
-                    f"{why} are in use; it starts when one is free",
-                    reason=kind.reason("No{}Slot"),
-                    retry_after_seconds=RETRY_SECONDS,
-                )
-            self._waiting.pop(key, None)
-            self._woken.pop(key, None)
+            self._slots.take(key, access, self._running())
             self._children[key] = self._spawn(key, access, request)
-
-    def _held(self, key: K) -> int:
-        """Return how many jobs of its namespace are running."""
-        namespace = self._namespace_of(key)
-        return sum(child.is_running and self._namespace_of(each) == namespace for each, child in self._children.items())
-
-    def _claimed(self, key: K) -> str:
-        """Return why the free slot is reserved: a namespace with fewer jobs was just notified of it. Empty if not."""
-        since = time.monotonic() - CLAIM_SECONDS
-        held = self._held(key)
-        if any(at > since and self._held(each) < held for each, at in self._woken.items()):
-            return f"a namespace with fewer jobs has its turn, and the other {self._kind.name} slots"
-        return ""
-
-    def _full(self, key: K, access: JobAccess) -> str:
-        """Return which limit prevents one more job; empty when it may start."""
-        return reached_limit(self._kind.name, self._slots, self._running(), self._namespace_of(key), access)
+        self._offer_slots()
 
     def _running(self) -> list[tuple[Hashable, Collection[str]]]:
         return [
@@ -201,10 +157,7 @@ class JobProcesses(Generic[K]):
         """Notify the objects that may start now. Free slots are offered again after a while: a notified object may be
         gone or have other problems, and others were refused in its favour."""
         with self._lock:
-            notified = first_in_line(self._kind.name, self._slots, self._running(), self._waiting, self._namespace_of)
-            for each in notified:
-                del self._waiting[each]
-                self._woken[each] = time.monotonic()
+            notified = self._slots.offer(self._running())
             if notified and not self._closed:
                 again = threading.Timer(CLAIM_SECONDS, self._offer_slots)
                 again.daemon = True
@@ -215,8 +168,7 @@ class JobProcesses(Generic[K]):
     def forget(self, key: K) -> None:
         """As `Jobs.forget`; also for a deleted object."""
         with self._lock:
-            self._waiting.pop(key, None)
-            self._woken.pop(key, None)
+            self._slots.leave(key)
             child = self._children.get(key)
         if child is None:
             return

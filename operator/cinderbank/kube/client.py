@@ -10,6 +10,7 @@ import base64
 import binascii
 import json
 import os
+import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -40,6 +41,8 @@ JSON_PATCH = "application/json-patch+json"
 MERGE_PATCH = "application/merge-patch+json"
 
 LIST_CHUNK = 500
+_NOT_IN_YAML = re.compile(r"[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
+"""JSON allows these characters without an escape. YAML refuses them, or takes them for line breaks."""
 
 
 class KubeApi:
@@ -99,8 +102,9 @@ class KubeApi:
         # The client would write characters beyond U+FFFF as two surrogate escapes. That is valid JSON but not valid YAML,
         # as which the API server reads an apply.
         client: Any = self._client
-        text = json.dumps(client.sanitize_for_serialization(dict(body)), ensure_ascii=False).encode(errors="replace")
-        return self._request("PATCH", path, query=query, body=text, content_type=APPLY_PATCH)
+        text = json.dumps(client.sanitize_for_serialization(dict(body)), ensure_ascii=False)
+        data = _NOT_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text).encode(errors="replace")
+        return self._request("PATCH", path, query=query, body=data, content_type=APPLY_PATCH)
 
     def json_patch(self, path: str, operations: Sequence[Mapping[str, Any]], field_manager: str) -> dict[str, Any]:
         """Applies a JSON Patch (RFC 6902). Raises Conflict if a `test` fails, SourceGone if the object does not exist."""

@@ -31,13 +31,14 @@ from cinderbank.banks.backup_bank import (
     refusal,
 )
 from cinderbank.errors import Forbidden, InvalidSpec, StoreFull, naming
-from cinderbank.facts import StoreCapabilities
+from cinderbank.facts import MIB, StoreCapabilities
 from cinderbank.jobs.job import JobAccess, JobBank, JobCloud
 from cinderbank.kube.client import KubeApi, KubeSecrets, Secret
 from cinderbank.kube.inventory import BACKUP_BANK, Inventory, Raw
 from cinderbank.kube.jobs import Runner
 from cinderbank.kube.kinds import namespace_path, object_path
 from cinderbank.kube.left import LeftInCloud
+from cinderbank.kube.queue import Turns
 from cinderbank.kube.records import KubeEvents, StatusWriter
 from cinderbank.metrics import Metrics
 from cinderbank.network import denied
@@ -48,7 +49,7 @@ from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.session import Connection, LogIns, connect, parse_cloud
 from cinderbank.ports import Clock, Identities
 from cinderbank.process import Cache, write_secret_files
-from cinderbank.runs.model import Condition, merge_conditions
+from cinderbank.runs.model import Condition, condition_of, merge_conditions
 from cinderbank.runs.record import Timeouts
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
@@ -72,7 +73,6 @@ SEALS_SECONDS = 20.0
 MOST_SEALS = 300_000
 """The maximum number of seals whose sizes are kept in memory, of all banks together: some 100 MiB."""
 
-MIB = 1 << 20
 SHARE_OF_PATIENCE = 0.5
 """A transfer must be able to store all its chunks in this share of timeouts.noProgress; the rest is a margin for a slow
 network. A transfer that stores nothing for timeouts.noProgress is ended, and its retry would be no faster."""
@@ -134,10 +134,6 @@ class Clouds:
                 cacert = authority_file(self._authorities, secret.data[CACERT])
         with naming(str(secret)):
             return self._cache.get(key, lambda: self._connect(secret, cloud_name, cacert))
-
-    def log_in_anew(self, namespace: str, secret_name: str, cloud_name: str) -> None:
-        """Discard the token after a job could not log in. The next request logs in again, under the limits of LogIns."""
-        self.open(namespace, secret_name, cloud_name).connection.session.invalidate()
 
     def projects(self) -> dict[str, tuple[OpenStackCinder, OpenStackGlance]]:
         """Returns the clients of each project that is open."""
@@ -269,10 +265,6 @@ class OpenBank:
     bank_id: str | None
     """The bankID in the status. Every later connection must find the same id."""
 
-    @property
-    def accepts_plain(self) -> bool:
-        return _accepts_plain(self.spec)
-
     def for_job(self, slots: int) -> JobBank:
         """What a job needs to connect to this bank. `slots` is the number of transfers that this operator runs at once."""
         access, limits = self.access, self.spec.limits
@@ -287,7 +279,7 @@ class OpenBank:
             chunk_bytes=self.spec.chunk_size_mib << 20,
             keks=access.keks,
             newest_data_key=access.newest_data_key,
-            accepts_plain=self.accepts_plain,
+            accepts_plain=self.bank.accepts_plain,
             bandwidth_bytes_per_second=bandwidth_share(limits, slots),
             concurrent_transfers=limits.concurrent_transfers,
         )
@@ -403,10 +395,10 @@ class Banks:
         newest = None if known is None else known.newest_data_key_id
         removed = () if known is None else tuple(known.removed_key_ids)
         left = tuple(kek for kek in keks if kek.id not in removed)
-        if keks and not left:
+        if spec.encryption is not None and not left:
             # It must not be opened as a bank without keys: that would accept plain backups.
             raise InvalidSpec(
-                f"all keys in Secret {namespace}/{_key_secret(spec)} were removed from the bank"
+                f"all keys in Secret {namespace}/{spec.encryption.key_secret_ref.name} were removed from the bank"
                 f" ({', '.join(removed[:8])}), and a removed key is never accepted again; add one that opens the"
                 " bank: `cinderbank bank key ls` lists them",
                 reason="BankKeyRetired",
@@ -447,15 +439,6 @@ class Banks:
         return str(path), f"{secret.uid} {secret.resource_version}"
 
 
-def _key_secret(spec: BackupBankSpec) -> str:
-    return "" if spec.encryption is None else spec.encryption.key_secret_ref.name
-
-
-def _accepts_plain(spec: BackupBankSpec) -> bool:
-    encryption = spec.encryption
-    return encryption is not None and encryption.plain_backups is PlainBackups.READABLE
-
-
 def _open(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> OpenBank:
     store = S3Store(access.location, access.credentials, listing_seconds=LISTING_SECONDS)
     bank = StoredBank(
@@ -464,7 +447,7 @@ def _open(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> Open
         read_only=spec.access_mode is AccessMode.READ_ONLY,
         expected_bank_id=bank_id,
         keks=access.keks,
-        accepts_plain=_accepts_plain(spec),
+        accepts_plain=spec.encryption is not None and spec.encryption.plain_backups is PlainBackups.READABLE,
         newest_data_key=access.newest_data_key,
     )
     return OpenBank(bank, store, spec, access, bank_id)
@@ -542,6 +525,7 @@ class Context:
     retry_seconds: float
     """The longest delay before an object is processed again that waits for something whose changes are not watched."""
     left: LeftInCloud
+    turns: Turns
     csi_auth_urls: tuple[str, ...] = ()
 
     def open_bank(self, namespace: str, name: str) -> OpenBank:
@@ -555,8 +539,7 @@ class Context:
         spec = BackupBankSpec.read(raw.get("spec"), "spec")
         # An unreadable bankID must not count as a missing one.
         status = BackupBankStatus.read(raw.get("status"), "status")
-        conditions = {each.type: each for each in status.conditions or ()}
-        ready, stalled = conditions.get("Ready"), conditions.get("Stalled")
+        ready, stalled = condition_of(status.conditions, "Ready"), condition_of(status.conditions, "Stalled")
         not_ready = ready is not None and ready.status == "False"
         refused = refusal(
             f"{namespace}/{name}",

@@ -124,7 +124,7 @@ class Inventory:
         self._selected: dict[Key, tuple[Project | None, frozenset[VolumeId]]] = {}
         """The project and volumes that each policy selected at its last tick; empty after a start."""
         self._unprotected: dict[Project, int] = {}
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
 
     def see(self, raw: Mapping[str, Any]) -> Seen:
         """Stores the current state of an object. Our own status writes return as events too, and do not cause another
@@ -133,7 +133,8 @@ class Inventory:
         with self._lock:
             before = self._objects.get(key)
             self._objects[key] = known
-            changed = before is None or _requested(before) != _requested(known)
+            # Users change these two. The rest is written by the operator.
+            changed = before is None or (before.generation, before.deleting) != (known.generation, known.deleting)
             must_run = changed and not known.finished
             changed = changed or (before is not None and before.ready != known.ready)
             if before is None or before.references != known.references:
@@ -143,12 +144,12 @@ class Inventory:
             policy = self._take_made(key, before, known)
             if key.kind == VOLUME_BACKUP_POLICY:
                 self._policies[key.namespace, key.name] = key
-            wakes = self._dependents(key) if changed else ()
+            wakes = self.waiting_for(key) if changed else ()
         secrets = () if known.finished else [name for kind, name in known.references if kind == SECRET]
         return Seen(
             key, must_run, wakes, policy,
             tuple(Key(SECRET, key.namespace, name, "") for name in secrets),
-            _time(_mapping(raw.get("status")).get("nextTryTime")) if before is None else None,
+            time_of(_mapping(raw.get("status")).get("nextTryTime")) if before is None else None,
         )  # fmt: skip
 
     def forget(self, key: Key) -> tuple[Key, ...]:
@@ -161,13 +162,15 @@ class Inventory:
             self._drop_made(key, known)
             if self._policies.get((key.namespace, key.name)) == key:
                 del self._policies[key.namespace, key.name]
-            self._deselect(key)
-            return self._dependents(key)
+            self.deselect(key)
+            return self.waiting_for(key)
 
     def waiting_for(self, on: Key) -> tuple[Key, ...]:
-        """Returns the unfinished objects that refer to this one."""
+        """Returns the unfinished objects that refer to this one. Thousands of finished ones must not be processed when
+        a bank is available again."""
         with self._lock:
-            return self._dependents(on)
+            needed_by = self._needed_by.get((on.namespace, on.kind, on.name), ())
+            return tuple(key for key in needed_by if not self._objects[key].finished)
 
     def is_finished(self, key: Key) -> bool:
         with self._lock:
@@ -183,11 +186,6 @@ class Inventory:
         present = set(listed)
         with self._lock:
             return [key for key in self._objects if key.kind == kind and key in known_before and key not in present]
-
-    def _dependents(self, on: Key) -> tuple[Key, ...]:
-        """Without finished objects: thousands of them must not be processed when a bank is available again."""
-        needed_by = self._needed_by.get((on.namespace, on.kind, on.name), ())
-        return tuple(key for key in needed_by if not self._objects[key].finished)
 
     def _unlink(self, key: Key, known: Known | None) -> None:
         for kind, name in () if known is None else known.references:
@@ -212,9 +210,8 @@ class Inventory:
     def _drop_made(self, key: Key, known: Known) -> None:
         owner = key.kind, key.namespace, known.policy
         made = self._made.get(owner, {})
-        if (
-            known.made is not None and made.get(key.name) is known.made
-        ):  # it may already be replaced by a newer object of the same name
+        # It may already be replaced by a newer object of the same name.
+        if known.made is not None and made.get(key.name) is known.made:
             del made[key.name]
             if not made:
                 del self._made[owner]
@@ -237,12 +234,9 @@ class Inventory:
     def deselect(self, key: Key) -> None:
         """Removes the selection of a policy that is being deleted."""
         with self._lock:
-            self._deselect(key)
-
-    def _deselect(self, key: Key) -> None:
-        if self._selected.pop(key, None) is not None:
-            left = {project for project, _ in self._selected.values()}
-            self._unprotected = {of: n for of, n in self._unprotected.items() if of in left}
+            if self._selected.pop(key, None) is not None:
+                left = {project for project, _ in self._selected.values()}
+                self._unprotected = {of: n for of, n in self._unprotected.items() if of in left}
 
     def unprotected(self, key: Key, project: Project, volumes: frozenset[VolumeId]) -> frozenset[VolumeId] | None:
         """Returns those of a project's `volumes` that no policy of the namespace selects. Returns None if the selection
@@ -307,11 +301,6 @@ class Inventory:
             return [((key.namespace, key.name), known) for key, known in self._objects.items() if key.kind == kind]
 
 
-def _requested(known: Known) -> tuple[int, bool]:
-    """What users change in an object. The rest is written by the operator."""
-    return known.generation, known.deleting
-
-
 def key_of(raw: Mapping[str, Any]) -> Key:
     metadata = raw["metadata"]
     return Key(raw["kind"], metadata["namespace"], metadata["name"], metadata["uid"])
@@ -334,7 +323,7 @@ def known_of(raw: Mapping[str, Any]) -> Known:
         and not any(str(_mapping(each).get("step")).startswith(LOST) for each in status.get("intents") or ())
         and status.get("observedGeneration") == metadata.get("generation", 0)
         and "deletionTimestamp" not in metadata,
-        references=tuple(_references(spec)),
+        references=tuple(dict.fromkeys(_references(spec))),  # one Secret may be named twice
         policy="" if made is None else sys.intern(metadata["labels"][POLICY_LABEL]),
         made=made,
         figures=_figures(status) if kind == VOLUME_BACKUP_POLICY else {},
@@ -354,7 +343,7 @@ def _has_ended(kind: str, status: Mapping[str, Any]) -> bool:
 def _uncopied_since(copies: Mapping[str, Any]) -> float | None:
     if not isinstance(copies.get("missing"), int):
         return None
-    oldest = _time(copies.get("oldestMissingTime"))
+    oldest = time_of(copies.get("oldestMissingTime"))
     return math.inf if oldest is None else oldest.timestamp()
 
 
@@ -407,6 +396,7 @@ def child_of(raw: Mapping[str, Any]) -> Child | None:
     failures = status.get("failures")
     has_reason = is_drill and (state is not ChildState.WORKING or (isinstance(failures, int) and failures > 0))
     backup_id, site = status.get("backupID"), status.get("site")
+    is_written = state is not ChildState.WORKING or bool(_condition(status, "Reconciling"))
     is_stored = isinstance(backup_id, str) and isinstance(site, str)
     return Child(
         name=metadata["name"],
@@ -415,20 +405,21 @@ def child_of(raw: Mapping[str, Any]) -> Child | None:
         run_at=run_at,
         state=state,
         point_at=_point_at(status, run_at),
-        ended_at=_time(status.get("completionTime")),
+        ended_at=time_of(status.get("completionTime")),
         hold=spec.get("hold") is True,
         encrypted=_mapping(status.get("source")).get("encrypted") is True,
         bank=sys.intern(str(_mapping(spec.get("bankRef")).get("name", ""))),
         stored=(str(site), BackupId(str(backup_id))) if is_stored else None,
         reason=str(_condition(status, "Ready").get("reason", "")) if has_reason else "",
         trigger=labels.get(TRIGGER_LABEL, ""),
+        no_status_since=None if is_written else time_of(metadata.get("creationTimestamp")),
     )
 
 
 def _point_at(status: Mapping[str, Any], run_at: datetime) -> datetime:
     """The time of the data, limited to the operator's own start and end times. The snapshot time comes from the cloud's
     clock, which may be wrong: with a clock that is ahead, one backup would be the newest for a long time."""
-    taken, ended = _time(status.get("snapshotTime")), _time(status.get("completionTime"))
+    taken, ended = time_of(status.get("snapshotTime")), time_of(status.get("completionTime"))
     point_at = run_at if taken is None else max(taken, run_at)
     return point_at if ended is None else min(point_at, ended)
 
@@ -437,7 +428,7 @@ def _figures(status: Mapping[str, Any]) -> dict[str, float | None]:
     def count(value: object) -> int:
         return value if isinstance(value, int) and value >= 0 else 0
 
-    success = _time(status.get("lastSuccessTime"))
+    success = time_of(status.get("lastSuccessTime"))
     return {
         "policy_rpo_met": _is(status, "RPOMet"),
         "policy_drilled": _is(status, "Drilled"),
@@ -463,7 +454,7 @@ def _condition(status: Mapping[str, Any], type_: str) -> Mapping[str, Any]:
     return {}
 
 
-def _time(value: object) -> datetime | None:
+def time_of(value: object) -> datetime | None:
     if not isinstance(value, str):
         return None
     try:

@@ -35,17 +35,7 @@ from typing import Any, Protocol
 
 from cinderbank.errors import CinderbankError, Conflict, Permanent, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning
-from cinderbank.jobs.job import (
-    RETRY_SECONDS,
-    Events,
-    Job,
-    JobAccess,
-    Kind,
-    ObjectJobs,
-    Request,
-    first_in_line,
-    reached_limit,
-)
+from cinderbank.jobs.job import Events, Job, JobAccess, Kind, ObjectJobs, Request, Running, Slots
 from cinderbank.jobs.processes import KEPT_LINES, TERM_SECONDS, TUNING, describe_end
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.inventory import Key, Raw
@@ -113,22 +103,22 @@ class _Seen:
 
 
 class KubeJobs:
-    """All Jobs of one kind: at most `slots` of one namespace at once, and one more in all. Thread-safe.
-    The Jobs continue after `close`.
+    """All Jobs of one kind, as many at once as `Slots` allows. Thread-safe. The Jobs continue after `close`.
 
     `on_end` is called with the key of an object whose Job has ended, and of an object that waits for a slot once one is
     free. It is called from another thread and must not block.
     """
 
-    def __init__(self, kind: Kind, api: KubeApi, namespace: str, slots: int, on_end: Callable[[Key], None]) -> None:
+    def __init__(
+        self, kind: Kind, api: KubeApi, namespace: str, slots: int, on_end: Callable[[Key], None], spare: int = 1
+    ) -> None:
         self._kind = kind
         self._api = api
         self._namespace = namespace
-        self._slots = slots
+        self._slots = Slots[Key](kind, slots, attrgetter("namespace"), spare)
         self._on_end = on_end
         self._lock = threading.Lock()
         self._seen: dict[Key, _Seen] = {}
-        self._waiting: dict[Key, JobAccess] = {}
         self._closed = threading.Event()
         threading.Thread(target=self._watch, name=f"{kind.name}-jobs", daemon=True).start()
 
@@ -184,7 +174,8 @@ class KubeJobs:
                 code = 128 - code
             others = dict.fromkeys(line.decode(errors="replace") for line in said if not line.startswith(b"{"))
             events.end(code, describe_end(self._kind, code, [*others][-KEPT_LINES:]))
-            if (evicted is not None or code == ENDED) and _has_died(events.facts, self._kind):
+            has_died = isinstance(events.facts, JobFailed) and events.facts.reason == self._kind.reason("{}Died")
+            if has_died and (evicted is not None or code == ENDED):
                 why = (evicted or {}).get("message") or "it got SIGTERM"
                 seen.ended = _lost(f"Pod {pod['metadata']['name']} was evicted or deleted: {why}")
         return True
@@ -215,14 +206,7 @@ class KubeJobs:
         with self._lock, _as_unavailable():
             if self._closed.is_set():
                 raise Unavailable("the operator is shutting down; no job is started any more")
-            jobs = self._unfinished()
-            if limit := reached_limit(kind.name, self._slots, _running(jobs), key.namespace, access):
-                self._waiting[key] = access  # an object that waits already keeps its place
-                raise Unavailable(
-                    f"{limit} are in use; it starts when one is free",
-                    reason=kind.reason("No{}Slot"),
-                    retry_after_seconds=RETRY_SECONDS,
-                )
+            self._slots.take(key, access, _running(self._unfinished()))
             template = self._api.get(self._path("podtemplates", TEMPLATE))
             if template is None:
                 where = f"{self._namespace}/{TEMPLATE}"
@@ -231,7 +215,6 @@ class KubeJobs:
                 )
             secret = f"{self._name(key)}-{secrets.token_hex(4)}"
             job = self._api.create(self._path("jobs"), self._job(key, access, template, secret))
-            self._waiting.pop(key, None)
             self._seen[key] = _Seen(job["metadata"]["uid"])
             file = Job(request=request, access=access).model_dump_json().encode()
             try:
@@ -243,7 +226,8 @@ class KubeJobs:
 
     def forget(self, key: Key) -> None:
         """As `Jobs.forget`; also for a deleted object."""
-        self._waiting.pop(key, None)
+        with self._lock:
+            self._slots.leave(key)
         self._end(key)
         self._seen.pop(key, None)
 
@@ -322,16 +306,12 @@ class KubeJobs:
         is_first = True
         while not self._closed.wait(WATCH_SECONDS):
             seen = {key: each.uid for key, each in self._seen.copy().items() if isinstance(each.answer, JobRunning)}
-            if not seen and not self._waiting and not is_first:
+            if not seen and not self._slots.waiting and not is_first:
                 continue
             try:
                 with self._lock:
                     jobs = self._unfinished()
-                    notified = first_in_line(
-                        self._kind.name, self._slots, _running(jobs), self._waiting.copy(), attrgetter("namespace")
-                    )
-                    for each in notified:  # only once: if it has other problems, the slot is for somebody else
-                        self._waiting.pop(each, None)
+                    notified = self._slots.offer(_running(jobs))
             except CinderbankError as error:
                 log.debug("cannot list Jobs: %s", error.message)
                 continue
@@ -354,8 +334,7 @@ class KubeJobs:
         return path.replace("/api/v1/", "/apis/batch/v1/", 1) if plural == "jobs" else path
 
 
-def _running(jobs: list[Raw]) -> list[tuple[str, list[str]]]:
-    """Return the namespace and `JobAccess.places` of each."""
+def _running(jobs: list[Raw]) -> Running:
     found = [job["metadata"] for job in jobs]
     return [(each["labels"].get(NAMESPACE_LABEL), each.get("annotations", {}).get(BANKS, "").split()) for each in found]
 
@@ -414,10 +393,6 @@ def _state(pod: Raw | None) -> Raw:
 def _condition(raw: Mapping[str, Any] | None, kind: str, status: str = "True") -> Raw | None:
     conditions = (raw or {}).get("status", {}).get("conditions") or ()
     return next((each for each in conditions if each["type"] == kind and each["status"] == status), None)
-
-
-def _has_died(facts: Any, kind: Kind) -> bool:
-    return isinstance(facts, JobFailed) and facts.reason == kind.reason("{}Died")
 
 
 def _lost(message: str) -> JobFailed:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 from urllib.parse import quote
 
@@ -98,11 +99,8 @@ HEADER = """\
 
 def render_all() -> dict[str, str]:
     """Returns the YAML text of every CRD by file name."""
-    return {f"{each.crd_name}.yaml": HEADER + render_yaml(crd(each)) for each in RESOURCES}
-
-
-def render_yaml(document: dict[str, Any]) -> str:
-    return yaml.dump(document, Dumper=_Plain, sort_keys=False, width=100, allow_unicode=True, explicit_start=True)
+    dump = partial(yaml.dump, Dumper=_Plain, sort_keys=False, width=100, allow_unicode=True, explicit_start=True)
+    return {f"{each.crd_name}.yaml": f"{HEADER}{dump(crd(each))}" for each in RESOURCES}
 
 
 class _Plain(yaml.SafeDumper):
@@ -135,7 +133,7 @@ def crd(resource: Resource) -> dict[str, Any]:
                 "kind": resource.kind,
                 "listKind": f"{resource.kind}List",
                 "plural": resource.plural,
-                "singular": resource.singular,
+                "singular": resource.kind.lower(),
                 "shortNames": [resource.short_name],
                 # Without the category: a thousand RecoveryPoints would hide the rest of `kubectl get cinderbank`.
                 **({"categories": [CATEGORY]} if resource.watched else {}),

@@ -1,4 +1,4 @@
-"""The work queue: which custom resources are due, and the threads that reconcile them.
+"""The work queue: which custom resources are due, the threads that reconcile them, and the order of backups.
 
 Guarantees: a key is never processed twice at the same time. A key that is added while it is processed is processed
 again. Of several due times the earliest counts, and no request is dropped. Namespaces take turns, however many keys each
@@ -8,16 +8,19 @@ has, and none can hold all threads (`may_take`).
 from __future__ import annotations
 
 import heapq
+import itertools
 import logging
 import random
 import threading
 import time
+from bisect import bisect_left, insort
 from collections import Counter
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass
-from typing import Generic, TypeGuard, TypeVar
+from typing import Generic, NamedTuple, TypeGuard, TypeVar
 
-from cinderbank.errors import CinderbankError, Conflict, SourceGone
+from cinderbank.errors import CinderbankError, Conflict, SourceGone, Unavailable
+from cinderbank.jobs.job import TRANSFER, no_slot
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.inventory import Key, Raw
 from cinderbank.kube.kinds import object_path
@@ -31,6 +34,8 @@ FIRST_RETRY_SECONDS = 1.0
 LONGEST_RETRY_SECONDS = 300.0
 CONFLICT_SECONDS = 0.5
 """Delay after a Conflict: somebody else changed the object, so it is read again without the back-off of an error."""
+CURRENT_POSITIONS = 5
+"""So many waiting objects show each change of their position. Each costs a status write whenever the line moves."""
 
 Work = Callable[[Key, Raw], float | None]
 """Reconciles an object. Gets its key and the object; returns the seconds until the next tick, or None if only a change
@@ -243,6 +248,69 @@ class Workers(Generic[K]):
                 log.exception("unexpected error on %s, next try in %.0f s", key, delay)
             else:
                 self._queue.done(key, after_seconds)
+
+
+class Turns:
+    """The order in which backups and restores begin to create resources in a cloud. Thread-safe.
+
+    Objects of one kind and namespace that name the same credentials and bank form a line, oldest first. So a cloud or a
+    bank that is down delays only those that need it. After a restart the lines are rebuilt from the statuses.
+    """
+
+    def __init__(self, slots: int, wake: Callable[[Key], None]) -> None:
+        self._slots = slots
+        self._wake = wake
+        self._lines: dict[Hashable, list[_Place]] = {}
+        self._places: dict[Key, _Place] = {}
+        self._arrivals = itertools.count()
+        self._lock = threading.RLock()
+
+    def enter(self, key: Key, raw: Raw, *, has_turn: bool = False) -> None:
+        """Puts an object into its line. One that is there keeps its position, or its turn."""
+        spec = raw["spec"]
+        bank = spec["source"].get("bank", spec).get("bankRef")
+        name = key.kind, key.namespace, repr((spec["cloudCredentialsRef"], bank))
+        with self._lock:
+            if (old := self._places.get(key)) is not None:
+                if not (has_turn and old.waits):
+                    return
+                self._remove(old)
+            created = raw["metadata"].get("creationTimestamp", "")
+            place = self._places[key] = _Place(not has_turn, created, next(self._arrivals), key, name)
+            insort(self._lines.setdefault(name, []), place)
+
+    def take(self, key: Key, raw: Raw, at_once: int) -> Unavailable | None:
+        """Returns why the object must wait. None: it has its turn, until `leave`."""
+        with self._lock:
+            self.enter(key, raw)
+            place = self._places[key]
+            position = bisect_left(self._lines[place.line], place) + 1 - at_once
+            if place.waits and position > 0:
+                return no_slot(TRANSFER, position, f"{at_once} run at once; nothing is created in the cloud meanwhile")
+            self.enter(key, raw, has_turn=True)
+            return None
+
+    def leave(self, key: Key) -> None:
+        """Takes an object out of its line, and wakes the next ones."""
+        with self._lock:
+            if key in self._places:
+                for each in self._remove(self._places.pop(key))[: self._slots + CURRENT_POSITIONS]:
+                    if each.waits:
+                        self._wake(each.key)
+
+    def _remove(self, place: _Place) -> list[_Place]:
+        """Returns the rest of its line."""
+        line = self._lines[place.line]
+        del line[bisect_left(line, place)]
+        return line or self._lines.pop(place.line)
+
+
+class _Place(NamedTuple):
+    waits: bool
+    created: str
+    arrival: int
+    key: Key
+    line: Hashable
 
 
 def reconcile(key: Key, api: KubeApi, works: Mapping[str, Work], on_gone: Callable[[Key], None]) -> float | None:

@@ -17,7 +17,6 @@ import time
 import uuid
 from collections import OrderedDict, deque
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
@@ -42,12 +41,6 @@ an object that is too large."""
 _REFUSED = re.compile("webhook|too large")
 """In a 500: a webhook does not answer, or etcd refuses the size."""
 REFUSED_AGAIN = Curve(5, 300)
-
-
-@dataclass(frozen=True, slots=True)
-class _Written:
-    at: float
-    percent: float
 
 
 def apply_status(api: KubeApi, target: Mapping[str, Any], status: Mapping[str, Any]) -> dict[str, Any]:
@@ -77,7 +70,8 @@ class StatusWriter:
         self._events = events
         self._count = count
         self._clock = clock
-        self._written: dict[str, _Written] = {}
+        self._written: dict[str, float] = {}
+        """When the status of an object was last written, by uid."""
         self._refused: dict[str, int] = {}
         """How often in a row the status of an object was refused, by uid."""
         self._lock = threading.Lock()
@@ -106,8 +100,8 @@ class StatusWriter:
             last = self._written.get(target["metadata"]["uid"])
         if last is None:
             return True
-        seconds = self._clock() - last.at
-        return seconds >= 30 or (seconds >= 10 and _percent(status) - last.percent >= 1)
+        seconds = self._clock() - last
+        return seconds >= 30 or (seconds >= 10 and _percent(status) - _percent(target["status"]) >= 1)
 
     def write_now(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
         """Writes the status. It is durable when this returns. Raises Unavailable (StatusRefused) if the API server refuses
@@ -124,7 +118,7 @@ class StatusWriter:
                 raise
             raise self._refusal(target, error) from error
         with self._lock:
-            self._written[target["metadata"]["uid"]] = _Written(self._clock(), _percent(status))
+            self._written[target["metadata"]["uid"]] = self._clock()
             self._refused.pop(target["metadata"]["uid"], None)
         self._count("written")
         return answer
@@ -202,8 +196,7 @@ class KubeRecords:
         tests = [
             {"op": "test", "path": f"/metadata/{key}", "value": metadata[key]} for key in ("uid", "resourceVersion")
         ]
-        answer = self._api.json_patch(path, [*tests, *operations], FIELD_MANAGER)
-        self._target = answer
+        self._target = self._api.json_patch(path, [*tests, *operations], FIELD_MANAGER)
 
 
 def _without_progress(status: Mapping[str, Any]) -> dict[str, Any]:

@@ -29,18 +29,19 @@ from cinderbank.errors import (
 from cinderbank.facts import BackupId, Named, VolumeId
 from cinderbank.kube.claims import KubeClaims
 from cinderbank.kube.client import is_torn_down
-from cinderbank.kube.context import Cloud, Context, OpenBank, claims_refusal
+from cinderbank.kube.context import Cloud, Context, OpenBank, claims_refusal, sharing_transfers
 from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, Key, Raw
 from cinderbank.kube.kinds import object_path
 from cinderbank.kube.left import PATIENCE
 from cinderbank.kube.queue import LONGEST_RETRY_SECONDS
 from cinderbank.kube.records import KubeRecords
-from cinderbank.metrics import Metrics
 from cinderbank.restore.api import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreRequest
 from cinderbank.restore.tick import RESTORE
+from cinderbank.runs import intents
+from cinderbank.runs.failure import NO_TRANSFER_SLOT
 from cinderbank.runs.model import FINALIZER
-from cinderbank.runs.record import Identity, M, Memory, Phase, Record
+from cinderbank.runs.record import Identity, LastError, M, Memory, Phase, Record
 from cinderbank.runs.status import RunStatus
 from cinderbank.runs.steps import Idle, Offline, Records, TickContext
 from cinderbank.runs.tick import Kind, TickResult, tick, tick_blocked
@@ -48,6 +49,8 @@ from cinderbank.runs.tick import Kind, TickResult, tick, tick_blocked
 log = logging.getLogger(__name__)
 
 SILENT_STEPS = frozenset({"", "Wait", "Idle"})
+CLEAN_UP_TURN = timedelta(minutes=5)
+"""A clean-up that takes longer does not delay the next backup any more."""
 
 
 class Reconciler(ABC):
@@ -59,8 +62,8 @@ class Reconciler(ABC):
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._meter = TickMeter(context.metrics)
         # A key is never worked on by two threads at once, so what is kept by uid needs no lock.
+        self._processed: dict[str, int] = {}
         self._reached: set[str] = set()
         """The objects whose cloud and bank could be opened at the last tick."""
         self._opened: dict[str, tuple[Cloud, OpenBank]] = {}
@@ -68,8 +71,32 @@ class Reconciler(ABC):
 
     def forget(self, key: Key) -> None:
         self._opened.pop(key.uid, None)
-        self._meter.forget(key)
+        self._processed.pop(key.uid, None)
         self._reached.discard(key.uid)
+        self._context.turns.leave(key)
+
+    def see(self, key: Key, raw: Raw) -> None:
+        """Puts a new object into its line before any tick, so that the order does not depend on which tick is first."""
+        with suppress(InvalidSpec):  # its tick reports that
+            self.spec.read(raw.get("spec"), "spec")
+            memory = self.status.remembered(raw.get("status"))
+            self._line_up(key, raw, memory, memory.last_error if memory.failures else None)
+
+    def _line_up(self, key: Key, raw: Raw, memory: Memory, error: CinderbankError | LastError | None) -> None:
+        """A backup keeps its turn while it has resources in the cloud, a restore until Cinder creates its volume. Any
+        other object lets the next one pass while it has an error."""
+        outcome, has_created = memory.outcome, intents.has_created(memory)
+        stays = error is None or error.reason in (NO_TRANSFER_SLOT, Conflict.default_reason)
+        if key.kind != VOLUME_BACKUP:
+            stays = stays and outcome is None and not intents.made_something(memory, intents.VOLUME)
+        elif outcome is not None:
+            stays = has_created and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEAN_UP_TURN
+        else:
+            stays = stays or has_created
+        if stays:
+            self._context.turns.enter(key, raw, has_turn=has_created)
+        else:
+            self._context.turns.leave(key)
 
     @abstractmethod
     def named(self, namespace: str, spec: Any, memory: Any) -> Named:
@@ -87,7 +114,7 @@ class Reconciler(ABC):
         started_at = time.monotonic()
         identity = identity_of(raw)
         if identity.deleting and not identity.has_finalizer:
-            self._reached.discard(key.uid)
+            self.forget(key)
             return None
         with suppress(Forbidden):  # whoever may not read the namespace goes on
             if identity.deleting and self._is_torn_down(key, raw, PATIENCE):
@@ -106,28 +133,29 @@ class Reconciler(ABC):
         records = self.records(key, raw)
         named = Named(memory.backup_id or BackupId(""), "")
         if not identity.deleting and self._rests(raw, Record(identity, request(), memory)):
-            self._reached.discard(key.uid)
-            self._opened.pop(key.uid, None)
+            self.forget(key)
             return None
         try:
             named = self.named(key.namespace, spec, memory)
             is_ending = identity.deleting and (memory.outcome is None or not memory.outcome.final)
-            world = self._world(key, spec, named.bank_name, records, is_ending)
+            world = self._world(key, raw, spec, named.bank_name, records, is_ending)
         except CinderbankError as error:
             self._reached.discard(key.uid)
             offline = Offline(records, self._context.clock)
             result = tick_blocked(self.kind, Record(identity, request(), memory), offline, error)
-            self._meter.record(key, memory, result, started_at)
+            self._line_up(key, raw, result.memory, error)
+            self._measure(key, memory, result, started_at)
             return blocked_seconds(result, self._context.retry_seconds)
         memory = replace(memory, project=memory.project or world.project)
         record = Record(identity, request(), self._resumed(key, memory))
         result = tick(self.kind, record, world)
         after = result.memory.last_error
+        self._line_up(key, raw, result.memory, result.error or (after if result.memory.failures else None))
         refused = after is not None and after != memory.last_error and after.reason == AuthRefused.default_reason
         if refused and result.step == "ForgetTransfer":
-            credentials = spec.cloud_credentials_ref
-            self._context.clouds.log_in_anew(key.namespace, credentials.secret_name, credentials.cloud_name)
-        self._meter.record(key, memory, result, started_at)
+            # A job could not log in. Without its token the operator logs in again, under the limits of LogIns.
+            self._opened[key.uid][0].connection.session.invalidate()
+        self._measure(key, memory, result, started_at)
         return next_seconds(result)
 
     def _resumed(self, key: Key, memory: M) -> M:
@@ -165,7 +193,7 @@ class Reconciler(ABC):
             now=context.clock.now,
         )
 
-    def _world(self, key: Key, spec: Any, bank_name: str, records: Records, is_ending: bool) -> TickContext:
+    def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, is_ending: bool) -> TickContext:
         """Opens the cloud and the bank. Raises CinderbankError with a reason if something is missing. An unfinished run
         that ends because it was deleted is cleaned up with what it had opened before."""
         context, credentials = self._context, spec.cloud_credentials_ref
@@ -190,7 +218,59 @@ class Reconciler(ABC):
             claims=KubeClaims(context.api, key.namespace, refusal),
             key_manager=cloud.key_manager,
             project=cloud.project,
+            take_turn=lambda: context.turns.take(key, raw, sharing_transfers(bank.spec.limits, context.transfer_slots)),
         )
+
+    def _measure(self, key: Key, before: Memory, result: TickResult, started_at: float) -> None:
+        """Turns the result of a tick into counts and a log line."""
+        seconds = time.monotonic() - started_at
+        error = result.error
+        outcome = "ok" if error is None else "failed" if isinstance(error, Permanent) else "retryable"
+        self._context.metrics.ticks.labels(key.kind, outcome).inc()
+        self._context.metrics.tick_seconds.labels(key.kind).observe(seconds)
+        if error is not None and not isinstance(error, Conflict):
+            self._context.metrics.error(error.reason)
+        self._count_bytes(key, result)
+        after = result.memory
+        if before.completed_at is None and after.completed_at is not None:
+            self._processed.pop(key.uid, None)
+            if after.outcome is not None:
+                started = after.started_at or after.completed_at
+                length = (after.completed_at - started).total_seconds()
+                self._context.metrics.durations[key.kind].labels(after.outcome.phase.value).observe(length)
+        self._log(before, result, seconds)
+
+    def _count_bytes(self, key: Key, result: TickResult) -> None:
+        progress = result.report.progress
+        if progress is None:
+            return
+        known = self._processed.get(key.uid, 0)
+        self._processed[key.uid] = progress.bytes_processed
+        # a new attempt starts at 0 again, and its bytes count again
+        grown = progress.bytes_processed - (known if progress.bytes_processed >= known else 0)
+        if grown:
+            self._context.metrics.bytes.labels("backup" if key.kind == VOLUME_BACKUP else "restore").inc(grown)
+
+    def _log(self, before: Memory, result: TickResult, seconds: float) -> None:
+        fields = {
+            "backupID": result.memory.backup_id or "",
+            "step": result.step,
+            "phase": result.report.phase.value,
+            "seconds": f"{seconds:.3f}",
+        }
+        extra = {"fields": {name: value for name, value in fields.items() if value}}
+        if isinstance(result.error, Conflict):  # somebody else changed the object: the next tick reads it again
+            log.debug("%s: %s", result.step, result.error.message, extra=extra)
+        elif result.error is not None:
+            extra["fields"]["reason"] = result.error.reason
+            # the same error of a thousand objects every minute would hide new ones
+            is_repeated = before.last_error is not None and before.last_error.message == result.error.message
+            level = logging.DEBUG if is_repeated or result.error.reason == NO_TRANSFER_SLOT else logging.WARNING
+            log.log(level, "%s: %s", result.step or "blocked", result.error.message, extra=extra)
+        elif result.step in SILENT_STEPS:
+            log.debug("%s", result.step or "nothing to do", extra=extra)
+        else:
+            log.info("%s", result.step, extra=extra)
 
 
 class BackupReconciler(Reconciler):
@@ -250,66 +330,6 @@ class RestoreReconciler(Reconciler):
             log.warning("the namespace or the CRD is being deleted: the restored volume is kept")
             return replace(request, on_delete=OnDelete.DETACH)
         return request
-
-
-class TickMeter:
-    """Turns the results of ticks into log lines and counts."""
-
-    def __init__(self, metrics: Metrics) -> None:
-        self._metrics = metrics
-        self._processed: dict[str, int] = {}
-
-    def record(self, key: Key, before: Memory, result: TickResult, started_at: float) -> None:
-        seconds = time.monotonic() - started_at
-        error = result.error
-        outcome = "ok" if error is None else "failed" if isinstance(error, Permanent) else "retryable"
-        self._metrics.ticked(key.kind, outcome, seconds)
-        if error is not None and not isinstance(error, Conflict):
-            self._metrics.error(error.reason)
-        self._count_bytes(key, result)
-        after = result.memory
-        if before.completed_at is None and after.completed_at is not None:
-            self.forget(key)
-            if after.outcome is not None:
-                started = after.started_at or after.completed_at
-                length = (after.completed_at - started).total_seconds()
-                self._metrics.ended(key.kind, after.outcome.phase.value, length)
-        self._log(before, result, seconds)
-
-    def _count_bytes(self, key: Key, result: TickResult) -> None:
-        progress = result.report.progress
-        if progress is None:
-            return
-        known = self._processed.get(key.uid, 0)
-        self._processed[key.uid] = progress.bytes_processed
-        # a new attempt starts at 0 again, and its bytes count again
-        grown = progress.bytes_processed - (known if progress.bytes_processed >= known else 0)
-        if grown:
-            self._metrics.moved("backup" if key.kind == VOLUME_BACKUP else "restore", grown)
-
-    def forget(self, key: Key) -> None:
-        self._processed.pop(key.uid, None)
-
-    def _log(self, before: Memory, result: TickResult, seconds: float) -> None:
-        fields = {
-            "backupID": result.memory.backup_id or "",
-            "step": result.step,
-            "phase": result.report.phase.value,
-            "seconds": f"{seconds:.3f}",
-        }
-        extra = {"fields": {name: value for name, value in fields.items() if value}}
-        if isinstance(result.error, Conflict):  # somebody else changed the object: the next tick reads it again
-            log.debug("%s: %s", result.step, result.error.message, extra=extra)
-        elif result.error is not None:
-            extra["fields"]["reason"] = result.error.reason
-            # the same error of a thousand objects every minute would hide new ones
-            is_repeated = before.last_error is not None and before.last_error.message == result.error.message
-            level = logging.DEBUG if is_repeated else logging.WARNING
-            log.log(level, "%s: %s", result.step or "blocked", result.error.message, extra=extra)
-        elif result.step in SILENT_STEPS:
-            log.debug("%s", result.step or "nothing to do", extra=extra)
-        else:
-            log.info("%s", result.step, extra=extra)
 
 
 def identity_of(raw: Mapping[str, Any]) -> Identity:

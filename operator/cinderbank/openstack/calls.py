@@ -214,9 +214,13 @@ def _unanswered(exc: Exception, call: Call) -> CinderbankError:
             f"{call}: its certificate is not trusted; add the CA to the Secret under the key `cacert`: {tidy(str(exc))}",
             reason=TLS_NOT_TRUSTED,
         )
+    # The text of the operating system, such as "Connection refused", without those of three libraries around it.
+    why = next((link.strerror for link in chain if isinstance(link, OSError) and isinstance(link.errno, int)), None)
+    pool = next((link.pool for link in chain if isinstance(link, urllib3.exceptions.MaxRetryError)), None)
+    text = tidy(f"no connection to {pool.host}:{pool.port}: {why}" if why and pool else str(exc))
     if call.makes and not any(isinstance(link, _NEVER_SENT) for link in chain):
-        return OutcomeUnknown(f"{call}: the request was sent, but no answer came: {tidy(str(exc))}")
-    return Unavailable(f"{call}: {tidy(str(exc))}")
+        return OutcomeUnknown(f"{call}: the request was sent, but no answer came: {text}")
+    return Unavailable(f"{call}: {text}")
 
 
 def _chain(exc: BaseException) -> Iterator[BaseException]:
@@ -320,21 +324,17 @@ def uuid(text: str, what: str) -> str:
 
 def read(proxy: Proxy, path: str, call: Call, **options: Any) -> dict[str, Any]:
     """Send a GET. `options` are `params` and `microversion`."""
-    return _body(_got(proxy, path, call, **options), call)
-
-
-def _got(proxy: Proxy, path: str, call: Call, **options: Any) -> requests.Response:
-    response = _get(proxy, path, call, **options)
-    if response.status_code != 200:
-        raise refusal(response, call)
-    return response
+    return _body(_get(proxy, path, call, **options), call)
 
 
 def _get(proxy: Proxy, path: str, call: Call, **options: Any) -> requests.Response:
     """Retried once if the connection fails, but not after a 503: keystoneauth would sleep for as long as Retry-After
-    says, and block the thread."""
+    says, and block the thread. The caller checks the status of a streamed answer."""
     retries = {"connect_retries": 1, "connect_retry_delay": 0.2, "status_code_retries": 0}
-    return _request(proxy, "GET", path, call, **retries, **options)
+    response = _request(proxy, "GET", path, call, **retries, **options)
+    if response.status_code != 200 and not options.get("stream"):
+        raise refusal(response, call)
+    return response
 
 
 def pages(
@@ -351,7 +351,7 @@ def pages(
     left_bytes = LISTING_LIMIT_BYTES
     for _ in range(PAGES_LIMIT):
         asked = dict(params) | ({"marker": marker} if marker else {})
-        response = _got(proxy, path, call, params=asked, microversion=microversion)
+        response = _get(proxy, path, call, params=asked, microversion=microversion)
         left_bytes -= len(response.content)
         if left_bytes < 0:
             raise unexpected(call, f"the list is longer than {LISTING_LIMIT_BYTES} bytes")
@@ -401,7 +401,9 @@ def write(
     """Send a POST or DELETE once. The answer has one of the expected statuses. With `quotes_us` an error repeats only
     the status of the answer, because `json` contains a secret."""
     if call.makes:
-        _have_token(proxy, call)
+        # Get a token first. Otherwise a Keystone that does not answer would look like a create whose answer was lost.
+        with mapped(Call("log in to", f"the cloud to {call.verb} {call.resource}")):
+            proxy.session.get_token()
     response = _request(
         proxy,
         method,
@@ -429,12 +431,6 @@ def made(response: requests.Response, call: Call, parse: Callable[[Any], Facts])
 def unexpected(call: Call, what: str) -> Unavailable:
     """The error for a valid HTTP answer that does not match the API reference."""
     return Unavailable(f"{call}: unexpected answer: {what}", reason=UNEXPECTED_ANSWER)
-
-
-def _have_token(proxy: Proxy, call: Call) -> None:
-    """Get a token first. Otherwise a Keystone that does not answer would look like a create whose answer was lost."""
-    with mapped(Call("log in to", f"the cloud to {call.verb} {call.resource}")):
-        proxy.session.get_token()
 
 
 def _request(proxy: Proxy, method: str, path: str, call: Call, **kwargs: Any) -> requests.Response:

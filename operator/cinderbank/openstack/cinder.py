@@ -7,6 +7,7 @@ uses all_tenants.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import chain
 from sys import getsizeof
@@ -328,10 +329,8 @@ class OpenStackCinder:
     def _delete(self, path: str, resource: str) -> None:
         """Cinder answers 400 if a status, a snapshot or a clone prevents the delete: Conflict."""
         call = Call("delete", resource, bad_request=Conflict)
-        try:
+        with suppress(SourceGone):
             write(self._cinder, "DELETE", path, call, expected=(202, 204))
-        except SourceGone:
-            return
 
 
 def _metadata(item: object, call: Call) -> dict[str, str]:

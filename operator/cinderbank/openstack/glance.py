@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from typing import Any
 
 from openstack.connection import Connection
@@ -88,10 +88,8 @@ class OpenStackGlance:
     def delete_image(self, image_id: ImageId) -> None:
         call = Call("delete", f"image {image_id}")
         path = f"/images/{uuid(image_id, 'image')}"
-        try:
+        with suppress(SourceGone):
             write(self._image, "DELETE", path, call, expected=(204,))
-        except SourceGone:
-            return
 
     @contextmanager
     def download(self, image_id: ImageId, size_bytes: int, block_bytes: int = BLOCK_BYTES) -> Iterator[Iterator[bytes]]:

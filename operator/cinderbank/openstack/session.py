@@ -4,7 +4,7 @@ clouds.yaml belongs to a project and is not trusted; the process belongs to the 
 used: it also reads OS_* variables, /etc/openstack, secure.yaml and vendor profiles, and it imports any module that a
 `vendor_hook` names.
 
-The file is read as text (`project_id: 0123` stays as it is). YAML aliases are refused, because a few lines of them can
+The file is read as text (`project_id: 0123` stays as it is). YAML aliases are limited, because a few lines of them can
 expand to gigabytes. Only the keys in this module are used: no profile is looked up, no file of this machine is opened,
 and no plugin is loaded that prompts, runs programs or reads files.
 """
@@ -26,6 +26,7 @@ from typing import Annotated, Any, Literal, get_args
 from urllib.parse import urljoin, urlsplit
 
 import requests
+import urllib3.exceptions
 import yaml
 from keystoneauth1 import exceptions as keystone_exceptions
 from keystoneauth1 import loading
@@ -37,8 +38,10 @@ from openstack.config.cloud_region import CloudRegion
 from openstack.config.defaults import get_defaults
 from openstack.connection import Connection as Connection
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
+from requests.exceptions import ContentDecodingError
 
 from cinderbank.errors import AuthRefused, InvalidSpec, naming
+from cinderbank.facts import MIB
 from cinderbank.network import AddressDenied, checked
 from cinderbank.openstack.calls import Call, mapped, translated
 from cinderbank.process import Cache
@@ -301,7 +304,6 @@ def _needed(cloud: Cloud) -> tuple[str, ...]:
 ANSWER_LIMIT_BYTES = 16 << 20
 """No answer that is read into memory may be larger. A page of 1000 volumes has about 3 MiB."""
 
-MIB = 1 << 20
 PARSED_LIMIT_BYTES = 160 * MIB
 """The most memory that one answer may take as Python objects. 16 MiB of `"a":"b",` would take 400 MiB."""
 
@@ -315,6 +317,8 @@ ITEM_BYTES = 240
 """The memory of the most costly thing behind one `[`, `{` or `,`: an object with one key, or a key and its text."""
 
 CONNECT_SECONDS = 10.0
+BODY_SECONDS = 120.0
+"""For the whole body of an answer. The timeout of a socket starts again with every byte."""
 
 Paced = Callable[[str, Callable[[], requests.Response]], requests.Response]
 """Gets a URL and the function that sends the request there, and calls it when it is time."""
@@ -415,7 +419,7 @@ def connect(
     session.timeout = (CONNECT_SECONDS, read_seconds)  # type: ignore[assignment]
     _keep_bodies_out_of_logs()
     connection = Connection(config=_region(cloud, session), strict_proxies=True)
-    where = f"cloud {cloud.name} at {cloud.auth_url}"
+    where = f"cloud {cloud.name} at {cloud.auth_url} (auth.auth_url of clouds.yaml)"
     with mapped(Call("log in to", where, bad_request=InvalidSpec, not_found=AuthRefused)):
         session.get_token()
         _check_catalogue(cloud, session)
@@ -480,22 +484,26 @@ class _BoundedAdapter(keystone_session.TCPKeepAliveAdapter):
         _refuse_redirect(response)
         if kwargs.get("stream") or (args and args[0]):
             return response
-        body = bytearray()
-        for block in response.iter_content(1 << 16):
+        with response:
+            response._content = _limited_body(response)
+        return response
+
+
+def _limited_body(response: requests.Response) -> bytes:
+    """As Response.content, but with limits for length, time and memory."""
+    body, deadline = bytearray(), time.monotonic() + BODY_SECONDS
+    try:
+        while block := response.raw.read1(1 << 16, decode_content=True):
             body += block
             if len(body) > ANSWER_LIMIT_BYTES:
-                response.close()
-                raise requests.exceptions.ContentDecodingError(
-                    f"the answer is longer than {ANSWER_LIMIT_BYTES} bytes", request=request
-                )
-        if not _LARGE.has_room(response, parsed_bytes(body)):
-            response.close()
-            raise requests.exceptions.ContentDecodingError(
-                "the answer would take too much memory, by itself or beside others of its kind", request=request
-            )
-        # As Response.content does, but limited.
-        response._content = bytes(body)
-        return response
+                raise ContentDecodingError(f"the answer is longer than {ANSWER_LIMIT_BYTES} bytes")
+            if time.monotonic() > deadline:
+                raise ContentDecodingError(f"the answer has not ended after {BODY_SECONDS:.0f} s")
+    except urllib3.exceptions.HTTPError as error:
+        raise requests.exceptions.ConnectionError(error) from error
+    if not _LARGE.has_room(response, parsed_bytes(body)):
+        raise ContentDecodingError("the answer would take too much memory, by itself or beside others of its kind")
+    return bytes(body)
 
 
 def _refuse_redirect(response: requests.Response) -> None:

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from dataclasses import fields
 from datetime import timedelta
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 from pydantic import Field, create_model
 
 from cinderbank.backup.api import VolumeBackupSpec
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import VolumeId
 from cinderbank.policy import retention as rules_of_retention
 from cinderbank.policy.retention import Why
 from cinderbank.policy.schedule import RunMemory, RunRules, jitter_of, read_timetable
@@ -234,9 +233,6 @@ class Template(ApiModel):
     """Labels for the VolumeBackups."""
     spec: TemplateSpec
     """Spec of the VolumeBackups, without source, cancel and hold. A change applies to new VolumeBackups."""
-
-    def to_spec(self, volume_id: VolumeId) -> dict[str, Any]:
-        return {"source": {"volumeID": volume_id}, **self.spec.dump()}
 
     def to_labels(self) -> dict[str, str]:
         """Returns the labels of the template. Drops labels that are not allowed, in case the policy was stored without

@@ -9,10 +9,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, Generic, TypeVar
 
+from cinderbank.bank.bank import StoredBank
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone
 from cinderbank.facts import NOT_ENCRYPTED, BackupId, VolumeFacts, VolumeId
-from cinderbank.kube.claims import csi_of
-from cinderbank.kube.context import Context, OpenBank
+from cinderbank.kube.claims import persistent_volume_facts
+from cinderbank.kube.context import Context
 from cinderbank.kube.inventory import (
     VOLUME_BACKUP,
     VOLUME_BACKUP_POLICY,
@@ -138,9 +139,11 @@ class PolicyObjects:
                 if state in known:
                     behind[state] = known[state]
                 elif (volume := self._bound_to(claim)) is not None:
-                    found = _volume_id(volume, claim)
-                    if found is not None or csi_of(volume).get("driver") != CSI_DRIVER:
-                        behind[state] = found
+                    found = persistent_volume_facts(volume)
+                    if found.driver != CSI_DRIVER:
+                        behind[state] = None
+                    elif found.claim_uid == claim["metadata"]["uid"] and found.volume_handle:
+                        behind[state] = VolumeId(found.volume_handle)
             volumes = frozenset(each for each in behind.values() if each is not None)
             return _Claims(behind, Claimed(volumes, cut))
 
@@ -196,7 +199,7 @@ class PolicyObjects:
             stored = child.stored
             whole = stored is not None and stored not in damaged[child.bank]
             if whole and stored is not None and proven.get(child.volume_id, 0) < min_good:
-                whole = holds_backup(banks[child.bank], *stored)
+                whole = holds_backup(banks[child.bank].bank, *stored)
                 proven[child.volume_id] = proven.get(child.volume_id, 0) + whole
             if not whole:
                 found[child.name] = replace(child, state=ChildState.LOST)
@@ -220,7 +223,8 @@ class PolicyObjects:
         if run.trigger:
             others = {**others, TRIGGER_LABEL: trigger_digest(run.trigger)}
         labels = labels_of(key.name, volume_id, run.at)
-        self._create(VOLUME_BACKUP, key, name, others, labels, spec.template.to_spec(volume_id))
+        body = {"source": {"volumeID": volume_id}, **spec.template.spec.dump()}
+        self._create(VOLUME_BACKUP, key, name, others, labels, body)
 
     def _create(
         self,
@@ -321,23 +325,13 @@ class PolicyObjects:
             self._api.delete(object_path(VOLUME_RESTORE, namespace, name), uid)
 
 
-def holds_backup(opened: OpenBank, site: str, backup_id: BackupId) -> bool:
+def holds_backup(bank: StoredBank, site: str, backup_id: BackupId) -> bool:
     """True if the bank has this backup: sealed, with the manifest that the seal names, ours, and not deleted. Raises
     CinderbankError if its manifest cannot be read here."""
-    facts = opened.bank.observe(site, backup_id)
+    facts = bank.observe(site, backup_id)
     if facts.unreadable is not None and not facts.has_tombstone:
         raise facts.unreadable
     # If the bank accepts plain backups, those from before it got its key count as well.
-    is_older = opened.accepts_plain and facts.not_ours_reason == NOT_ENCRYPTED
+    is_older = bank.accepts_plain and facts.not_ours_reason == NOT_ENCRYPTED
     is_ours = not facts.not_ours or is_older
     return facts.sealed and facts.manifest and not facts.has_tombstone and is_ours
-
-
-def _volume_id(volume: Mapping[str, Any], claim: Mapping[str, Any]) -> VolumeId | None:
-    """Returns the Cinder volume of a PersistentVolume; None if it has another driver or is bound to another claim."""
-    csi = csi_of(volume)
-    bound_to = ((volume.get("spec") or {}).get("claimRef") or {}).get("uid")
-    if bound_to != claim["metadata"]["uid"] or csi.get("driver") != CSI_DRIVER:
-        return None
-    handle = csi.get("volumeHandle")
-    return VolumeId(handle.lower()) if isinstance(handle, str) else None

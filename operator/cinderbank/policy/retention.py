@@ -76,10 +76,6 @@ class Retention:
     max_deletes_per_run: int | None = None
     """None: twice the number of volumes, at least LEAST_DELETES_PER_RUN."""
 
-    @property
-    def has_rule(self) -> bool:
-        return any(number > 0 for number in self.keep.values())
-
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
@@ -153,7 +149,7 @@ def _keep_reasons(retention: Retention, good: list[Child], zone: ZoneInfo) -> di
     for number, child in enumerate(good):
         if child.hold:
             reasons[child.name].append(Why.HELD)
-        if not retention.has_rule:
+        if not any(retention.keep.values()):
             reasons[child.name].append(Why.NO_RULE)
         elif number < retention.min_good:
             reasons[child.name].append(Why.MIN_GOOD)

@@ -152,6 +152,8 @@ class Child:
     """For a drill that has ended or cannot continue: the reason of its condition Ready."""
     trigger: str = ""
     """Value of TRIGGER_LABEL; empty for a scheduled run."""
+    no_status_since: datetime | None = None
+    """When it was created, as long as the operator has never written its status."""
 
 
 def run_label(at: datetime) -> str:

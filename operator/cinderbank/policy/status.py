@@ -10,7 +10,7 @@ from cinderbank import facts
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.kube.context import merged
-from cinderbank.kube.inventory import Key, Raw
+from cinderbank.kube.inventory import Key, Project, Raw
 from cinderbank.policy.api import (
     MAX_LISTED,
     Judgement,
@@ -24,7 +24,7 @@ from cinderbank.policy.retention import RpoVerdict, Verdict, Why, judge_rpo
 from cinderbank.policy.schedule import RunMemory
 from cinderbank.policy.selection import MOST_CLAIMS, Child, Selection, newest_good
 from cinderbank.runs.conditions import ready, retrying, stalled
-from cinderbank.runs.model import clipped
+from cinderbank.runs.model import clipped, condition_of
 
 # Conditions of a policy, for users, kubectl, Argo CD and Flux.
 #
@@ -35,8 +35,9 @@ from cinderbank.runs.model import clipped
 # | on schedule, suspended | True | False | False | Current |
 # | a run is active | True | False | False | Current |
 # | cloud, Secret or claims cannot be read | False | True | False | InProgress |
-# | invalid schedule or time zone; no or too many volumes selected; backups rejected | False | False | True | Failed |
+# | invalid schedule or time zone; no or too many volumes selected; backups rejected or not started | False | False | True | Failed |
 
+NO_STATUS_LIMIT = timedelta(minutes=10)
 NOTHING_SELECTED = (
     "the selector matches no volume of the project; compare spec.selector with the output of `openstack"
     " volume list --long`, using the credentials of spec.template.spec.cloudCredentialsRef"
@@ -100,12 +101,6 @@ def rpo_met(verdict: RpoVerdict | None) -> Condition:
     )
 
 
-def rpo_never_looked() -> Condition:
-    """Returns RPOMet for a policy that is older than its `rpo` and whose volumes could never be listed."""
-    message = "the volumes could not be listed since the policy was created; condition Ready says why"
-    return Condition("RPOMet", "False", "TooOld", message)
-
-
 def retention_applied(verdicts: Sequence[Verdict], *, dry_run: bool) -> Condition:
     going = sum(1 for each in verdicts if not each.kept)
     later = sum(1 for each in verdicts if Why.DELETES_LIMITED in each.why)
@@ -167,6 +162,7 @@ class Tick(PolicyState):
     """A policy whose spec is valid."""
 
     spec: VolumeBackupPolicySpec
+    project: Project
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,6 +194,10 @@ def build_status(
     before, newest = tick.before, newest_good(tick.children)
     volumes = selection.volumes
     conditions = list(volumes_selected(tick.spec, selection, outcome.left_out or 0))
+    silent = [c.name for c in tick.children if c.no_status_since and tick.now - c.no_status_since > NO_STATUS_LIMIT]
+    if silent:
+        message = f"the status of {len(silent)} VolumeBackups was never written; see the Events of {min(silent)}"
+        conditions = [*stalled("BackupsNotStarted", message)]
     not_made = outcome.not_made if outcome.left_out is not None else _previous(before, "BackupsMade")
     if not_made is not None and volumes:
         conditions = [*stalled(not_made.reason, not_made.message), not_made]
@@ -263,14 +263,9 @@ def _rpo_when_blocked(about: PolicyState) -> tuple[facts.Condition | None, datet
     if (previous := _previous(about.before, "RPOMet")) is not None:
         return previous, None
     if about.now - about.since > about.rpo:
-        return rpo_never_looked(), None
+        message = "the volumes could not be listed since the policy was created; condition Ready says why"
+        return Condition("RPOMet", "False", "TooOld", message), None
     return None, about.since + about.rpo
-
-
-def created_at_of(raw: Raw, now: datetime) -> datetime:
-    """Returns when the object was created, by the API server's clock; `now` if it does not say."""
-    made_at = raw["metadata"].get("creationTimestamp")
-    return now if made_at is None else datetime.fromisoformat(made_at)
 
 
 def _retention(tick: Tick, outcome: Outcome, conditions: list[facts.Condition]) -> RetentionStatus | None:
@@ -297,10 +292,8 @@ def _retention(tick: Tick, outcome: Outcome, conditions: list[facts.Condition]) 
 
 
 def _previous(before: VolumeBackupPolicyStatus, type_: str) -> facts.Condition | None:
-    for each in before.conditions or ():
-        if each.type == type_:
-            return facts.Condition(each.type, each.status, each.reason, each.message)
-    return None
+    found = condition_of(before.conditions, type_)
+    return None if found is None else found.to(facts.Condition)
 
 
 def _judgement(verdict: Verdict) -> Judgement:

@@ -12,7 +12,7 @@ from math import inf
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec, Permanent, needs_human
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.kube.context import Context
-from cinderbank.kube.inventory import VOLUME_RESTORE, Key, Project, Raw
+from cinderbank.kube.inventory import VOLUME_RESTORE, Key, Project, Raw, time_of
 from cinderbank.policy.api import VolumeBackupPolicySpec, VolumeBackupPolicyStatus, VolumePattern
 from cinderbank.policy.objects import PolicyObjects
 from cinderbank.policy.retention import Retention, Verdict, Why, drilled, judge, limit_of, plan_drills
@@ -26,7 +26,6 @@ from cinderbank.policy.status import (
     blocked_status,
     build_status,
     clock_was_ahead,
-    created_at_of,
     runs_missed,
 )
 from cinderbank.runs.model import parse_duration
@@ -65,7 +64,7 @@ class PolicyReconciler:
             self._context.inventory.deselect(key)
             return None
         now, children = self._context.clock.now(), self.objects.children(key)
-        about = key, raw, before, children, created_at_of(raw, now), now
+        about = key, raw, before, children, time_of(raw["metadata"].get("creationTimestamp")) or now, now
         rpo = None
         try:
             spec = VolumeBackupPolicySpec.read(raw.get("spec"), "spec")
@@ -73,9 +72,10 @@ class PolicyReconciler:
             rules = spec.to_rules(key.uid)
         except CinderbankError as error:
             return self._blocked(PolicyState(*about, rpo), error, human=True)
-        tick = Tick(*about, rpo, spec)
+        credentials = spec.template.spec.cloud_credentials_ref
+        tick = Tick(*about, rpo, spec, Project(key.namespace, credentials.secret_name, credentials.cloud_name))
         try:
-            volumes = self.objects.volumes(_project(tick))
+            volumes = self.objects.volumes(tick.project)
             selection = self._select(tick, volumes)
         except CinderbankError as error:
             return self._blocked(tick, error, human=False)
@@ -128,7 +128,7 @@ class PolicyReconciler:
     def _unprotected(
         self, tick: Tick, volumes: Sequence[VolumeFacts], chosen: frozenset[VolumeId]
     ) -> list[VolumeFacts] | None:
-        project, inventory = _project(tick), self._context.inventory
+        project, inventory = tick.project, self._context.inventory
         inventory.select(tick.key, project, chosen)
         found = inventory.unprotected(tick.key, project, protectable(volumes))
         return None if found is None else [volume for volume in volumes if volume.id in found]
@@ -285,11 +285,6 @@ class PolicyReconciler:
             self._context.metrics.error(error.reason)
             return Condition("Drilled", "False", error.reason, error.message)
         return drilled(made, selected, plan.waiting)
-
-
-def _project(tick: Tick) -> Project:
-    credentials = tick.spec.template.spec.cloud_credentials_ref
-    return Project(tick.key.namespace, credentials.secret_name, credentials.cloud_name)
 
 
 def _until(at: datetime | None, now: datetime) -> float:

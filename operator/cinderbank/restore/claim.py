@@ -88,14 +88,6 @@ class DeletePersistentVolume(Delete):
 # What a tick observes.
 
 
-def with_claim_to_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Before anything is created: check that a claim is allowed, and observe the existing one."""
-    if seen.request.claim is None:
-        return seen
-    context.claims.check_allowed()
-    return with_claim(seen, context)
-
-
 def with_claim(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     """Adds the claim and the PersistentVolume as they are now. Raises what the port raises."""
     if seen.request.claim is None:

@@ -96,24 +96,15 @@ def kept_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def kept_image_metadata(had: Mapping[str, str]) -> dict[str, str]:
-    return {key: value for key, value in had.items() if _SETTABLE.fullmatch(key) and not NOT_PUT_BACK.match(key)}
-
-
 def put_back(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     """The step for the next property that differs and can still be tried. None if there is none."""
-    for step, _ in _differences(o, volume):
+    for step, _ in differences(o, volume):
         if intents.tries(o.memory, step.intent) <= o.request.retry_limit:
             return step
     return None
 
 
-def not_put_back(o: RestoreObserved, volume: VolumeFacts) -> list[str]:
-    """The properties that still differ after all tries, in words."""
-    return [words for _, words in _differences(o, volume)]
-
-
-def _differences(o: RestoreObserved, volume: VolumeFacts) -> Iterator[tuple[PutBack, str]]:
+def differences(o: RestoreObserved, volume: VolumeFacts) -> Iterator[tuple[PutBack, str]]:
     """Each property that differs from that of the backed-up volume, as the step that corrects it and in words."""
     source, bootable = o.memory.source, o.request.bootable
     if bootable is None and source is not None:
@@ -121,7 +112,7 @@ def _differences(o: RestoreObserved, volume: VolumeFacts) -> Iterator[tuple[PutB
     if bootable is not None and volume.bootable != bootable:
         yield SetBootable(volume.id, bootable), f"bootable could not be set to {str(bootable).lower()}"
     had, has = {} if source is None else source.image_metadata, volume.image_metadata
-    kept = kept_image_metadata(had)
+    kept = {key: value for key, value in had.items() if _SETTABLE.fullmatch(key) and not NOT_PUT_BACK.match(key)}
     if foreign := tuple(sorted(key for key in has if key not in kept and has[key] != had.get(key))):
         yield DeleteImageMetadata(volume.id, foreign), f"image metadata could not be deleted ({_some(foreign)})"
     if missing := {key: value for key, value in kept.items() if has.get(key) != value}:

@@ -16,7 +16,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import InvalidSpec, OverQuota
 from cinderbank.facts import ChunksFound, QuotaLeft, VolumeFacts, VolumeTypeFacts
 
 NAMES_SHOWN = 30
@@ -141,7 +141,7 @@ def _instead(what: str, had: str, field: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """What only a dry run checks. `quota_left` is None if the cloud does not report it."""
+    """What is checked before data moves. `quota_left` is read only for a dry run, if the cloud reports it."""
 
     quota_left: QuotaLeft | None
     chunks: ChunksFound
@@ -162,8 +162,13 @@ class Plan:
 
 def make_plan(*, size_gib: int, bytes_to_move: int, placement: Placement, survey: Survey, salvage: bool) -> Plan:
     quota, chunks = survey.quota_left, survey.chunks
-    warnings = (*placement.warnings, *_quota(quota, size_gib), *_chunks(chunks, salvage))
-    return Plan(size_gib, bytes_to_move, quota, chunks, warnings)
+    warnings = [*placement.warnings]
+    if error := over_quota(quota, size_gib):
+        warnings.append(Warned(error.reason, error.message))
+    warnings += damage_of(chunks, salvage=salvage)
+    if chunks.looked < chunks.total and not chunks.problem:
+        warnings.append(Warned("NotAllLookedAt", f"only {chunks.looked} of {chunks.total} chunks were checked"))
+    return Plan(size_gib, bytes_to_move, quota, chunks, tuple(warnings))
 
 
 def summary(plan: Plan) -> str:
@@ -172,22 +177,22 @@ def summary(plan: Plan) -> str:
     return "; ".join([said, *(each.message for each in plan.warnings)])
 
 
-def _quota(quota: QuotaLeft | None, size_gib: int) -> list[Warned]:
+def over_quota(quota: QuotaLeft | None, size_gib: int) -> OverQuota | None:
     if quota is None:
-        return []
+        return None
     short = []
     if quota.gib is not None and quota.gib < size_gib:
         short.append(f"{quota.gib} GiB, and {size_gib} are needed")
     if quota.volumes is not None and quota.volumes < 1:
         short.append("no volume")
     if not short:
-        return []
+        return None
     left = "; ".join(short)
-    message = f"the project has too little quota left: {left}. Free or raise it; until then the restore would wait"
-    return [Warned("QuotaTooSmall", message)]
+    message = f"the project has too little quota left: {left}. Free or raise it; until then a restore waits"
+    return OverQuota(message, reason="QuotaTooSmall")
 
 
-def _chunks(look: ChunksFound, salvage: bool) -> list[Warned]:
+def damage_of(look: ChunksFound, *, salvage: bool) -> list[Warned]:
     warnings = []
     if look.problem:
         warnings.append(Warned("BackupDamaged", look.problem))
@@ -195,7 +200,4 @@ def _chunks(look: ChunksFound, salvage: bool) -> list[Warned]:
         then = "they would be replaced by zeros" if salvage else "set spec.salvage to restore the rest"
         message = f"{look.missing} of {look.looked} checked chunks are missing: {then}"
         warnings.append(Warned("BackupDamaged", message))
-    if look.looked < look.total and not look.problem:
-        message = f"only {look.looked} of {look.total} chunks were checked"
-        warnings.append(Warned("NotAllLookedAt", message))
     return warnings

@@ -19,6 +19,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | encryption_lost | the volume was encrypted, and memory does not say how | Conclude(Failed) |
 | guarded | someone removed our finalizer | AddFinalizer |
 | pinned | the backup is not protected in the bank yet | PinReader |
+| queued | nothing is created yet, and other restores come first or the quota is too small | BackOff |
 | drill_stage | spec.drill is set, and the scratch volume is read back or compared | see restore.drill |
 | volume_stage | otherwise | the stages volume, transfer and image, from the last one back; see also restore.claim |
 
@@ -71,8 +72,8 @@ from cinderbank.restore.encryption import (
     secret_stage,
     wrong_image,
 )
-from cinderbank.restore.fidelity import not_put_back, put_back
-from cinderbank.restore.placement import Offered, make_plan, place, summary
+from cinderbank.restore.fidelity import differences, put_back
+from cinderbank.restore.placement import Offered, damage_of, make_plan, place, summary
 from cinderbank.restore.steps import (
     BEING_MADE,
     CreateImage,
@@ -107,6 +108,7 @@ from cinderbank.runs.rules import (
     guarded,
     held_back,
     late,
+    queued,
     released,
     remove_failed,
     settling,
@@ -131,6 +133,7 @@ from cinderbank.runs.steps import (
     Wait,
 )
 from cinderbank.runs.transport import fallback, for_restore, with_way_out
+from cinderbank.runs.upload import timed_out
 
 NO_QCOW2 = frozenset({"ImageContentRefused", "SizeNotInSectors", "TooManyChunks"})
 """Reasons of a transfer: Glance answered 415, or the backup cannot be converted to qcow2."""
@@ -358,7 +361,9 @@ def backup(o: RestoreObserved) -> Step | None:
     placement = place(request.wanted, source_of(found), o.offered or Offered((), None))
     if found.encryption is not None:
         placement = placed(placement, found, asked)
-    if o.survey is None:
+    if o.survey is None or not request.dry_run:
+        if o.survey is not None and (damage := damage_of(o.survey.chunks, salvage=False)):
+            raise DataCorrupt(damage[0].message, reason=damage[0].reason)
         return PinBackup(found, choice, placement, claim)
     only_data = choice.transport is Transport.QCOW2 and found.data_bytes is not None
     plan = make_plan(
@@ -409,8 +414,7 @@ def volume_stage(o: RestoreObserved) -> Step:
         # Cinder copies the whole image, which may take as long as an upload.
         limit = o.request.timeouts.image
         if age > limit.total_seconds():
-            message = f"volume {volume.id} is still {volume.status} after {limit}"
-            raise ResourceFailed(message, reason="VolumeTimeout")
+            raise timed_out("VolumeTimeout", f"volume {volume.id} is still {volume.status}", limit)
         return Wait(poll_seconds(age), "CreatingVolume", f"volume {volume.id} is {volume.status}")
     return _hand_over(o, volume)
 
@@ -423,7 +427,7 @@ def _hand_over(o: RestoreObserved, volume: VolumeFacts) -> Step:
     if step := put_back(o, volume) or claim_stage(o, volume):
         return step
     restored = f"volume {volume.id} ({volume.name}) is restored"
-    message = ", but ".join([restored, *not_put_back(o, volume)])
+    message = ", but ".join([restored, *(words for _, words in differences(o, volume))])
     lost = o.memory.lost
     if lost is None:
         return Conclude(Outcome(Phase.COMPLETED, "Restored", message, o.now))
@@ -590,6 +594,7 @@ RULES = (
     encryption_lost,
     guarded,
     pinned,
+    queued,
     drill_stage,
     volume_stage,
 )

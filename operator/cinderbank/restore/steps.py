@@ -104,7 +104,7 @@ class RestoreObserved(Observed):
     offered: Offered | None = None
     """Volume types and zones of this cloud. Observed once, just before the backup is pinned."""
     survey: Survey | None = None
-    """Observed only for a dry run."""
+    """Observed at the same time."""
     drill_images: Sequence[ImageFacts] = ()
     """For a drill: the images through which its scratch volume is read back."""
     secrets: Sequence[str] = ()

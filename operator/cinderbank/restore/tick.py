@@ -4,29 +4,25 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded
-from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind, with_claim_to_plan
+from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
+from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import mark_of, with_secrets
-from cinderbank.restore.placement import Offered, Survey
+from cinderbank.restore.placement import Offered, Survey, over_quota
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.runs import intents
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
 from cinderbank.runs.failure import messages_about
-from cinderbank.runs.record import Phase, Temporary
+from cinderbank.runs.record import Phase, Temporary, known
 from cinderbank.runs.rules import still_there
 from cinderbank.runs.steps import TickContext
 from cinderbank.runs.tick import Kind
 from cinderbank.runs.upload import failed_uploads
 
 
-def observe(o: RestoreObserved, context: TickContext) -> RestoreObserved:
+def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     """Observe everything that the present state needs. Raises what the ports raise."""
-    return with_updated_memory(_observe(o, context))
-
-
-def _observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     identity, request, memory = seen.identity, seen.request, seen.memory
     if identity.deleting and not identity.has_finalizer:
         return seen
@@ -41,7 +37,12 @@ def _observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
         return with_claim(seen, context) if deletes else seen
     cleaning = memory.outcome is not None or request.cancel or identity.deleting
     if memory.source is None:
-        return seen if cleaning else with_claim_to_plan(_observe_backup(seen, context), context)
+        return seen if cleaning else with_claim(_observe_backup(seen, context), context)
+    if not cleaning and intents.is_done(memory, intents.PIN) and not intents.has_created(memory):
+        needed_gib = request.size_gib or size_gib(known(memory.size_bytes))
+        if no_room := context.take_turn() or over_quota(context.cinder.quota_left(), needed_gib):
+            context.bank.heartbeat(uid)
+            return replace(seen, no_room=no_room)
     seen = replace(seen, transfer=context.transfers.observe())
     # Nothing exists before its intent; see the tick of a backup.
     if cleaning or intents.find(memory, intents.VOLUME):
@@ -64,6 +65,8 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
     """Find the backup. Raises what the ports raise. A selector is evaluated only once, because memory then has the
     result."""
     request, resolved = seen.request, seen.memory.resolved
+    if request.claim is not None:
+        context.claims.check_allowed()  # before anything is created
     if request.selector is not None and resolved is None:
         return replace(seen, selected=context.bank.select(request.selector))
     site = request.site if resolved is None else resolved.site
@@ -78,10 +81,12 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
         # Check that there is a usable key manager before anything is created.
         context.key_manager.marked_secrets(mark_of(seen.identity.uid))
     seen = replace(seen, offered=Offered(cinder.volume_types(), cinder.availability_zones()))
-    if not request.dry_run:
-        return seen
+    if (request.salvage or request.drill) and not request.dry_run:
+        return seen  # they read the backup even if it is known to be damaged
     chunks = context.bank.find_chunks(description.site, description.backup_id)
-    return replace(seen, survey=Survey(cinder.quota_left(), chunks))
+    if not chunks.is_whole and context.bank.find(seen.backup_id, site, request.volume_id) is None:
+        return replace(seen, found=None)  # it is not damaged: it was deleted in the meantime
+    return replace(seen, survey=Survey(cinder.quota_left() if request.dry_run else None, chunks))
 
 
 def temporaries(o: RestoreObserved) -> tuple[Temporary, ...]:
@@ -124,6 +129,7 @@ def _verified(memory: RestoreMemory) -> Condition:
 RESTORE = Kind(
     observation=RestoreObserved,
     observe=observe,
+    with_updated_memory=with_updated_memory,
     next_step=next_step,
     phases=(
         (intents.COMPARE, Phase.COMPARING),

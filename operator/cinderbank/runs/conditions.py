@@ -60,8 +60,8 @@ class Situation:
 def phase_of(memory: Memory, deleting: bool, phases: Sequence[tuple[str, Phase]]) -> Phase:
     """The phase, from the last step that was begun. `phases` lists the steps from the last one back.
 
-    A step that is repeated does not move the phase back. Queued is the exception: it is shown while a transfer waits for
-    a free slot.
+    A step that is repeated does not move the phase back. Queued is the exception: it is shown while the run waits for its
+    turn or for a free slot.
     """
     if deleting:
         return Phase.DELETING
@@ -87,7 +87,7 @@ def kstatus(s: Situation) -> tuple[Condition, ...]:
         if outcome.phase is Phase.COMPLETED and is_stubborn(s.memory):
             return ready(outcome.reason, f"{outcome.message}; the clean-up still fails")
         return reconciling("CleaningUp", f"{outcome.message}; {s.working_message}")
-    if trouble is not None and _needs_a_human(trouble):
+    if trouble is not None and needs_human(trouble.reason, retryable=trouble.retryable):
         return stalled(trouble.reason, trouble.message)
     if trouble is not None:
         return reconciling(trouble.reason, trouble.message)
@@ -97,10 +97,6 @@ def kstatus(s: Situation) -> tuple[Condition, ...]:
 def _trouble(memory: Memory) -> LastError | None:
     """The error that the operator is backing off from. None if the last tick succeeded."""
     return memory.last_error if memory.failures > 0 else None
-
-
-def _needs_a_human(error: LastError) -> bool:
-    return needs_human(error.reason, retryable=error.retryable) or error.reason == "InternalError"
 
 
 def ready(reason: str, message: str) -> tuple[Condition, ...]:

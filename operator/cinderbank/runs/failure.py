@@ -4,7 +4,8 @@
 |---|---|
 | Retryable, and every unknown one | retried without limit; `retry_limit` counts failed resources, not outages |
 | Forbidden | retried every 5 minutes and shown as Stalled: a role can be granted in the meantime; for an hour while temporaries are held |
-| InvalidSpec while observing | the same: a BackupBank or a Secret can be corrected in place |
+| OverQuota | retried; for about two hours while temporaries are held, because they use quota that others wait for |
+| InvalidSpec while observing | retried and shown as Stalled: a BackupBank or a Secret can be corrected in place |
 | InvalidSpec while performing, SourceGone, Unsupported, ResourceFailed, DataCorrupt | the run ends as Failed |
 | any error once the outcome is decided | retried without limit: a failed clean-up never spoils a backup |
 
@@ -40,7 +41,7 @@ from cinderbank.runs.record import LastError, M, Memory, Observed, Outcome, Phas
 
 PERMANENT_FAILURES = (SourceGone, Unsupported, ResourceFailed, DataCorrupt)
 NO_TRANSFER_SLOT = "NoTransferSlot"
-"""Reason of a `start` that was refused because enough transfers are running. This is not a fault."""
+"""Reason of an object that waits because enough transfers are running. This is not a fault."""
 
 LONG_RUN_SECONDS = 600.0
 """If a transfer ran this long before an outage ended it, the back-off starts again from its shortest wait."""
@@ -60,13 +61,6 @@ def as_cinderbank_error(error: Exception) -> CinderbankError:
     )
 
 
-def ends_run(error: CinderbankError, memory: Memory, *, performing: bool) -> bool:
-    """True if the run has failed for good, so that only a new object helps."""
-    if memory.outcome is not None:
-        return False
-    return isinstance(error, PERMANENT_FAILURES) or (performing and isinstance(error, InvalidSpec))
-
-
 def with_error(
     memory: M, error: CinderbankError, *, now: datetime, seed: str, performing: bool, may_end: bool = True
 ) -> M:
@@ -76,18 +70,18 @@ def with_error(
 
     Nothing changes if the same error occurs again before its back-off has ended, because a watch event started the tick.
     """
-    if (
-        memory.next_try_at is not None
-        and memory.next_try_at > now
-        and memory.last_error is not None
-        and memory.last_error.reason == error.reason
-    ):
+    last = memory.last_error
+    is_same = last is not None and last.reason == error.reason
+    if last is not None and error.reason == NO_TRANSFER_SLOT:
+        is_same = last.message == error.message  # it has the position in the queue
+    if is_same and memory.next_try_at is not None and memory.next_try_at > now:
         return memory
     noted_error = last_error(error, now, retryable=not isinstance(error, Permanent))
-    if may_end and ends_run(error, memory, performing=performing):
+    is_for_good = isinstance(error, PERMANENT_FAILURES) or (performing and isinstance(error, InvalidSpec))
+    if may_end and is_for_good and memory.outcome is None:
         outcome = Outcome(phase=Phase.FAILED, reason=error.reason, message=error.message, at=now)
         return concluded(replace(memory, last_error=noted_error), outcome)
-    failures = memory.failures + 1
+    failures = 1 if error.reason == NO_TRANSFER_SLOT else memory.failures + 1
     wait = timedelta(seconds=delay_seconds(error, failures, seed))
     return replace(memory, failures=failures, last_error=noted_error, next_try_at=now + wait)
 

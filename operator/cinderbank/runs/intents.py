@@ -187,6 +187,11 @@ def made_something(memory: Memory, step: str) -> bool:
     return intent is not None and (intent.seen or bool(intent.resource_id))
 
 
+def has_created(memory: Memory) -> bool:
+    """True if the run has, or may have, created something in the cloud."""
+    return has_lost(memory) or any(made_something(memory, step) for step in MADE_IN_CLOUD)
+
+
 def tries_reset(memory: M, step: str) -> M:
     """Memory with the tries of `step` reset to 0, and otherwise unchanged."""
     return _changed(memory, step, tries=0)

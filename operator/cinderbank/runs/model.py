@@ -375,10 +375,6 @@ class Resource:
     """False for a kind whose objects the operator creates and does not work on. There may be ten thousand of them."""
 
     @property
-    def singular(self) -> str:
-        return self.kind.lower()
-
-    @property
     def crd_name(self) -> str:
         return f"{self.plural}.{GROUP}"
 
@@ -419,6 +415,10 @@ WAITING = [
 ]
 """Default of status.conditions. Without it kstatus would report Current for an object that the operator has not
 seen."""
+
+
+def condition_of(conditions: Iterable[Condition] | None, type_: str) -> Condition | None:
+    return next((each for each in conditions or () if each.type == type_), None)
 
 
 def merge_conditions(

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import TypeVar
 
-from cinderbank.errors import ResourceFailed
+from cinderbank.errors import CinderbankError, ResourceFailed
 from cinderbank.facts import (
     BackupId,
     Condition,
@@ -224,6 +224,8 @@ class Observed(Record):
     now: datetime
     is_offline: bool = False
     """True if the cloud or the bank cannot be reached. Then nothing below was observed."""
+    no_room: CinderbankError | None = None
+    """Why nothing may be created in the cloud yet: others come first, or the quota is too small."""
     volumes: Sequence[VolumeFacts] = ()
     images: Sequence[ImageFacts] = ()
     transfer: TransferFacts = field(default_factory=JobAbsent)

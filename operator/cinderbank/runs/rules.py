@@ -91,8 +91,7 @@ def held_back(o: Observed, step: Step) -> Step:
     if memory.next_try_at is None:
         return step
     error = memory.last_error
-    waits_for_slot = error is not None and error.reason == NO_TRANSFER_SLOT
-    if step.intent in (intents.TRANSFER, intents.COMPARE) and waits_for_slot:
+    if error is not None and error.reason == NO_TRANSFER_SLOT:
         return step  # the tick was started because a slot is free, and asking for one costs nothing
     seconds = (memory.next_try_at - o.now).total_seconds()
     if seconds <= 0:
@@ -112,6 +111,10 @@ def first_usable(resources: Sequence[R], useless: frozenset[str]) -> R | None:
     """The oldest resource that is not useless, or else the oldest. If two carry our tag, the first one counts."""
     usable = [resource for resource in resources if resource.status not in useless]
     return next(iter(usable or resources), None)
+
+
+def queued(o: Observed) -> Step | None:
+    return None if o.no_room is None else BackOff(o.no_room)
 
 
 def age_seconds(o: Observed, step: str) -> float:
@@ -266,7 +269,7 @@ def delete_volumes(o: Observed, volumes: Sequence[VolumeFacts]) -> DeleteVolume 
             return paced(o, DeleteVolume(volume.id))
     for volume in volumes:
         age = age_seconds(o, DeleteVolume.intent)
-        return Wait(poll_seconds(age), "CleaningUp", _undeletable_volume(volume))
+        return Wait(poll_seconds(age), "CleaningUp", undeletable_volume(volume))
     return None
 
 
@@ -313,7 +316,7 @@ def paced(o: Observed, delete: D) -> D | Wait:
     return Wait(rest, "CleaningUp", f"{what} was deleted {last.tries} time(s) and still exists")
 
 
-def _undeletable_volume(volume: VolumeFacts) -> str:
+def undeletable_volume(volume: VolumeFacts) -> str:
     if volume.status == "uploading":
         # A cinder-volume that died during the upload leaves this status for ever: cinder 29 has no worker row
         # for it, and a project member may neither delete nor reset it.

@@ -11,6 +11,7 @@ repeated actions.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, ClassVar, Protocol
@@ -73,6 +74,8 @@ class TickContext(Offline):
     key_manager: KeyManager
     project: str = ""
     """Identifies the OpenStack project."""
+    take_turn: Callable[[], CinderbankError | None] = lambda: None
+    """Returns why the object must not create anything in the cloud yet; None once it is its turn."""
 
 
 class Step(ABC):

@@ -20,6 +20,7 @@ from cinderbank.errors import (
     Conflict,
     Forbidden,
     OutcomeUnknown,
+    OverQuota,
     ResourceFailed,
     SourceGone,
 )
@@ -40,7 +41,8 @@ class Kind(Generic[L]):
     observation: Callable[..., L]
     """Creates an observation that is still empty."""
     observe: Callable[[L, TickContext], L]
-    """Observes everything that the present state needs, and updates memory with it. Raises what the ports raise."""
+    """Observes everything that the present state needs. Raises what the ports raise."""
+    with_updated_memory: Callable[[L], L]
     next_step: Callable[[L], Step]
     phases: Sequence[tuple[str, Phase]]
     """The phase that begins with each step, from the last one back."""
@@ -60,8 +62,8 @@ LEAST_WAIT_SECONDS = 0.1
 MADE_OF_TEMPORARIES = (intents.VOLUME, intents.IMAGE, intents.DRILL_IMAGE)
 """Steps that begin when a temporary snapshot, volume or image already exists."""
 
-FORBIDDEN_TRIES = 12
-"""About an hour, in which a role can be granted."""
+REFUSED_TRIES = 12
+"""About an hour in which a role can be granted, or two in which a quota can be raised."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +111,9 @@ def _run(kind: Kind[L], initial: L, context: Offline) -> TickResult:
     step: Step | None = None
     error: CinderbankError | None = None
     try:
-        observed = kind.observe(initial, context) if isinstance(context, TickContext) else initial
+        observed = (
+            kind.with_updated_memory(kind.observe(initial, context)) if isinstance(context, TickContext) else initial
+        )
         memory = observed.memory
         step = kind.next_step(observed)
         memory = step.begun(memory, now)
@@ -140,10 +144,12 @@ def _perform(step: Step, observed: Observed, context: Offline, memory: M) -> M:
             raise
         # The source of the effect disappeared since it was observed: the next tick decides what that means.
         raise Conflict(error.message, request_id=error.request_id) from error
-    except Forbidden as error:
-        if step.intent not in MADE_OF_TEMPORARIES or observed.memory.failures < FORBIDDEN_TRIES:
+    except (Forbidden, OverQuota) as error:
+        last = observed.memory.last_error
+        is_lasting = observed.memory.failures >= REFUSED_TRIES and last is not None and last.reason == error.reason
+        if step.intent not in MADE_OF_TEMPORARIES or not is_lasting:
             raise
-        message = f"{error.message}. It was refused {FORBIDDEN_TRIES} times, so the temporary resources are deleted"
+        message = f"{error.message}. It was refused {REFUSED_TRIES} times, so the temporary resources are deleted"
         raise ResourceFailed(message, reason=error.reason, request_id=error.request_id) from error
 
 

@@ -26,6 +26,7 @@ from cinderbank.runs.rules import (
     remove_failed,
     settling,
     still_there,
+    undeletable_volume,
     unwanted_image,
 )
 from cinderbank.runs.steps import DeleteImage, Effect, FallBack, Step, TickContext, Wait, refused_format
@@ -169,10 +170,7 @@ def _upload_failed(o: Observed, upload: Upload, what: str) -> CinderbankError:
 def timed_out(reason: str, what: str, limit: timedelta, volume: VolumeFacts | None = None) -> ResourceFailed:
     message = f"{what} after {limit}"
     if volume is not None and volume.status == "uploading":
-        message += (
-            f"; volume {volume.id} is still uploading. If its cinder-volume has died, only an "
-            f"administrator can reset it: openstack volume set --state available {volume.id}"
-        )
+        message += f"; {undeletable_volume(volume)}"
     return ResourceFailed(message, reason=reason)
 
 

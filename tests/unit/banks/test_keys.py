@@ -62,9 +62,9 @@ def test_every_entry_of_the_secret_is_a_key(api: Secrets, banks: Banks) -> None:
     api.data["keys"] = {"2026": A, "recovery": base64.b64encode(B) + b"\n"}
     opened = banks.open("team", spec(keySecretRef={"name": "keys"}), None)
     assert [kek.secret for kek in opened.access.keks] == [A, B]
-    assert not opened.accepts_plain
+    assert not opened.bank.accepts_plain
     readable = spec(keySecretRef={"name": "keys"}, plainBackups="Readable")
-    assert banks.open("team", readable, None).accepts_plain
+    assert banks.open("team", readable, None).bank.accepts_plain
     assert banks.open("team", spec(), None).access.keks == ()
     shown = repr(opened)
     assert repr(A)[2:-1] not in shown

@@ -335,6 +335,7 @@ def test_a_namespace_does_not_wait_for_the_jobs_of_another(tmp_path: Path) -> No
 def test_a_slot_that_nobody_takes_is_offered_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The one whose turn it was has been deleted, and no other job ends for hours."""
     monkeypatch.setattr("cinderbank.jobs.processes.CLAIM_SECONDS", 1.0)
+    monkeypatch.setattr("cinderbank.jobs.job.CLAIM_SECONDS", 1.0)
     programs = Programs(tmp_path, slots=2)
     for key in ("noisy/1", "noisy/2", "quiet/1"):
         programs.run(BLOCKS, key)

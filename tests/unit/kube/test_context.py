@@ -35,8 +35,7 @@ class Api:
 
 def one_bank(facts: BankFacts, accepts_plain: bool = False) -> Any:
     """A bank whose look at a backup is given."""
-    bank = SimpleNamespace(observe=lambda site, backup_id: facts)
-    return SimpleNamespace(bank=bank, accepts_plain=accepts_plain)
+    return SimpleNamespace(observe=lambda site, backup_id: facts, accepts_plain=accepts_plain)
 
 
 @pytest.mark.parametrize(

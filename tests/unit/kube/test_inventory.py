@@ -158,3 +158,13 @@ def test_what_a_policy_has_made_is_known_until_it_goes_or_loses_its_labels() -> 
     known.see(second)
     known.forget(key_of(second))
     assert known.children("team", "daily") == ()
+
+
+def test_one_secret_may_have_the_keys_and_the_certificate() -> None:
+    both = {"credentialsSecretRef": {"name": "s3"}, "caSecretRef": {"name": "s3"}}
+    bank = {"kind": "BackupBank", "metadata": {"namespace": "team", "name": "main", "uid": "u"}, "spec": {"s3": both}}
+    inventory = Inventory()
+    [secret] = inventory.see(bank).secrets
+    changed = inventory.see({**bank, "spec": {"s3": both, "copyTo": {"name": "far"}}})
+    inventory.forget(changed.key)
+    assert inventory.waiting_for(secret) == ()

@@ -212,3 +212,19 @@ def test_the_runner_follows_from_the_setting_and_the_place(
     for jobs in operator._jobs:
         jobs.close()
     assert [type(jobs) for jobs in operator._jobs] == [expected] * 3
+
+
+def test_a_free_slot_is_kept_for_the_object_that_was_notified(cluster: Cluster) -> None:
+    woken: SimpleQueue[Key] = SimpleQueue()
+    jobs = KubeJobs(TRANSFER, cluster, "here", 1, woken.put)
+    second = Key("VolumeBackup", "team", "second", "uid-of-second")
+    jobs.start(KEY, ACCESS, REQUEST)
+    with pytest.raises(Unavailable, match="position 1"):
+        jobs.start(second, ACCESS, REQUEST)
+    jobs.forget(KEY)
+    while woken.get(timeout=120) != second:
+        pass
+    with pytest.raises(Unavailable, match="has its turn"):
+        jobs.start(KEY, ACCESS, REQUEST)
+    jobs.start(second, ACCESS, REQUEST)
+    jobs.close()

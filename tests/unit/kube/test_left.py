@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from cinderbank.banks.backup_bank import Limits
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.inventory import VOLUME_BACKUP, Raw, key_of
 from cinderbank.kube.kinds import namespace_path, object_path
@@ -81,7 +82,7 @@ class House:
     def open_bank(self, namespace: str, name: str) -> Any:
         if not self.has_secrets:
             raise InvalidSpec("BackupBank team/main does not exist", reason="BankNotFound")
-        return SimpleNamespace(bank=self.bank, spec=SimpleNamespace(site="site-a"))
+        return SimpleNamespace(bank=self.bank, spec=SimpleNamespace(site="site-a", limits=Limits()))
 
     def projects(self) -> dict[str, Any]:
         return {"p-1": (self.clients.cinder, self.clients.glance)} if self.has_secrets else {}

@@ -31,7 +31,7 @@ def test_every_character_reaches_the_api_server_which_reads_an_apply_as_yaml() -
             self.end_headers()
             self.wfile.write(b"{}")
 
-    body = {"status": {"name": "caf\u00e9 \U0001f680"}}
+    body = {"status": {"name": "caf\u00e9 \U0001f680 \x00\x7f\x80 \x85 \x9f \u2028 \ufeff\ufffe\uffff"}}
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         client = ApiClient(Configuration(host=f"http://127.0.0.1:{server.server_port}"))

@@ -121,7 +121,7 @@ def test_a_job_that_was_refused_has_the_operator_ask_once(house: House) -> None:
     house.cloud.login = None
     opened = house.open()
     house.cloud.login = REFUSED
-    house.clouds.log_in_anew("team", "openstack", "here")
+    opened.connection.session.invalidate()  # as kube/runs.py does
     before = house.log_ins
     for _ in range(10):
         with pytest.raises(AuthRefused):

@@ -83,7 +83,9 @@ def test_a_keystone_that_is_silent(cloud: Cloud, connect_to: Connect) -> None:
 
 def test_a_keystone_that_is_not_there(connect_to: Connect) -> None:
     auth = {"auth_url": "http://127.0.0.1:1/v3", "username": "a", "password": "b", "project_id": "c"}
-    with pytest.raises(Unavailable, match=r"127\.0\.0\.1:1"):
+    with pytest.raises(
+        Unavailable, match=r"auth_url of clouds.yaml\): no connection to 127\.0\.0\.1:1: Connection refused$"
+    ):
         connect_to(auth=auth)
 
 
@@ -93,6 +95,15 @@ def test_an_answer_of_keystone_without_end_is_not_read_to_its_end(
     monkeypatch.setattr("cinderbank.openstack.session.ANSWER_LIMIT_BYTES", 100_000)
     cloud.login = Answer(201, b"x" * 200_000)
     with pytest.raises(Unavailable, match="longer than 100000 bytes"):
+        connect_to()
+
+
+def test_an_answer_that_comes_byte_by_byte_has_a_time_limit(
+    cloud: Cloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("cinderbank.openstack.session.BODY_SECONDS", -1.0)
+    cloud.login = Answer(201, b"{", promised_bytes=1000)
+    with pytest.raises(Unavailable, match="has not ended after"):
         connect_to()
 
 

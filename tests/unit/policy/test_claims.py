@@ -25,7 +25,7 @@ def claim(house: House, name: str, handle: str, *, labels: dict[str, str], **cha
     }
     house.kube.put(f"{claims}/{name}", body)
     spec = {"csi": {"driver": CSI_DRIVER, "volumeHandle": handle}, "claimRef": {"uid": f"uid-{name}"}, **changes}
-    house.kube.put(f"/api/v1/persistentvolumes/pv-{name}", {"metadata": {}, "spec": spec})
+    house.kube.put(f"/api/v1/persistentvolumes/pv-{name}", {"metadata": {"name": f"pv-{name}"}, "spec": spec})
 
 
 def test_claims_by_label() -> None:

@@ -197,7 +197,8 @@ class House:
             raise self.bank_error
         damaged = frozenset(("a", each) for each in self.damaged)
         bank = SimpleNamespace(observe=observe, damaged_backups=lambda: damaged)
-        return SimpleNamespace(bank=bank, accepts_plain=False)
+        bank.accepts_plain = False
+        return SimpleNamespace(bank=bank)
 
 
 def SimpleKey(kind: str, namespace: str, name: str, uid: str) -> Any:
@@ -431,3 +432,18 @@ def test_times_are_aware() -> None:
     house = House()
     house.tick()
     assert datetime.fromisoformat(house.status["nextRunTime"]).tzinfo is not None
+
+
+def test_a_policy_is_not_ready_while_the_status_of_a_backup_cannot_be_written() -> None:
+    house = House(trigger="now")
+    house.settle()
+    child = house.kube.objects[f"{BACKUPS}/{house.children()[0]['metadata']['name']}"]
+    child["metadata"]["creationTimestamp"] = house.clock.now().isoformat()
+    house.tick()
+    assert house.condition("Ready") == ("True", "OnSchedule")
+    house.clock.advance(HOUR)
+    house.tick()
+    assert house.condition("Stalled") == ("True", "BackupsNotStarted")
+    child["status"] = {"conditions": [{"type": "Reconciling", "status": "True"}]}
+    house.tick()
+    assert house.condition("Ready") == ("True", "OnSchedule")

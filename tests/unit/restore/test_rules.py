@@ -53,7 +53,7 @@ from tests.fakes.clock import START
 COMPLETED = Outcome(Phase.COMPLETED, "Restored", "", LONG_AGO)
 FAILED = Outcome(Phase.FAILED, "VolumeFailed", "", LONG_AGO)
 RUNNING = JobRunning(None, moved_at=START)
-SUCCEEDED = TransferSucceeded(TransferProgress(GIB, GIB), "sha512-data")
+SUCCEEDED = TransferSucceeded(TransferProgress(GIB, GIB), b"data".hex())
 JUST_NOW = START - timedelta(seconds=3)
 NEW = RestoreMemory()
 HANDED_OVER = restore_memory(outcome=replace(COMPLETED, final=True), created_volume_id=VolumeId("new"))

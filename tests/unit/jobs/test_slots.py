@@ -1,0 +1,40 @@
+"""Tests who gets a free job slot. Both runners use these rules."""
+
+from __future__ import annotations
+
+import pytest
+
+from cinderbank.errors import Unavailable
+from cinderbank.jobs.job import CHECK, Running, Slots
+from tests.unit.jobs.test_processes import ACCESS
+
+
+def waiting(running: Running, *keys: str) -> Slots[str]:
+    """The first letter of a key is its namespace."""
+    slots = Slots[str](CHECK, 1, lambda key: key[0])
+    for key in keys:
+        with pytest.raises(Unavailable):
+            slots.take(key, ACCESS, running)
+    return slots
+
+
+def test_a_free_slot_is_for_the_one_that_has_waited_longest() -> None:
+    slots = waiting([("a", ())], "a1", "a2")
+    for key, position in (("a3", 3), ("a2", 2)):
+        with pytest.raises(Unavailable, match=f"position {position} in the queue"):
+            slots.take(key, ACCESS, [])
+    assert (slots.offer([]), slots.offer([])) == (["a1"], [])
+    slots.take("a1", ACCESS, [])
+
+
+def test_namespaces_with_many_older_objects_do_not_keep_another_waiting() -> None:
+    slots = waiting([("a", ()), ("b", ())], "a1", "a2", "c1")
+    slots.take("a1", ACCESS, [("b", ())])
+    assert slots.offer([("b", ())]) == ["c1"]
+
+
+def test_spare_slots_are_for_other_namespaces() -> None:
+    slots, running = Slots[str](CHECK, 1, lambda key: key[0], spare=8), [("a", ()), ("b", ())]
+    slots.take("c1", ACCESS, running)
+    with pytest.raises(Unavailable, match="all 1 check slots"):
+        slots.take("a1", ACCESS, running)
