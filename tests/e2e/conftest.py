@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import pytest
 
@@ -23,11 +23,20 @@ from tests.stage.site import Site, Stage
 
 WORKER = os.environ.get("PYTEST_XDIST_WORKER")
 """The name of this process among those that run tests side by side."""
-NAMESPACES = 30
-"""So many may the tests of one process use."""
+NAMESPACES = 6
+"""An operator gets so many new ones at a time. Each costs five watches."""
 
 
-LONGEST = ("test_transfer_kill", "test_round_trip", "test_image_content", "test_kill", "test_drill", "test_two_sites")
+LONGEST = (
+    "test_transfer_kill",
+    "test_round_trip",
+    "test_image_content",
+    "test_kill",
+    "test_drill",
+    "test_encrypted",
+    "test_restore_of_deleted",
+    "test_two_sites",
+)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -47,28 +56,39 @@ class Running:
 
     site: Site
     operator: OperatorProcess
-    unused: list[str]
+    unused: list[str] = field(default_factory=list)
     """Names of namespaces that the operator serves; empty if it serves all."""
+
+    def start(self) -> None:
+        """Start the operator, or start it again with new namespaces. It keeps the last two: they may be cleaning up."""
+        if WORKER is not None:
+            self.unused = [f"{WORKER}-{os.urandom(4).hex()}" for _ in range(NAMESPACES)]
+            kept = self.operator.settings.get("CINDERBANK_NAMESPACES", "").split(",")[-2:]
+            self.operator.settings["CINDERBANK_NAMESPACES"] = ",".join(filter(None, kept + self.unused))
+        self.operator.stop()
+        self.operator.start()
 
     def namespace(self, name: str) -> Namespace:
         """A new one that the operator serves. It has that name only if this is the only test process."""
         if WORKER is not None:
-            print(f"namespace at site {self.site.letter}: {self.unused[-1]}")
-            name = self.unused.pop()
+            if not self.unused:
+                self.start()
+            print(f"namespace at site {self.site.letter}: {self.unused[0]}")
+            name = self.unused.pop(0)
         return self.site.namespace(name)
 
 
 def _running(stage: Stage, letter: str) -> Iterator[Running]:
     site = stage.site(letter)
     site.install()
-    served = [] if WORKER is None else [f"{WORKER}-{os.urandom(3).hex()}-{number}" for number in range(NAMESPACES)]
     # Volumes of this cloud may become persistent volumes: test_claims.py.
     auth_url = stage.rig.site(letter).auth_url
-    settings = {"CINDERBANK_CSI_AUTH_URLS": auth_url, "CINDERBANK_NAMESPACES": ",".join(served)}
-    operator = site.operator(settings)
-    operator.start()
-    yield Running(site, operator, served)
-    operator.stop()
+    running = Running(
+        site, site.operator({"CINDERBANK_CSI_AUTH_URLS": auth_url, "CINDERBANK_MAX_CONCURRENT_TRANSFERS": "3"})
+    )
+    running.start()
+    yield running
+    running.operator.stop()
 
 
 @pytest.fixture(scope="session")

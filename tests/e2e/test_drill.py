@@ -53,7 +53,7 @@ def policy(volume_id: str) -> Object:
 @pytest.fixture(scope="module")
 def banked(stage: Stage, a: Running, b: Running) -> Iterator[Banked]:
     scene = make_scene(stage, a, b, "drill")
-    volume_id = a.site.make_volume("drilled", Content(size_gib=1, used_mib=96, seed=81))
+    volume_id = a.site.make_volume("drilled", Content(size_gib=1, used_mib=32, seed=81))
     home = scene.at_a
     home.apply(policy(volume_id))
     home.wait("vbp", "drilled", lambda o: o["status"].get("lastTrigger") == "now", seconds=900)

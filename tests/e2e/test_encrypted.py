@@ -4,26 +4,24 @@ from __future__ import annotations
 
 import base64
 import os
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from tests.e2e.conftest import Running, Scene
 from tests.e2e.test_refusals import nothing_is_left, stalled
+from tests.rig.up import up
 from tests.stage import luks
-from tests.stage.barbican import running_barbican
 from tests.stage.cloud import Cloud, until
 from tests.stage.site import Site, Stage, backup, restore
 
-pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone]
+pytestmark = pytest.mark.timeout(2400)
 PIECES = luks.Pieces({0: 0xA5, 5 << 20: 0x3C, 700 << 20: 0x5A, 1023 << 20: 0x77})
 
 
 @pytest.fixture(scope="module", autouse=True)
-def barbican(stage: Stage, a: Running, b: Running) -> Iterator[None]:
-    with running_barbican():
-        yield
+def barbican(stage: Stage, a: Running, b: Running) -> None:
+    up(only=("barbican",))
 
 
 class Keys:

@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone]
 
 def test_an_image_goes_as_soon_as_ceph_lets_it(scene: Scene, a: Running, stage: Stage) -> None:
     cloud, site, here = a.site.cloud, stage.rig.site("a"), scene.at_a
-    volume_id = a.site.make_volume("on-ceph", Content(size_gib=1, used_mib=100, seed=41))
+    volume_id = a.site.make_volume("on-ceph", Content(size_gib=1, used_mib=16, seed=41))
     sha256 = site.volume_sha256(volume_id)
 
     with images_on_ceph(site, clone_format=1):

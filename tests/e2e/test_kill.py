@@ -35,7 +35,7 @@ class Watch(threading.Thread):
         self.ended = threading.Event()
 
     def run(self) -> None:
-        while not self.ended.wait(0.3):
+        while not self.ended.wait(1):
             found = self.cloud.connection.block_storage.snapshots()
             self.snapshot_ids |= {s.id for s in found if is_ours(s.name)}
 
@@ -83,7 +83,7 @@ def phase_in(namespace: Namespace, kind: str, name: str) -> Callable[[], str]:
 
 
 def test_backup_and_restore_go_on_after_kill_9(scene: Scene, a: Running, b: Running, gate: Gate, watch: Watch) -> None:
-    content = Content(size_gib=1, used_mib=300, seed=7)
+    content = Content(size_gib=1, used_mib=128, seed=7)
     volume_id = a.site.make_volume("killed", content)
     scene.at_a.apply(a.site.bank("main", prefix=scene.prefix, endpoint=gate.url))
     phase = phase_in(scene.at_a, "vbk", "killed")

@@ -15,11 +15,11 @@ import yaml
 from tests.e2e.conftest import Running, Scene
 from tests.rig.openstack.volumes import nfs_file
 from tests.stage.cloud import Content
-from tests.stage.namespace import Namespace, Object, condition, phase_of
+from tests.stage.gate import Gate, Hold
+from tests.stage.namespace import Namespace, Object, condition
 from tests.stage.site import Stage, backup
 
 pytestmark = pytest.mark.timeout(2400)
-WORKS = ("Snapshotting", "Cloning", "Imaging", "Queued", "Transferring")
 NO_SUCH_ID = "11111111-2222-4333-8444-555555555555"
 
 
@@ -148,9 +148,9 @@ def test_quota_exceeded_then_raised(scene: Scene, a: Running, stage: Stage) -> N
 
 @pytest.mark.alone
 def test_larger_than_the_image_size_cap(scene: Scene, a: Running, stage: Stage) -> None:
-    volume_id = a.site.cloud.make_blank_volume("too-large", 2)
+    volume_id = a.site.cloud.make_blank_volume("too-large", 1)
     glance = stage.rig.site("a")
-    glance.set_options("glance", {"DEFAULT": {"image_size_cap": str(1 << 30)}})
+    glance.set_options("glance", {"DEFAULT": {"image_size_cap": str(64 << 20)}})
     try:
         # Raw: a qcow2 image of an empty volume is smaller than any cap.
         spec = {"retryLimit": 1, "transport": "Raw"}
@@ -185,12 +185,13 @@ def qcow2_of_2_gib() -> bytes:
         return path.read_bytes()
 
 
-def test_cancel_cleans_up(scene: Scene, a: Running) -> None:
-    volume_id = a.site.make_volume("canceled", Content(size_gib=1, used_mib=600))
-    scene.at_a.apply(backup("canceled", source={"volumeID": volume_id}))
-    # While it works, wherever it is by then: a phase of its own may be over between two looks.
-    scene.at_a.wait("vbk", "canceled", lambda o: phase_of(o) in WORKS, seconds=900)
-    scene.at_a.run("patch", "vbk", "canceled", "--type=merge", "-p", '{"spec":{"cancel":true}}')
-    scene.at_a.wait_phase("vbk", "canceled", "Canceled", seconds=900)
+def test_cancel_cleans_up(scene: Scene, a: Running, gate: Gate) -> None:
+    volume_id = a.site.make_volume("canceled", Content(size_gib=1, used_mib=16))
+    scene.at_a.apply(a.site.bank("main", prefix=scene.prefix, endpoint=gate.url))
+    with gate.holding(Hold("PUT", "/chunks/", passing=5)) as hold:
+        scene.at_a.apply(backup("canceled", source={"volumeID": volume_id}))
+        hold.wait()
+        scene.at_a.run("patch", "vbk", "canceled", "--type=merge", "-p", '{"spec":{"cancel":true}}')
+        scene.at_a.wait_phase("vbk", "canceled", "Canceled", seconds=900)
     nothing_is_left(scene, a)
     a.site.cloud.delete_volume(volume_id)

@@ -31,7 +31,8 @@ MODULES = Path(__file__).parent / "go"
 PROGRESS_INTERVAL_S = 10.0
 # buildvcs=false: the module lies in our clone, and stamping its commit would make every commit of ours a different
 # binary (and fail where git distrusts the folder's owner).
-FLAGS = ("-trimpath", "-buildvcs=false", "-ldflags=-s -w")
+# gcflags: the programs have little to do, so a fast build matters more than fast code.
+FLAGS = ("-trimpath", "-buildvcs=false", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w")
 
 GoVersion = tuple[int, int, int]
 
@@ -162,7 +163,7 @@ def _ask_version(command: Path) -> GoVersion | None:
 
 def _environment() -> dict[str, str]:
     """The caller's, with what would change the binaries or fetch another Go taken out of it."""
-    fixed = {"CGO_ENABLED": "0", "GOFLAGS": "", "GOTOOLCHAIN": "local", "GOWORK": "off"}
+    fixed = {"CGO_ENABLED": "0", "GOFLAGS": "", "GOTOOLCHAIN": "local", "GOWORK": "off", "GOGC": "400"}
     return os.environ | fixed
 
 

@@ -162,6 +162,7 @@ def _service(
         argv=(str(cluster.state / "bin" / binary), *arguments),
         cwd=cluster.folder,
         log=cluster.state / "log" / f"{name}.log",
+        env={"GOGC": "200"},  # more memory, less CPU
         ready=ready,
         ports=tuple(cluster.port(port) for port in ports),
         ready_timeout_seconds=300,

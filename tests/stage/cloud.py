@@ -23,19 +23,21 @@ MIB = 1 << 20
 class Content:
     """What a volume holds: `used_mib` MiB of random data in pieces of 1 MiB, the rest zeros.
 
-    The pieces are spread over the volume by `seed`; `head` lies over the first bytes.
+    The pieces are spread over the volume by `seed`; `head` lies over the first bytes. Each piece repeats `random_bytes`
+    random ones: with a few, it is compressed to almost nothing.
     """
 
     size_gib: int
     used_mib: int
     seed: int = 1
     head: bytes = b""
+    random_bytes: int = MIB
 
     def pieces(self) -> Iterator[tuple[int, bytes]]:
         """Offset and bytes of what is not zeros; a later piece lies over an earlier one."""
         chance = random.Random(self.seed)
         for piece in chance.sample(range(self.size_gib * 1024), self.used_mib):
-            yield piece * MIB, chance.randbytes(MIB)
+            yield piece * MIB, chance.randbytes(self.random_bytes) * (MIB // self.random_bytes)
         if self.head:
             yield 0, self.head
 

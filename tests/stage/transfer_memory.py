@@ -18,7 +18,7 @@ class TransferMemory(threading.Thread):
         self._ended = threading.Event()
 
     def run(self) -> None:
-        while not self._ended.wait(0.2):
+        while not self._ended.wait(0.5):
             for process in Path("/proc").glob("[0-9]*"):
                 try:
                     self._look(process)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
 from uuid import uuid4
 
 import pytest
@@ -16,15 +15,15 @@ from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 from tests.fakes.key_manager import FakeKeyManager
-from tests.stage.barbican import running_barbican
+from tests.rig.up import up
 
 KEY = Secret(os.urandom(32), "symmetric", "aes", 256)
 
 
 @pytest.fixture(scope="module")
-def real_keys(real_site: RealSite) -> Iterator[KeyManager]:
-    with running_barbican():
-        yield OpenStackKeyManager(real_site.connection)
+def real_keys(real_site: RealSite) -> KeyManager:
+    up(only=("barbican",))
+    return OpenStackKeyManager(real_site.connection)
 
 
 @pytest.fixture(scope="module")

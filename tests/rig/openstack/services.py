@@ -34,6 +34,11 @@ def service_environment(site: Site) -> dict[str, str]:
         "PATH": f"{programs}:{os.environ.get('PATH', '/usr/sbin:/usr/bin:/sbin:/bin')}",
         "PYTHONPATH": str(DRIVERS),
         "PYTHONWARNINGS": "ignore",
+        # Nothing here uses TLS, but each new client would parse all certificate authorities.
+        "SSL_CERT_FILE": os.devnull,
+        # Otherwise glibc gets new pages from the kernel for each MiB of an image.
+        "MALLOC_MMAP_THRESHOLD_": str(16 << 20),
+        "MALLOC_TRIM_THRESHOLD_": str(32 << 20),
         "NO_PROXY": "127.0.0.1,localhost",
         "no_proxy": "127.0.0.1,localhost",
     }

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import json
+import os
 import struct
 import subprocess
+import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -16,7 +19,7 @@ from tests.rig.openstack import ceph
 if TYPE_CHECKING:
     from tests.rig.openstack.site import Site
 
-BLOCK_BYTES = 4 * 1024**2
+BLOCK_BYTES = 1024**2
 
 
 class VolumeUnreadable(Exception):
@@ -68,24 +71,24 @@ def nfs_file(site: Site, volume_id: str) -> Path:
 
 
 def _file(path: Path) -> Iterator[bytes]:
-    with open(path, "rb") as source:
-        while block := source.read(BLOCK_BYTES):
-            yield block
+    """Holes are not read: that would fill the page cache with zeros."""
+    size_bytes, zeros = path.stat().st_size, bytes(BLOCK_BYTES)
+    with open(path, "rb", buffering=0) as source:
+        for offset in range(0, size_bytes, BLOCK_BYTES):
+            try:
+                is_hole = source.seek(offset, os.SEEK_DATA) >= offset + BLOCK_BYTES
+            except OSError as error:
+                if error.errno != errno.ENXIO:  # no data from here to the end
+                    raise
+                is_hole = True
+            yield zeros[: size_bytes - offset] if is_hole else os.pread(source.fileno(), BLOCK_BYTES, offset)
 
 
 def _rbd(site: Site, volume_id: str) -> Iterator[bytes]:
-    image = f"{ceph.pool(site.letter)}/volume-{volume_id}"
-    command = _rbd_command(site, "export", "--no-progress", image, "-")
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
-        assert export.stdout is not None and export.stderr is not None
-        try:
-            while block := export.stdout.read(BLOCK_BYTES):
-                yield block
-        finally:
-            export.stdout.close()
-        if export.wait() != 0:
-            said = export.stderr.read().decode(errors="replace").strip()
-            raise VolumeUnreadable(f"{image}: {said[-500:]}")
+    with tempfile.TemporaryDirectory(dir=site.folder) as folder:
+        sparse = Path(folder, "volume")
+        _run_rbd(site, "export", "--no-progress", f"{ceph.pool(site.letter)}/volume-{volume_id}", str(sparse))
+        yield from _file(sparse)
 
 
 def _write_rbd(site: Site, volume_id: str, pieces: Iterable[tuple[int, bytes]]) -> None:
