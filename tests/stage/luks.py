@@ -33,7 +33,7 @@ def container(blocks: Iterable[bytes]) -> Iterator[Path]:
         path, length = Path(folder, "container"), 0
         with path.open("wb") as file:
             for block in blocks:
-                if any(block):
+                if block != bytes(len(block)):
                     file.seek(length)
                     file.write(block)
                 length += len(block)
