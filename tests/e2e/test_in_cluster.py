@@ -38,15 +38,11 @@ def image(stage: Stage, tmp_path_factory: pytest.TempPathFactory) -> Iterator[st
     """The repository to which the image was pushed."""
     up(only=("node", "helm"))
     registry = node.registry(stage.rig)
-    settings = tmp_path_factory.mktemp("skopeo") / "registries.conf"
+    home = tmp_path_factory.mktemp("home")
+    settings = home / ".config" / "containers" / "registries.conf"
+    settings.parent.mkdir(parents=True)
     settings.write_text(f'[[registry]]\nlocation = "{registry}"\ninsecure = true\n')
-    shell(
-        PUSH,
-        ROOT,
-        IMAGE=f"{registry}/cinderbank",
-        CONTAINERS_REGISTRIES_CONF=str(settings),
-        REGISTRIES_CONFIG_PATH=str(settings),
-    )
+    shell(PUSH, ROOT, IMAGE=f"{registry}/cinderbank", HOME=str(home), XDG_CACHE_HOME=str(stage.rig.cache.parent))
     yield f"{registry}/cinderbank"
     node.remove(stage.rig)
 
