@@ -2,12 +2,16 @@
 
 A user who writes a Secret or a BackupBank chooses the hosts, and can read in his bank what they answer. So each new
 connection checks the address that the host name resolves to. Checking only the name, or only once, would not be enough.
+An answer must also keep a minimum speed, so that no server can hold a thread for ever.
 """
 
 from __future__ import annotations
 
 import socket
+import time
 from collections.abc import Iterable
+from http.client import HTTPResponse
+from io import BufferedReader, RawIOBase
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Any
 
@@ -31,6 +35,9 @@ METADATA = tuple(
 
 LOOPBACK = tuple(map(ip_network, ("127.0.0.0/8", "::1", "0.0.0.0/8", "::")))
 """Linux connects to this machine for the unspecified address, too."""
+
+PATIENCE_SECONDS, SLOWEST_BYTES_PER_SECOND = 120.0, 2048
+"""After its first byte an answer may take so long, and a second more for so many bytes."""
 
 _NAT64 = ip_network("64:ff9b::/96")
 _denied: tuple[Network, ...] = METADATA
@@ -72,8 +79,40 @@ def is_denied(address: str) -> bool:
     return any(way in network for way in ways if way is not None for network in _denied)
 
 
+class _Timed(RawIOBase):
+    """Reads one answer. The timeout of a socket is not enough, because it starts again with every byte."""
+
+    def __init__(self, raw: Any) -> None:
+        self._raw = raw
+        self._left_seconds: float | None = None
+
+    def readable(self) -> bool:
+        return True
+
+    def close(self) -> None:
+        self._raw.close()
+        super().close()
+
+    def readinto(self, buffer: Any) -> int:
+        began = time.monotonic()
+        count: int = self._raw.readinto(buffer)
+        left = PATIENCE_SECONDS if self._left_seconds is None else self._left_seconds - (time.monotonic() - began)
+        self._left_seconds = left + count / SLOWEST_BYTES_PER_SECOND
+        if self._left_seconds < 0:
+            raise TimeoutError("the answer comes too slowly")
+        return count
+
+
+class _Answer(HTTPResponse):
+    def begin(self) -> None:
+        self.fp = BufferedReader(_Timed(self.fp.detach()))
+        super().begin()
+
+
 class _Checked(HTTPConnection):
     """Resolves the name itself, so that it connects to the address that was checked."""
+
+    response_class = _Answer
 
     def _new_conn(self) -> socket.socket:
         if self.proxy is not None:  # set by the administrator; the proxy decides where it connects

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections import OrderedDict
 from collections.abc import Iterator
+from contextlib import suppress
 
 import numpy as np
 import numpy.typing as npt
@@ -17,7 +18,7 @@ from cinderbank.bank.layout import AttemptRef
 from cinderbank.bank.manifest import Manifest
 from cinderbank.bank.store import Buffer, ObjectStore, OutOfTime
 from cinderbank.bank.writer import read_part_body
-from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone
+from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Permanent, SourceGone
 from cinderbank.facts import BackupId, ChunksFound, VolumeId
 from cinderbank.ports import Secret
 
@@ -82,6 +83,10 @@ def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyrin
             looked += 1
             is_there = may_be_chunk(stored, reader.geometry.chunk_length(entry.index))
             if not is_there or damage.has_chunk(ref, entry.index):
+                # A listing or a report may be out of date, so neither alone may refuse a restore.
+                with suppress(Permanent):
+                    if not missing and reader.read_chunk(entry):
+                        continue
                 missing += 1
     except DataCorrupt as error:
         return ChunksFound(total, looked, missing, error.message)

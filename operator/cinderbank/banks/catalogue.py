@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -60,12 +59,12 @@ MAX_SKIPPED = 20_000
 
 
 class Catalogue:
-    """Syncs the RecoveryPoints of BackupBanks that are Ready. Only one slice runs at a time in the whole operator: this
-    limits its memory to one manifest and one page of objects."""
+    """Syncs the RecoveryPoints of BackupBanks that are Ready. Only one slice of a namespace runs at a time: this
+    limits its memory to one manifest and one page of objects, and a slow store delays no other namespace."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._turn = threading.Lock()
+        self._syncing: dict[str, object] = {}
         self._skipped: dict[str, _Skipped] = {}
 
     def due_seconds(self, spec: BackupBankSpec, status: BackupBankStatus, generation: int) -> float | None:
@@ -87,12 +86,13 @@ class Catalogue:
     def sync(self, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:
         """Runs one slice and writes its result to the status. Returns the seconds until the next slice. Raises what
         writing the status raises."""
-        if not self._turn.acquire(blocking=False):
+        turn = object()
+        if self._syncing.setdefault(key.namespace, turn) is not turn:  # atomic
             return BUSY_SECONDS
         try:
             catalog = self._try(key, raw, spec, status.catalog or CatalogStatus())
         finally:
-            self._turn.release()
+            del self._syncing[key.namespace]
         after = status.model_copy(update={"catalog": catalog})
         self._context.writer.write_if_worth_it(raw, after.dump())
         self._report_failure(raw, status.catalog, catalog)

@@ -53,7 +53,11 @@ def test_what_a_check_found_damaged_is_missing(store: MemoryStore) -> None:
     damage = Damage(chunks={AttemptRef(SITE, BACKUP, 1): Ranges([(4, 4)])})
     report = Report(NOW, "full", damage).dump()
     store.put(layout.scrub(SITE, "01KAPZ5J3VQ6Z0C4M8T2R7W9ZZ"), report)
+    whole = store.objects[chunk(4)]
+    store.objects[chunk(4)] = bytes(len(whole))
     assert look(store).missing == 1
+    store.objects[chunk(4)] = whole
+    assert look(store).is_whole, "it was put back from a copy: the old report must not refuse a restore"
 
 
 def test_an_index_that_does_not_hold_ends_the_look(store: MemoryStore) -> None:

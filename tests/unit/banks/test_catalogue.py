@@ -435,6 +435,20 @@ def test_one_slice_at_once() -> None:
     assert house.told()["recoveryPoints"] == 1
 
 
+def test_a_slow_store_delays_no_other_namespace() -> None:
+    house = House()
+    second: list[float | None] = []
+
+    def nested(count: int, verb: str, key: str) -> None:
+        house.store.before_request = lambda count, verb, key: None
+        house.key = Key(house.key.kind, "another", house.key.name, "another-uid")
+        second.append(house.run())
+
+    house.store.before_request = nested
+    house.run()
+    assert second and second != [BUSY_SECONDS]
+
+
 def test_a_bank_that_goes_is_forgotten() -> None:
     house = House(selector={"tags": {"app": "db"}})
     seal_one(house.store, numbered(1), tags={})

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import socket
+import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any
 
 import pytest
+import urllib3
 
 from cinderbank.errors import Unavailable
-from cinderbank.network import LOOPBACK, denied, deny, is_denied
+from cinderbank.network import LOOPBACK, checked, denied, deny, is_denied
 from cinderbank.s3.http import S3Location
 from cinderbank.s3.store import S3Store
 from tests.fakes.s3_server import CREDENTIALS, S3Server, serving
@@ -84,3 +88,24 @@ def test_a_cloud_is_held_to_it_too(connect_to: Connect) -> None:
     deny(["127.0.0.0/8"])
     with pytest.raises(Unavailable, match=r"127.0.0.1 is at 127.0.0.1, and the operator does not connect"):
         connect_to()
+
+
+@pytest.mark.parametrize(
+    "start",
+    [b"HTTP/1.1 200 OK\r\nX-Slow: ", b"HTTP/1.1 200 OK\r\nContent-Length: 9999\r\n\r\n"],
+    ids=["headers", "body"],
+)
+def test_an_answer_that_comes_byte_by_byte_is_given_up(start: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cinderbank.network.PATIENCE_SECONDS", 0.0)
+
+    def drip(listener: socket.socket) -> None:
+        with listener.accept()[0] as client, suppress(OSError):
+            client.sendall(start)
+            for _ in range(2000):
+                client.sendall(b"x")
+                time.sleep(0.01)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as threads:
+        threads.submit(drip, listener)
+        with checked(urllib3.PoolManager(retries=False)) as pools, pytest.raises(urllib3.exceptions.ReadTimeoutError):
+            pools.request("GET", f"http://127.0.0.1:{listener.getsockname()[1]}/")
