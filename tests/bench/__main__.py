@@ -1,7 +1,7 @@
 """Runs the requested parts of the benchmark, then writes docs/benchmarks.* from the latest results.
 
 `python -m tests.bench [PART ...] [--quick] [--rounds N]`; `make bench` installs what that needs.
-Each part's results are kept in .bench/, so that a part can be run again by itself. Whatever is
+A part replaces only its own results in docs/benchmarks.json, so it can be run by itself. Whatever is
 started is ended, also after Ctrl-C.
 """
 
@@ -13,16 +13,15 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from tests.bench import backups, growth, machine, memory, path, peers, plots, policies, report
-from tests.bench.bench import Bench, boot_id
+from tests.bench import backups, growth, jobs, memory, path, peers, policies, report
+from tests.bench.bench import Bench
 from tests.bench.ground import ground
-from tests.bench.measurement import load, save
-from tests.bench.options import PARTS, Options, parse
+from tests.bench.measurement import PartResult
+from tests.bench.options import Options, parse
 from tests.rig.paths import CLONE
 from tests.rig.progress import Progress
 
-RESULTS = CLONE / ".bench"
-QUICK_RESULTS = RESULTS / "quick"
+QUICK_RESULTS = CLONE / ".bench" / "quick"
 DOCS = CLONE / "docs"
 RUN: dict[str, Callable[[Bench, Any], None]] = {
     "peers": peers.run,
@@ -31,6 +30,7 @@ RUN: dict[str, Callable[[Bench, Any], None]] = {
     "memory": memory.run,
     "policies": policies.run,
     "backups": backups.run,
+    "jobs": jobs.run,
 }
 
 
@@ -44,7 +44,8 @@ def main(words: list[str]) -> int:
     except KeyboardInterrupt:
         print("interrupted; what was started has been ended", file=sys.stderr)
         return 130
-    _report(options, progress)
+    if not options.parts:
+        _report(options, progress, {})
     if failed:
         print(f"failed: {', '.join(failed)}", file=sys.stderr)
     return 1 if failed else 0
@@ -64,21 +65,19 @@ def _run(options: Options, progress: Progress) -> list[str]:
                 traceback.print_exc()
                 failed.append(name)
             if bench.has_results:
-                save(QUICK_RESULTS if options.quick else RESULTS, bench.result())
+                _report(options, progress, {name: bench.result()})
             progress.say(f"part {name} took {progress.seconds - began:.0f} s")
     return failed
 
 
-def _report(options: Options, progress: Progress) -> None:
+def _report(options: Options, progress: Progress, new: dict[str, PartResult]) -> None:
     """A quick run is a rehearsal: its report stays out of docs/."""
-    results = load(QUICK_RESULTS if options.quick else RESULTS, boot_id(), PARTS)
-    if not results:
-        progress.say("no results since this machine was booted: no report")
-        return
     target = QUICK_RESULTS if options.quick else DOCS
-    about = machine.describe()
-    report.write(target, results, about)
-    plots.write(target / "benchmarks", results)
+    report.write(target, new)
+    if "growth" in new or not new:
+        from tests.bench import plots  # only this needs matplotlib
+
+        plots.write(target / "benchmarks", report.read(target))
     progress.say(f"the report: {target / 'benchmarks.md'}")
 
 

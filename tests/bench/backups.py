@@ -2,13 +2,12 @@
 
 Some wait for a transfer slot, as many fail at their cloud again and again, and all others are Completed. The operator
 is a process of its own. API server, cloud and S3 store are stand-ins in this process: it needs no rig, and nothing but
-the operator is measured.
+the operator is measured. A second case has two teams, of which one has thousands of broken objects.
 """
 
 from __future__ import annotations
 
 import base64
-import copy
 import json
 import tempfile
 import time
@@ -17,7 +16,6 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any
 
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -29,7 +27,18 @@ from cinderbank.runs.model import API_VERSION
 from tests.bench.bench import Bench, Done
 from tests.bench.cost import Watch
 from tests.bench.measurement import Measurement
-from tests.bench.names import ALL_BEGUN, AT_REST, ONE_BACKUP, OWN, STARTED_AGAIN
+from tests.bench.names import (
+    AFTER_START,
+    ALL_BEGUN,
+    ALL_REFUSED,
+    ALONE,
+    AT_REST,
+    BESIDE_BROKEN,
+    ONE_BACKUP,
+    OWN,
+    READY,
+    STARTED_AGAIN,
+)
 from tests.fakes import kube_server, s3_server
 from tests.fakes.kube import Object
 from tests.fakes.small_cloud import SmallCloud
@@ -42,29 +51,56 @@ UNFINISHED = 100
 OWN_COUNTS = TICKS, WRITES = "ticks", "status writes"
 """The operator's own counters."""
 NAMESPACE = "team"
+NOISY = "noisy"
+"""The namespace of the broken objects. Lists have it before NAMESPACE, which is the worse order."""
+TURNS = 3
 LIMIT_SECONDS = 3600.0
 LOOK_SECONDS = 1.0
 
 
 def run(bench: Bench, _stage: object) -> None:
     """Once each, whatever `rounds` says: a rest takes ten minutes."""
+    _two_teams(bench, 800 if bench.options.quick else 8000)
     rest_seconds = 60.0 if bench.options.quick else 620.0
     for many in (1000,) if bench.options.quick else (1000, 10_000):
         with ExitStack() as opened:
             world = World(opened, many)
             case = f"{many} VolumeBackups"
             bench.calibrate()
-            try:
-                for action, act in (
-                    (ONE_BACKUP, world.one_backup),
-                    (ALL_BEGUN, world.begin_all),
-                    (STARTED_AGAIN, world.start_again),
-                    (AT_REST, lambda: time.sleep(rest_seconds)),
-                ):
-                    if not bench.measure(Measurement(action, OWN, case), world.counted(act), world.watch()):
-                        break
-            finally:
-                bench.tidy(world.operator.stop)
+            for action, act in (
+                (ONE_BACKUP, world.one_backup),
+                (ALL_BEGUN, world.begin_all),
+                (STARTED_AGAIN, world.start_again),
+                (AT_REST, lambda: time.sleep(rest_seconds)),
+            ):
+                if not bench.measure(Measurement(action, OWN, case), world.counted(act), watch(world.operator)):
+                    break
+
+
+def _two_teams(bench: Bench, broken: int) -> None:
+    with ExitStack() as opened:
+        world = World(opened, broken)
+
+        def measure(action: str, act: Callable[[], object], turns: int = 1) -> None:
+            for turn in range(turns):
+                bench.measure(Measurement(action, OWN, case, turn), world.counted(act), watch(world.operator))
+
+        case = f"two teams, {broken} broken"
+        world.one_backup()  # not measured: it imports the SDK and logs in
+        measure(ALONE, world.one_backup, TURNS)
+        world.add_broken()
+        measure(BESIDE_BROKEN, world.one_backup, TURNS)
+        measure(ALL_REFUSED, world.wait_for_the_broken)
+        world.operator.stop()
+        world.add_completed(broken)
+        case = f"two teams, {2 * broken} VolumeBackups"
+        bench.measure(Measurement(READY, OWN, case), world.operator.start, watch(world.operator))
+        measure(AFTER_START, world.one_backup)
+
+
+def watch(operator: OperatorProcess) -> Watch:
+    """The operator alone, also when it is started again."""
+    return Watch(lambda _: True, lambda: [] if operator.process is None else [str(operator.process.pid)])
 
 
 class World:
@@ -72,6 +108,7 @@ class World:
 
     def __init__(self, opened: ExitStack, many: int) -> None:
         self._many = many
+        self._made = 0
         self._cloud = opened.enter_context(SmallCloud(map(volume_id, range(UNFINISHED + 1))))
         self._away = opened.enter_context(SmallCloud([]))
         self._away.login = Answer(503, {"error": {"message": "Keystone is away"}})
@@ -87,8 +124,9 @@ class World:
         self._secret("s3", {ACCESS_KEY_ID: keys.access_key, SECRET_ACCESS_KEY: keys.secret_key})
         s3 = {"endpoint": self._store.url, "bucket": s3_server.BUCKET, "credentialsSecretRef": {"name": "s3"}}
         self._put(BACKUP_BANK, "main", {"site": "site-a", "s3": {**s3, "addressing": "Path"}})
-        settings = {"CINDERBANK_NAMESPACES": NAMESPACE, "CINDERBANK_LOG_FORMAT": "text"}
+        settings = {"CINDERBANK_LOG_FORMAT": "text"}
         self.operator = OperatorProcess(kubeconfig, folder / "log", settings)
+        opened.callback(self.operator.stop)
         self.operator.start()
         # The bank is validated, and its first maintenance has ended.
         self._until(lambda: "maintenance" in self._kube.objects[self._path(BACKUP_BANK, "main")]["status"])
@@ -96,15 +134,6 @@ class World:
     @property
     def _clouds(self) -> dict[str, SmallCloud]:
         return {"here": self._cloud, "away": self._away}
-
-    def watch(self) -> Watch:
-        """The operator alone, also when it is started again."""
-
-        def is_operator(look: Any) -> bool:
-            process = self.operator.process
-            return process is not None and look.pid == process.pid
-
-        return Watch(is_operator)
 
     def counted(self, act: Callable[[], object]) -> Callable[[], Done]:
         def step() -> Done:
@@ -118,17 +147,33 @@ class World:
         return step
 
     def one_backup(self) -> None:
-        self._put(VOLUME_BACKUP, "first", spec(0))
-        self._until(lambda: self._phases()["Completed"] == 1)
+        """The first backup of another volume."""
+        name = f"backup-{self._made}"
+        self._put(VOLUME_BACKUP, name, spec(self._made))
+        self._made += 1
+        path = self._path(VOLUME_BACKUP, name)
+        self._until(lambda: self._kube.objects[path]["status"].get("phase") == "Completed", look_seconds=0.05)
+
+    def add_completed(self, many: int) -> None:
+        """Copies of the first backup."""
+        first = self._kube.objects[self._path(VOLUME_BACKUP, "backup-0")]
+        for number in range(many):
+            metadata = {"namespace": NAMESPACE, "name": f"completed-{number}"}
+            self._kube.put(self._path(VOLUME_BACKUP, metadata["name"]), {**first, "metadata": metadata})
+
+    def add_broken(self) -> None:
+        """Their namespace has no Secret. The watch gets all of them at once."""
+        with self._kube.changed:
+            for number in range(self._many):
+                self._put(VOLUME_BACKUP, f"broken-{number}", spec(number), NOISY)
+
+    def wait_for_the_broken(self) -> None:
+        self._until(lambda: sum("lastError" in each["status"] for _, each in self._backups()) >= self._many)
 
     def begin_all(self) -> None:
-        """The Completed ones are copies of the first. The others go as far as they can."""
+        """Those that are not Completed go as far as they can."""
         self.operator.stop()
-        first = self._kube.objects[self._path(VOLUME_BACKUP, "first")]
-        for number in range(self._many - 2 * UNFINISHED - 1):
-            body = copy.deepcopy(first)
-            body["metadata"] = {"namespace": NAMESPACE, "name": f"completed-{number}"}
-            self._kube.put(self._path(VOLUME_BACKUP, f"completed-{number}"), body)
+        self.add_completed(self._many - 2 * UNFINISHED - 1)
         self._cloud.answers_with_data = False
         for number in range(1, UNFINISHED + 1):
             self._put(VOLUME_BACKUP, f"waiting-{number}", spec(number))
@@ -160,7 +205,7 @@ class World:
         return None if self.operator.process is None else self.operator.process.pid
 
     def _counts(self) -> Counter[str]:
-        first = self._kube.objects.get(self._path(VOLUME_BACKUP, "first"))
+        first = self._kube.objects.get(self._path(VOLUME_BACKUP, "backup-0"))
         found = Counter(
             {
                 "cloud requests": len(self._cloud.requests),
@@ -176,12 +221,12 @@ class World:
                     found[WRITES] += int(sample.value)
         return found
 
-    def _until(self, done: Callable[[], bool]) -> None:
+    def _until(self, done: Callable[[], bool], look_seconds: float = LOOK_SECONDS) -> None:
         deadline = time.monotonic() + LIMIT_SECONDS
         while not done():
             if time.monotonic() > deadline:
                 raise RuntimeError(f"not done after {LIMIT_SECONDS:.0f} s: {dict(self._phases())}")
-            time.sleep(LOOK_SECONDS)
+            time.sleep(look_seconds)
 
     def _path(self, kind: str, name: str) -> str:
         return object_path(kind, NAMESPACE, name)
@@ -191,10 +236,11 @@ class World:
         body = {"metadata": {"namespace": NAMESPACE, "name": name}, "data": encoded}
         self._kube.put(secret_path(NAMESPACE, name), body)
 
-    def _put(self, kind: str, name: str, body: Object) -> None:
-        metadata = {"namespace": NAMESPACE, "name": name}
+    def _put(self, kind: str, name: str, body: Object, namespace: str = NAMESPACE) -> None:
+        metadata = {"namespace": namespace, "name": name}
         found = {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": body, "status": {}}
-        self._kube.put(self._path(kind, name), found)
+        with self._kube.changed:
+            self._kube.put(object_path(kind, namespace, name), found)
 
 
 def spec(number: int, cloud: str = "here") -> Object:

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import time
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from pathlib import Path
 
 from tests.bench.calibration import calibrate
 from tests.bench.cost import Watch, machine_cpu_seconds
+from tests.bench.machine import describe
 from tests.bench.measurement import Measurement, PartResult
 from tests.bench.options import Options
 from tests.rig.paths import CLONE
@@ -39,6 +40,8 @@ class Bench:
         self.say = progress.say
         self.versions: dict[str, str] = {}
         self._began = _now()
+        self._commit = commit()
+        self._loads: list[float] = []
         self._rows: list[Measurement] = []
         self._calibrations: list[float] = []
         self.calibrate()
@@ -46,6 +49,7 @@ class Bench:
     def calibrate(self) -> None:
         """Call it when nothing else is under way."""
         self._calibrations.append(calibrate())
+        self._loads.append(os.getloadavg()[0])
 
     def measure(self, about: Measurement, act: Callable[[], Done | None], watch: AbstractContextManager[Watch]) -> bool:
         """Do it and note what it cost, or why it failed; whether it succeeded."""
@@ -57,6 +61,7 @@ class Bench:
         except Exception as error:
             self.failed(about, error)
             return False
+        self._loads.append(os.getloadavg()[0])
         watched_cpu = watched.cpu_seconds if done.cpu_seconds is None else done.cpu_seconds
         row = replace(
             about,
@@ -100,8 +105,8 @@ class Bench:
             part=self.part,
             began=self._began,
             ended=_now(),
-            boot_id=boot_id(),
-            commit=commit(),
+            machine={**describe(), "load_average": f"{min(self._loads):.1f}..{max(self._loads):.1f}"},
+            commit=self._commit,
             quick=self.options.quick,
             rounds=self.options.rounds,
             calibration_seconds=tuple(round(each, 4) for each in self._calibrations),
@@ -116,10 +121,6 @@ def _named(row: Measurement) -> str:
 
 def _now() -> str:
     return datetime.now(UTC).isoformat(timespec="seconds")
-
-
-def boot_id() -> str:
-    return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
 def commit() -> str:

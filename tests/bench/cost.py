@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import re
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple
 
@@ -43,9 +43,13 @@ class Watch(threading.Thread):
     What a process uses between the last look and its end is missed: LOOK_SECONDS at most.
     """
 
-    def __init__(self, chosen: Callable[[Look], bool]) -> None:
+    def __init__(
+        self, chosen: Callable[[Look], bool], among: Callable[[], Iterable[str]] = lambda: os.listdir("/proc")
+    ) -> None:
+        """`among` returns the pids to look at. To look at all of them takes CPU from what is measured."""
         super().__init__(daemon=True)
         self._chosen = chosen
+        self._among = among
         self._ended = threading.Event()
         self._first: dict[tuple[int, int], float] = {}
         self._last: dict[tuple[int, int], float] = {}
@@ -79,7 +83,7 @@ class Watch(threading.Thread):
     def look(self) -> None:
         """Look now, beside the looks at intervals."""
         peaks_kib = 0
-        for entry in os.listdir("/proc"):
+        for entry in self._among():
             if entry.isdigit():
                 try:
                     peaks_kib += self._look_at(Path("/proc", entry))

@@ -81,7 +81,7 @@ HEADLINES = (
 )
 """What the report begins with; the other figures are in the JSON."""
 
-NOT_RUN = "part {} has not been run since this machine was booted"
+NOT_RUN = "part {} has not been run"
 
 
 def figures(results: Results) -> tuple[dict[str, float | None], dict[str, str]]:

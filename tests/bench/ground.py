@@ -21,6 +21,7 @@ GROUPS = {
     "memory": (),
     "policies": ("kubernetes",),
     "backups": (),
+    "jobs": ("kubernetes",),
 }
 # Nothing is measured there, and two cores are few.
 IDLE = ("site-b.", "cluster-b.")

@@ -1,4 +1,4 @@
-"""Describes the machine of a benchmark: processor, memory, kernel and load."""
+"""Describes the machine of a benchmark: processor, memory, kernel and system."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 
 def describe() -> dict[str, str]:
-    """Processor, cores, memory, kernel, system, and how busy it was just before."""
+    """Processor, cores, memory, kernel, and system."""
     memory = re.search(r"MemTotal:\s+(\d+) kB", Path("/proc/meminfo").read_text())
     processor = re.search(r"model name\s*:\s*(.*)", Path("/proc/cpuinfo").read_text())
     system = re.search(r'PRETTY_NAME="(.*)"', Path("/etc/os-release").read_text())
@@ -19,5 +19,4 @@ def describe() -> dict[str, str]:
         "memory": f"{int(memory[1]) / (1 << 20):.0f} GiB" if memory else "unknown",
         "kernel": platform.release(),
         "system": system[1] if system else platform.system(),
-        "load_average": f"{os.getloadavg()[0]:.2f}",
     }

@@ -1,12 +1,9 @@
-"""The data types for one measurement and for the results of a part, and the files that keep them."""
+"""The data types for one measurement and for the results of a part."""
 
 from __future__ import annotations
 
-import json
-import os
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass, field
-from pathlib import Path
+from dataclasses import dataclass, field
 from statistics import median
 from typing import Any
 
@@ -45,7 +42,7 @@ class PartResult:
     part: str
     began: str
     ended: str
-    boot_id: str
+    machine: Mapping[str, str]
     commit: str
     quick: bool
     rounds: int
@@ -82,23 +79,3 @@ def summary(rows: Iterable[Measurement], action: str, tool: str, case: str, what
     if not values:
         return None
     return Summary(median(values), min(values), max(values), len(values))
-
-
-def save(folder: Path, result: PartResult) -> None:
-    """The part's last run; replaces the one before."""
-    folder.mkdir(parents=True, exist_ok=True)
-    aside = folder / f"{result.part}.json.new"
-    aside.write_text(json.dumps(asdict(result), indent=1) + "\n")
-    os.replace(aside, folder / f"{result.part}.json")
-
-
-def load(folder: Path, boot_id: str, parts: Iterable[str]) -> dict[str, PartResult]:
-    """The last run of each of the parts since this machine was booted."""
-    found = {}
-    for part in parts:
-        path = folder / f"{part}.json"
-        if path.exists():
-            result = PartResult.from_json(json.loads(path.read_text()))
-            if result.boot_id == boot_id:
-                found[part] = result
-    return found

@@ -12,6 +12,15 @@ IN_MEMORY = "in memory"
 """Part `policies`."""
 ONE_BACKUP, ALL_BEGUN, STARTED_AGAIN = "one backup, from event to end", "all begun", "started again"
 """Part `backups`, which also has AT_REST."""
+ALONE, BESIDE_BROKEN = "one backup, alone", "one backup, beside the broken ones"
+ALL_REFUSED, READY, AFTER_START = (
+    "the remaining broken ones get their error",
+    "started, until ready",
+    "one backup, right after that",
+)
+"""Part `backups`, with two teams."""
+AS_PROCESSES, AS_JOBS = "as processes", "as Kubernetes Jobs"
+"""Part `jobs`."""
 
 OWN = "cinderbank"
 OWN_ENCRYPTED = "cinderbank, encrypted"

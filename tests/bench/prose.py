@@ -9,6 +9,14 @@ Written by `make bench`; change the bench, not this file. Ratios are seconds of 
 ours: above 1 cinderbank is faster. benchmarks.json has the same with every single measurement.
 """
 
+WHERE = """
+## Where and when
+
+Each part keeps its figures until it is run again, so compare times only within a part. `backups` and `jobs` mostly
+wait: a load average above the number of cores means that the machine was busy with other work, and that their seconds
+are higher than on a quiet machine.
+"""
+
 PARTS_PROSE = {
     "peers": """
 ## The whole job, against cinder-backup with its S3 driver
@@ -21,10 +29,10 @@ consistent copy of a volume that may be in use, and keeps it where Cinder's data
 Ours runs with `transport: Auto`, and each turn begins with an empty bank: the first backup of a volume goes
 through Glance as VDI whatever is in it, which is the dearer way for a full one; the second goes by the first.
 
-Where ours is slower, Glance is why. An incremental backup of ours reads the whole image, because only the bytes
-tell what has changed, while cinder-backup asks Ceph; and every byte goes through Cinder, Glance's hashes and Glance's
-store on its way. cinder-backup writes a restore into the new volume directly. That is the price of needing nothing
-at either site but the public APIs.
+Where ours is slower, Glance is why. For an incremental backup both read and hash the whole volume (of cinder-backup's
+drivers, the one for Ceph asks what has changed; the one for S3 does not). But cinder-backup reads the volume directly,
+while our bytes go through Cinder, Glance's hashes and Glance's store. It also writes a restore into the new volume
+directly. That is the price of needing nothing at either site but the public APIs.
 
 How often a restore of a full volume is written depends on where Glance keeps its images. It travels raw: as qcow2 it
 would be longer than the volume, which Cinder refuses.
@@ -79,7 +87,22 @@ cloud): it has the deletes of retention, each of which is proven in the bank bef
 A real operator; API server, cloud and S3 store are stand-ins that answer at once, so this part needs no rig. 100
 VolumeBackups wait for one of two transfer slots, 100 fail because their Keystone is away, and all others are Completed.
 `started again` ends when every unfinished one was looked at. `at rest` has one list of everything; each minute or so a
-transfer gives up its slot, and those that wait are told. [scaling.md](scaling.md) works with these figures.
+transfer gives up its slot, and those that wait are told. [sizing.md](sizing.md) works with these figures.
+
+`two teams`: the operator watches the whole cluster. One namespace makes three backups, one after the other. Then another
+namespace gets 8,000 VolumeBackups at once that name a missing Secret, and the first makes three more backups while the
+operator works through them. Then 8,000 Completed ones are added, and the operator is started with all 16,000.
+CPU s and peak MiB are of the operator alone, without its transfers. It may send 100 requests a second to the cloud
+(the default is 10).
+""",
+    "jobs": """
+## Many transfers at once
+
+The same backups, created at once: with the two slots of an operator that runs transfers as its own processes, and with a
+slot for each as Kubernetes Jobs. API server and Job controller are real. Cloud and S3 store are stand-ins, and so is the
+node: it runs each Pod as a process on this machine. Each download of an image is slowed to 20 s, so that the slots are
+the limit and not the cores. This shows that slots are used and what they cost the operator, not the throughput of many
+nodes. CPU s and peak MiB are of the operator alone.
 """,
 }
 
@@ -101,5 +124,5 @@ HOW = """
 - Peak memory is VmHWM, added up over the processes of a tool that were there at once.
 - Noise: a fixed piece of work (SHA-256, zlib, copies) is timed before, between and after all of it.
   Spread is (most - least) by median. When it is large, so is the error of all the other numbers.
-- Not measured: more than one volume at a time, a store that is far away, TLS.
+- Not measured: the throughput of more than one volume at a time, a store that is far away, TLS.
 """

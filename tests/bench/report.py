@@ -12,29 +12,37 @@ from typing import Any
 from tests.bench import names
 from tests.bench.figures import HEADLINES, PEAK_RSS, RATIOS, Results, figures, noise
 from tests.bench.measurement import Measurement, PartResult, Summary, summary
-from tests.bench.prose import HEAD, HOW, PARTS_PROSE
+from tests.bench.prose import HEAD, HOW, PARTS_PROSE, WHERE
 
 NONE = "–"
 REASON_CHARS = 160
 
 
-def write(folder: Path, results: Results, machine: Mapping[str, str]) -> None:
-    """benchmarks.json and benchmarks.md; replaces those before."""
+def read(folder: Path) -> dict[str, PartResult]:
+    """The latest result of each part, from benchmarks.json."""
+    path = folder / "benchmarks.json"
+    raw = json.loads(path.read_text())["raw"] if path.exists() else {}
+    return {name: PartResult.from_json(body) for name, body in raw.items()}
+
+
+def write(folder: Path, new: Results) -> None:
+    """Writes benchmarks.json and benchmarks.md. Parts that are not in `new` keep their results."""
+    every = {**read(folder), **new}
+    results = {part: every[part] for part in _PARTS if part in every}
     folder.mkdir(parents=True, exist_ok=True)
     for name, text in (
-        ("benchmarks.json", json.dumps(as_json(results, machine), indent=1) + "\n"),
-        ("benchmarks.md", markdown(results, machine)),
+        ("benchmarks.json", json.dumps(as_json(results), indent=1) + "\n"),
+        ("benchmarks.md", markdown(results)),
     ):
         aside = folder / f"{name}.new"
         aside.write_text(text)
         os.replace(aside, folder / name)
 
 
-def as_json(results: Results, machine: Mapping[str, str]) -> dict[str, Any]:
+def as_json(results: Results) -> dict[str, Any]:
     values, missing = figures(results)
     return {
         "date": _ended(results),
-        "machine": dict(machine),
         "ratios": values,
         "missing": missing,
         "noise": noise(results),
@@ -42,9 +50,9 @@ def as_json(results: Results, machine: Mapping[str, str]) -> dict[str, Any]:
     }
 
 
-def markdown(results: Results, machine: Mapping[str, str]) -> str:
+def markdown(results: Results) -> str:
     """The whole report. What is missing is said with its reason."""
-    blocks = [HEAD, _summary(results), _machine(results, machine)]
+    blocks = [HEAD, _summary(results), _machine(results)]
     for part, render in _PARTS.items():
         blocks.append(PARTS_PROSE[part])
         blocks.append(render(results[part]) if part in results else "This part has not been run.")
@@ -72,14 +80,13 @@ def _summary(results: Results) -> str:
     return table(("figure", "value", "what, or why it is missing"), rows, right=(1,))
 
 
-def _machine(results: Results, machine: Mapping[str, str]) -> str:
-    about = table(("machine", ""), [(name.replace("_", " "), v) for name, v in machine.items()])
+def _machine(results: Results) -> str:
     runs = table(
-        ("part", "began", "ended", "commit", "rounds", "calibration, median s", "spread"),
+        ("part", "began", "ended", "commit", "rounds", "calibration, median s", "spread", "load average", "machine"),
         [_run_row(name, result, noise(results)) for name, result in results.items()],
-        right=(4, 5, 6),
+        right=(4, 5, 6, 7),
     )
-    return f"## Where and when\n\n{about}\n\n{runs}"
+    return f"{WHERE.strip()}\n\n{runs}"
 
 
 def _run_row(name: str, result: PartResult, every: Mapping[str, Any]) -> Sequence[str]:
@@ -88,7 +95,10 @@ def _run_row(name: str, result: PartResult, every: Mapping[str, Any]) -> Sequenc
     shown = (NONE, NONE)
     if seen:
         shown = (f"{seen['median_seconds']:.3f}", f"{seen['spread_percent']:.0f} %")
-    return (name, result.began, result.ended, f"`{result.commit}`", rounds, *shown)
+    machine = dict(result.machine)
+    load = machine.pop("load_average", NONE)
+    about = ", ".join(f"{what} {value}" for what, value in machine.items())
+    return (name, result.began, result.ended, f"`{result.commit}`", rounds, *shown, load, about)
 
 
 def _peers(result: PartResult) -> str:
@@ -159,8 +169,25 @@ def _policies(result: PartResult) -> str:
 
 
 def _backups(result: PartResult) -> str:
+    return "\n\n".join([_counted(result), *_compared(result, names.BESIDE_BROKEN, names.ALONE)])
+
+
+def _jobs(result: PartResult) -> str:
+    return "\n\n".join([_counted(result), *_compared(result, names.AS_PROCESSES, names.AS_JOBS)])
+
+
+def _compared(result: PartResult, action: str, base: str) -> Iterable[str]:
+    """A sentence for each case that has both actions."""
+    for case in dict.fromkeys(row.case for row in result.measurements):
+        found, other = (summary(result.measurements, each, names.OWN, case) for each in (action, base))
+        if found and other:
+            worst = f" (medians; the slowest: {found.most / other.median:.1f} times)" if found.count > 1 else ""
+            yield f"`{action}` takes {found.median / other.median:.1f} times as long as `{base}`{worst}."
+
+
+def _counted(result: PartResult) -> str:
     lines = [
-        (row.case, row.action, _number(row.seconds, 0), _number(row.mover_cpu_seconds, 2), _number(row.peak_mib, 0),
+        (row.case, row.action, _number(row.seconds), _number(row.mover_cpu_seconds, 2), _number(row.peak_mib, 0),
          _reason(row.error) or ", ".join(f"{count} {what}" for what, count in sorted(row.counts.items())))
         for row in result.measurements
     ]  # fmt: skip
@@ -179,6 +206,7 @@ _PARTS: dict[str, Callable[[PartResult], str]] = {
     "memory": _memory,
     "policies": _policies,
     "backups": _backups,
+    "jobs": _jobs,
 }
 
 

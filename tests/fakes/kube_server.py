@@ -62,12 +62,17 @@ class WatchedKube(FakeKube):
         return found
 
     def page(self, collection: str, limit: int, after: str) -> Object:
-        names = sorted(path for path in self.objects if path.rpartition("/")[0] == collection)
+        names = sorted(path for path in self.objects if _is_in(path.rpartition("/")[0], collection))
         rest = [path for path in names if path > after]
         more = {"continue": rest[limit - 1]} if len(rest) > limit else {}
         metadata = {"resourceVersion": str(len(self.changes)), **more}
         items = [self.objects[path] for path in rest[:limit]]
         return {"kind": "List", "apiVersion": API_VERSION, "metadata": metadata, "items": items}
+
+
+def _is_in(own: str, asked: str) -> bool:
+    """True if `asked` is the collection `own` of one namespace, or the same of all namespaces."""
+    return asked in (own, f"{GROUP_VERSION_PATH}/{own.rpartition('/')[2]}")
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -125,7 +130,7 @@ class _Handler(BaseHTTPRequestHandler):
                     self.kube.changed.wait(1)
                 new = self.kube.changes[position:]
             position += len(new)
-            self.wfile.write(b"".join(event for of, event in new if of == collection))
+            self.wfile.write(b"".join(event for of, event in new if _is_in(of, collection)))
             self.wfile.flush()
 
     do_GET = do_POST = do_PATCH = _answer  # noqa: N815 - http.server's names

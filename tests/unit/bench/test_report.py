@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from tests.bench import names, report
 from tests.bench.figures import HEADLINES, PEAK_RSS, RATIOS, Ratio, figures, noise, spread
-from tests.bench.measurement import Measurement, PartResult, Summary, load, save, summary
+from tests.bench.measurement import Measurement, PartResult, Summary, summary
+from tests.rig.paths import CLONE
 
 MACHINE = {"processor": "a | b", "cores": "2"}
 PROMISED = {
@@ -24,9 +26,9 @@ PROMISED = {
 }
 
 
-def part(name: str, *rows: Measurement, boot_id: str = "this") -> PartResult:
+def part(name: str, *rows: Measurement) -> PartResult:
     return PartResult(
-        name, "2026-01-01T00:00:00+00:00", f"2026-01-01T00:10:00+00:00 {name}", boot_id, "abc",
+        name, "2026-01-01T00:00:00+00:00", f"2026-01-01T00:10:00+00:00 {name}", MACHINE, "abc",
         False, 2, (1.0, 1.1, 1.5), {"restic": "0.14"}, rows,
     )  # fmt: skip
 
@@ -133,7 +135,7 @@ def test_a_place_of_images_has_rows_and_phases_of_its_own(tmp_path: Path) -> Non
         Measurement(names.RESTORE, names.BY_HAND, "sparse", seconds=4.0),
         Measurement(names.RESTORE, names.BY_HAND_ON_CEPH, "sparse", seconds=3.0),
     ]
-    report.write(tmp_path, {"peers": part("peers", *rows)}, MACHINE)
+    report.write(tmp_path, {"peers": part("peers", *rows)})
     text = (tmp_path / "benchmarks.md").read_text()
     assert "| backup | cinderbank, Glance in Ceph | 6.0 |" in text
     assert "| restore | Glance by hand | 4.0 |" in text
@@ -148,14 +150,29 @@ def test_noise() -> None:
     assert noise({}) == {"all": None}
 
 
-def test_a_part_is_read_back_as_it_was(tmp_path: Path) -> None:
-    save(tmp_path, PEERS)
-    assert load(tmp_path, "this", ["peers", "path"]) == {"peers": PEERS}
+def test_a_part_replaces_only_its_own_results(tmp_path: Path) -> None:
+    report.write(tmp_path, {"peers": PEERS, "memory": MEMORY})
+    again = replace(MEMORY, commit="def", machine={"cores": "64", "load_average": "0.1..0.3"})
+    report.write(tmp_path, {"memory": again})
+    assert report.read(tmp_path) == {"peers": PEERS, "memory": again}
+    text = (tmp_path / "benchmarks.md").read_text()
+    assert "| `abc` | 2 | 1.100 | 46 % | – | processor a \\| b, cores 2 |" in text
+    assert "| `def` | 2 | 1.100 | 46 % | 0.1..0.3 | cores 64 |" in text
 
 
-def test_a_part_of_another_boot_is_no_result(tmp_path: Path) -> None:
-    save(tmp_path, PEERS)
-    assert load(tmp_path, "another", ["peers"]) == {}
+def test_the_page_in_docs_is_written_from_the_results_beside_it() -> None:
+    docs = CLONE / "docs"
+    assert (docs / "benchmarks.md").read_text() == report.markdown(report.read(docs)), "run `make bench PARTS=report`"
+
+
+def test_the_other_team_is_compared_with_itself_alone() -> None:
+    rows = [
+        Measurement(action, names.OWN, "two teams", seconds=each)
+        for action, seconds in ((names.ALONE, (1, 2, 3)), (names.BESIDE_BROKEN, (9, 3, 2)))
+        for each in seconds
+    ]
+    text = report.markdown({"backups": part("backups", *rows)})
+    assert "takes 1.5 times as long as `one backup, alone` (medians; the slowest: 4.5 times)." in text
 
 
 def test_the_report(tmp_path: Path) -> None:
@@ -179,7 +196,7 @@ def test_the_report(tmp_path: Path) -> None:
     )
     results = {"peers": PEERS, "path": path, "growth": growth, "memory": MEMORY, "policies": policies}
     results["backups"] = backups
-    report.write(tmp_path, results, MACHINE)
+    report.write(tmp_path, results)
     text = (tmp_path / "benchmarks.md").read_text()
     assert "| `sparse_backup_vs_cinder_backup` | 2.00 |" in text
     assert "| backup | cinderbank | 20.0 | 10.0..30.0 | 107 | 1.0 | 2.0 | 80.0 |" in text
@@ -192,18 +209,18 @@ def test_the_report(tmp_path: Path) -> None:
     assert "| 100 GiB | 90 |" in text
     assert "| at rest | 600.0 | 5.00 | 120 | 20 | volumebackuppolicies/status APPLY 20 |" in text
     assert "At rest, 500 policies: 30 s of CPU an hour, 2.0 writes a minute." in text
-    assert "| all begun | 60 | 9.00 | 120 | 7 ticks |" in text
+    assert "| all begun | 60.0 | 9.00 | 120 | 7 ticks |" in text
     assert "| a run of all of them | – | – | – | 0 | away |" in text
     body = json.loads((tmp_path / "benchmarks.json").read_text())
-    assert set(body) == {"date", "machine", "ratios", "missing", "noise", "raw"}
+    assert set(body) == {"date", "ratios", "missing", "noise", "raw"}
     assert body["ratios"]["data_path_vs_curl"] == 1.0
     assert body["ratios"]["data_path_vs_borg"] is None
     assert len(body["raw"]["peers"]["measurements"]) == 6
 
 
 def test_a_report_of_one_part_says_what_it_lacks(tmp_path: Path) -> None:
-    report.write(tmp_path, {"memory": MEMORY}, MACHINE)
-    assert (tmp_path / "benchmarks.md").read_text().count("This part has not been run.") == 5
+    report.write(tmp_path, {"memory": MEMORY})
+    assert (tmp_path / "benchmarks.md").read_text().count("This part has not been run.") == 6
 
 
 @pytest.mark.parametrize("name", sorted(PROMISED))
