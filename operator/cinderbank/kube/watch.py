@@ -7,10 +7,12 @@ import contextlib
 import logging
 import threading
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from functools import partial
 from typing import Any
 
 import kopf
+from kopf._cogs.clients import watching
 
 from cinderbank.errors import CinderbankError
 from cinderbank.kube.inventory import Inventory, Key, Raw, key_of
@@ -20,7 +22,7 @@ from cinderbank.runs.model import GROUP, VERSION
 log = logging.getLogger(__name__)
 
 
-# kopf serves as an informer only: its handlers put keys into the work queue and never change an object.
+# kopf serves as an informer only: its events put keys into the work queue, and it never changes an object.
 #
 # Why kopf does not run our work: after a failed delete handler it releases the object, it drops errors of event
 # handlers, its timers and daemons put a finalizer on every object (also on finished ones), and it sends changes as a
@@ -79,9 +81,11 @@ class Informer:
 
     async def _main(self) -> None:
         heartbeat = asyncio.create_task(self._heartbeat())
+        stream = watching.infinite_watch
+        watching.infinite_watch = partial(take_events, stream, self._on_event)
         try:
             await kopf.operator(
-                registry=build_registry(self._on_event),
+                registry=build_registry(),
                 settings=build_settings(),
                 standalone=True,
                 clusterwide=not self._namespaces,
@@ -92,6 +96,7 @@ class Informer:
                 identity="cinderbank",  # type: ignore[arg-type]
             )
         finally:
+            watching.infinite_watch = stream
             heartbeat.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await heartbeat
@@ -100,6 +105,18 @@ class Informer:
         while True:
             self._heartbeat_at = time.monotonic()
             await asyncio.sleep(HEARTBEAT_SECONDS)
+
+
+async def take_events(stream: Callable[..., AsyncIterator[Any]], on_event: OnEvent, **about: Any) -> AsyncIterator[Any]:
+    """Takes the events of our kinds out of kopf's `stream`. Its way to a handler is too slow (docs/adr/0018)."""
+    async for event in stream(**about):
+        if about["resource"].group != GROUP or isinstance(event, watching.Bookmark) or event["type"] == "BOOKMARK":
+            yield event
+            continue
+        try:
+            on_event(event["type"] == "DELETED", event["object"])
+        except Exception:
+            log.exception("an event could not be handled")
 
 
 def build_settings() -> kopf.OperatorSettings:
@@ -117,10 +134,6 @@ def build_settings() -> kopf.OperatorSettings:
     settings.watching.connect_timeout = 10
     settings.watching.reconnect_backoff = 1.0
     settings.watching.chunk_size = 500
-    settings.queueing.worker_limit = 64
-    # A worker stays with its object for this long after the last event. With the default of 5 s the events of 16,000
-    # objects at a start take 20 minutes, and new objects wait behind them.
-    settings.queueing.idle_timeout = 0.01
     settings.execution.max_workers = 2  # only its login uses threads; our handlers are async and return at once
     settings.process.ultimate_exiting_timeout = 15
     # kopf should never store these; if it does, the name shows where they came from
@@ -130,7 +143,7 @@ def build_settings() -> kopf.OperatorSettings:
     return settings
 
 
-def build_registry(on_event: OnEvent) -> kopf.OperatorRegistry:
+def build_registry() -> kopf.OperatorRegistry:
     """Returns a registry of our own: kopf's global registry is shared with everything else that imports kopf."""
     registry = kopf.OperatorRegistry()
 
@@ -138,12 +151,12 @@ def build_registry(on_event: OnEvent) -> kopf.OperatorRegistry:
     def login(**kwargs: Any) -> Any:
         return kopf.login_via_client(**kwargs)
 
-    async def seen(event: dict[str, Any], **_: Any) -> None:
-        on_event(event.get("type") == "DELETED", dict(event["object"]))
+    async def seen(**_: Any) -> None:
+        """kopf watches only kinds that have a handler. `take_events` gets their events."""
 
     for plural in (each.plural for each in RESOURCES if each.watched):
         watch = kopf.on.event(GROUP, VERSION, plural, id=f"seen-{plural}", registry=registry)
-        watch(seen)  # type: ignore[arg-type]
+        watch(seen)
     return registry
 
 

@@ -17,7 +17,6 @@ from cinderbank.app import Operator
 from cinderbank.config import Settings
 from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_BACKUP_POLICY
 from cinderbank.kube.kinds import collection_path, secret_path
-from cinderbank.kube.watch import build_settings
 from cinderbank.metrics import GAUGES
 from tests.fakes.kube import FakeKube, Object
 from tests.fakes.volumes import VOLUME
@@ -137,9 +136,3 @@ def test_a_scrape_has_every_gauge(operator: Operator) -> None:
     policy = {"namespace": "team", "name": "daily", "uid": "1"}
     operator._context.inventory.see({"kind": VOLUME_BACKUP_POLICY, "metadata": policy})
     assert operator._gauges().keys() == GAUGES.keys()
-
-
-def test_the_events_of_thousands_of_objects_at_a_start_take_seconds() -> None:
-    queueing = build_settings().queueing
-    assert queueing.worker_limit is not None
-    assert queueing.worker_limit / queueing.idle_timeout > 1000, "objects in a second, at most"
