@@ -14,7 +14,7 @@ WHERE = """
 
 Each part keeps its figures until it is run again, so compare times only within a part. `backups` and `jobs` mostly
 wait: a load average above the number of cores means that the machine was busy with other work, and that their seconds
-are higher than on a quiet machine.
+are higher than on a quiet machine. Both run once, whatever `rounds` says.
 """
 
 PARTS_PROSE = {

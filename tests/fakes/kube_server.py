@@ -61,11 +61,13 @@ class WatchedKube(FakeKube):
             self.changed.notify_all()
         return found
 
-    def page(self, collection: str, limit: int, after: str) -> Object:
+    def page(self, collection: str, limit: int, token: str) -> Object:
+        """All pages have the version of the first, so that a watch tells what has changed between them."""
+        version, _, after = (token or str(len(self.changes))).partition(":")
         names = sorted(path for path in self.objects if _is_in(path.rpartition("/")[0], collection))
         rest = [path for path in names if path > after]
-        more = {"continue": rest[limit - 1]} if len(rest) > limit else {}
-        metadata = {"resourceVersion": str(len(self.changes)), **more}
+        more = {"continue": f"{version}:{rest[limit - 1]}"} if len(rest) > limit else {}
+        metadata = {"resourceVersion": version, **more}
         items = [self.objects[path] for path in rest[:limit]]
         return {"kind": "List", "apiVersion": API_VERSION, "metadata": metadata, "items": items}
 
