@@ -61,13 +61,20 @@ class WatchedKube(FakeKube):
             self.changed.notify_all()
         return found
 
-    def page(self, collection: str, limit: int, after: str) -> Object:
-        names = sorted(path for path in self.objects if path.rpartition("/")[0] == collection)
+    def page(self, collection: str, limit: int, token: str) -> Object:
+        """All pages have the version of the first, so that a watch tells what has changed between them."""
+        version, _, after = (token or str(len(self.changes))).partition(":")
+        names = sorted(path for path in self.objects if _is_in(path.rpartition("/")[0], collection))
         rest = [path for path in names if path > after]
-        more = {"continue": rest[limit - 1]} if len(rest) > limit else {}
-        metadata = {"resourceVersion": str(len(self.changes)), **more}
+        more = {"continue": f"{version}:{rest[limit - 1]}"} if len(rest) > limit else {}
+        metadata = {"resourceVersion": version, **more}
         items = [self.objects[path] for path in rest[:limit]]
         return {"kind": "List", "apiVersion": API_VERSION, "metadata": metadata, "items": items}
+
+
+def _is_in(own: str, asked: str) -> bool:
+    """True if `asked` is the collection `own` of one namespace, or the same of all namespaces."""
+    return asked in (own, f"{GROUP_VERSION_PATH}/{own.rpartition('/')[2]}")
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -125,7 +132,7 @@ class _Handler(BaseHTTPRequestHandler):
                     self.kube.changed.wait(1)
                 new = self.kube.changes[position:]
             position += len(new)
-            self.wfile.write(b"".join(event for of, event in new if of == collection))
+            self.wfile.write(b"".join(event for of, event in new if _is_in(of, collection)))
             self.wfile.flush()
 
     do_GET = do_POST = do_PATCH = _answer  # noqa: N815 - http.server's names
