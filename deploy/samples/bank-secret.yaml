@@ -1,4 +1,4 @@
-# Keys for the S3 store. Better than filling in this file, which then holds a secret:
+# Keys for the S3 store. Prefer this command, so that this file contains no secret:
 #   kubectl create secret generic bank --from-literal=access-key-id=... --from-file=secret-access-key=FILE
 # The keys need to get, put, list and delete objects in the bucket; for an accessMode of ReadOnly get
 # and list are enough.

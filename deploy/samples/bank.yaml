@@ -1,17 +1,17 @@
-# Where backups are kept. `kubectl get bank` must say Ready True before anything else can work; when
-# it does not: kubectl get bank main -o wide
-# At the site that restores: the same endpoint, bucket and prefix, a `site` of its own, and accessMode
-# ReadOnly when it is never to write there.
+# The place where backups are stored. `kubectl get bank` must show Ready True before anything else works.
+# If it does not: kubectl get bank main -o wide
+# A site that restores uses the same endpoint, bucket and prefix, and its own `site`. Set its accessMode to
+# ReadOnly if it must never write to the bank.
 apiVersion: cinderbank.io/v1alpha1
 kind: BackupBank
 metadata:
   name: main
 spec:
-  site: site-a               # stays for ever in every backup; two sites never share one
+  site: site-a               # stored permanently in every backup; each site needs its own name
   s3:
     endpoint: https://s3.example.org:9000
-    bucket: cinderbank       # must be there already
-    prefix: backups          # may be left out
+    bucket: cinderbank       # must exist already
+    prefix: backups          # optional
     credentialsSecretRef:
       name: bank
     # caSecretRef:           # only for a certificate authority of your own
@@ -19,8 +19,8 @@ spec:
   maintenance:
     check:
       interval: 168h         # a BankCheck every week
-      level: Sample          # reads what is stored; Existence, the default, only looks whether it is there
-      samplePercent: 10      # each reads the part after the last one's
+      level: Sample          # reads the stored data; Existence, the default, only checks that it exists
+      samplePercent: 10      # each check continues where the last one ended
   # encryption:              # docs/bank-keys.md; without any of its keys the backups are lost
   #   keySecretRef:
   #     name: bank-keys      # kubectl create secret generic bank-keys --from-file=KEY-FILE

@@ -1,4 +1,4 @@
-# Look once whether the backups of a bank are whole. Watch it: kubectl get bchk -w
+# Checks once whether the backups of a bank are intact. Watch it: kubectl get bchk -w
 # Intact False: kubectl get bchk all -o yaml names the damaged backups and the bytes that are lost.
 apiVersion: cinderbank.io/v1alpha1
 kind: BankCheck

@@ -1,4 +1,4 @@
-# One backup of the volume that a claim of the Cinder CSI driver has (docs/kubernetes-volumes.md).
+# One backup of a PersistentVolumeClaim of the Cinder CSI driver (docs/kubernetes-volumes.md).
 apiVersion: cinderbank.io/v1alpha1
 kind: VolumeBackup
 metadata:
@@ -8,7 +8,7 @@ spec:
     persistentVolumeClaim:
       name: db-data          # kubectl get pvc; in this namespace, Bound; a Pod may use it
   cloudCredentialsRef:
-    secretName: openstack    # of the project that the driver makes its volumes in
+    secretName: openstack    # credentials of the project in which the driver creates its volumes
     cloudName: openstack
   bankRef:
     name: main

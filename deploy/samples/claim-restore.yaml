@@ -1,4 +1,4 @@
-# One new volume as a claim that Pods can use (docs/kubernetes-volumes.md, which tells what an administrator
+# Restores a backup as a PersistentVolumeClaim (docs/kubernetes-volumes.md describes what an administrator
 # sets up first). Watch it: kubectl get vrs -w
 apiVersion: cinderbank.io/v1alpha1
 kind: VolumeRestore
@@ -15,6 +15,6 @@ spec:
     cloudName: openstack
   target:
     persistentVolumeClaim:
-      name: db-data          # is made; one that is there, unbound, and fits is used
-      # storageClassName: fast   # and accessModes, volumeMode, fsType: as they were when left out
+      name: db-data          # is created, unless a matching unbound claim exists
+      # storageClassName: fast   # also accessModes, volumeMode, fsType; default: those of the old claim
       reclaimPolicy: Delete  # deleting the claim deletes the Cinder volume; Retain (default) keeps it

@@ -1,9 +1,9 @@
-# How the operator reaches OpenStack, for the objects of this namespace. Better than filling in this
-# file, which then holds a secret:
+# OpenStack credentials for the objects of this namespace. Prefer one of these commands, so that this
+# file contains no secret:
 #   kubectl create secret generic openstack --from-file=clouds.yaml
 #   kubectl create secret generic openstack --from-file=clouds.yaml --from-file=cacert=ca.pem
 # An application credential is best (`openstack application credential create cinderbank`): it can be
-# taken back alone, and gives no more than one project. Role `member` is enough.
+# revoked separately, and is limited to one project. Role `member` is enough.
 apiVersion: v1
 kind: Secret
 metadata:

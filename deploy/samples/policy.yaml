@@ -1,5 +1,5 @@
-# Every night a backup of each volume that carries the metadata backup=nightly. docs/policies.md
-# How it goes: kubectl get vbp; kubectl describe vbp nightly
+# Backs up each volume with the metadata backup=nightly, every night. docs/policies.md
+# Its status:  kubectl get vbp; kubectl describe vbp nightly
 # Its backups: kubectl get vbk -l cinderbank.io/policy=nightly
 # Run it now:  kubectl patch vbp nightly --type merge -p '{"spec":{"trigger":"before the upgrade"}}'
 apiVersion: cinderbank.io/v1alpha1
@@ -9,8 +9,8 @@ metadata:
 spec:
   schedule: "30 2 * * *"
   timeZone: Etc/UTC          # such as Europe/Paris
-  jitter: 30m                # each policy at a time of its own within half an hour
-  startingDeadline: 6h       # later than that, a run is missed rather than made up for
+  jitter: 30m                # spreads the starts of policies over half an hour
+  startingDeadline: 6h       # a run that cannot start within this time is skipped
   rpo: 26h
   selector:
     metadata:
@@ -29,4 +29,4 @@ spec:
     keepDaily: 7
     keepWeekly: 4
     keepMonthly: 6
-    dryRun: true             # look at status.retention.preview first; then take this out
+    dryRun: true             # check status.retention.preview first, then remove this line

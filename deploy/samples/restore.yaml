@@ -7,13 +7,13 @@ metadata:
   name: db
 spec:
   source:
-    backupRef:               # where the VolumeBackup object is in this namespace
+    backupRef:               # a VolumeBackup in this namespace
       name: db
     # bank:                  # at another site, or when the object is gone (instead of backupRef)
     #   bankRef:
     #     name: main
     #   backupID: 01JD0000000000000000000000   # status.backupID of the VolumeBackup
-    #   selector:            # instead of backupID: the newest that fits, docs/restore.md
+    #   selector:            # instead of backupID: the newest matching backup, docs/restore.md
     #     volumeName: db
     #     asOf: "2026-11-22T12:00:00Z"
     # recoveryPointRef:      # or one of kubectl get rp
@@ -23,6 +23,6 @@ spec:
     cloudName: openstack
   target:
     name: db-restored
-    # volumeType: ssd        # as this site calls it; left out: the old name, else the default
+    # volumeType: ssd        # a type of this site; default: the old type, or else the cloud's default
     # availabilityZone: nova
     # sizeGiB: 20            # at least that of the old volume

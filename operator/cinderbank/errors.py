@@ -72,7 +72,7 @@ class OverQuota(Retryable):
 
 class StoreFull(Retryable):
     """The bank's object store has no room left: a quota, a limit or its disks. Reading and deleting still work, and
-    deleting frees space. A caller whose write is optional goes on without it."""
+    deleting frees space. A caller whose write is optional continues without it."""
 
     default_reason = "BankFull"
 

@@ -2,7 +2,7 @@
 
 A user who writes a Secret or a BackupBank chooses the hosts, and can read in his bank what they answer. So each new
 connection checks the address that the host name resolves to. Checking only the name, or only once, would not be enough.
-An answer must also keep a minimum speed, so that no server can hold a thread for ever.
+An answer must also keep a minimum speed, so that a server cannot hold a thread by sending slowly.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ LOOPBACK = tuple(map(ip_network, ("127.0.0.0/8", "::1", "0.0.0.0/8", "::")))
 """Linux connects to this machine for the unspecified address, too."""
 
 PATIENCE_SECONDS, SLOWEST_BYTES_PER_SECOND = 120.0, 2048
-"""After its first byte an answer may take so long, and a second more for so many bytes."""
+"""The time limit of an answer, from its first byte. It grows by a second for each SLOWEST_BYTES_PER_SECOND received."""
 
 _NAT64 = ip_network("64:ff9b::/96")
 _denied: tuple[Network, ...] = METADATA

@@ -512,3 +512,9 @@ def test_a_volume_that_was_deleted_meanwhile_is_not_called_a_wrong_value() -> No
     simulation.cloud.volumes.clear()
     outcome = run(simulation).stored.record.memory.outcome
     assert outcome is not None and "existed when this backup began" in outcome.message
+
+
+def test_a_quota_that_cannot_be_read_stops_no_restore() -> None:
+    simulation = RestoreSimulation()
+    simulation.faults.fail_next("quota_left", Unavailable("`totalGigabytesUsed` is negative"), times=10_000)
+    assert phase_of(run(simulation)) is Phase.COMPLETED

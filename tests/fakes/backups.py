@@ -35,7 +35,7 @@ NOW = datetime(2026, 11, 22, 20, 0, tzinfo=UTC)
 
 
 def content_hash_of(content: bytes, chunk_bytes: int = CHUNK) -> str:
-    """As docs/bank-format.md says it, by itself; of a backup that is not encrypted."""
+    """An independent implementation of docs/bank-format.md, for unencrypted backups."""
     digests = []
     for first in range(0, len(content), chunk_bytes):
         chunk = content[first : first + chunk_bytes]
@@ -88,7 +88,7 @@ def write_chunks(
     keys: BackupKeys | None = None,
     site: str = SITE,
 ) -> None:
-    """W3 and W4."""
+    """Run the steps W3 and W4 of docs/bank-format.md."""
     geometry = Geometry(len(content), CHUNK, part_entries)
     writer = BackupWriter(store, SessionRef(site, backup_id), VOLUME, attempt, geometry, keys)
     envelope, stored, zero = Envelope(keys), 0, 0
@@ -114,7 +114,7 @@ def back_up(
     site: str = SITE,
     **options: Any,
 ) -> StoredBank:
-    """W1 to W7; `options` are those of StoredBank."""
+    """Run the steps W1 to W7 of docs/bank-format.md. `options` are passed to StoredBank."""
     bank = bank_on(store, site, **options)
     bank.open_session(site, backup_id, VOLUME)
     write_chunks(
@@ -131,7 +131,7 @@ def back_up(
 
 
 def reseal(store: MemoryStore, old: bytes, new: bytes, backup_id: BackupId = BACKUP) -> None:
-    """The manifest says something else, and the seal names it: both as if they had been written so."""
+    """Change the manifest, and update the seal to match it."""
     key = layout.manifest(SITE, backup_id, VOLUME)
     before = object_digest(store.objects[key]).encode()
     store.rewrite(key, old, new)

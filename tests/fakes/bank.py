@@ -59,7 +59,7 @@ class FakeBank:
     is_read_only: bool = False
     encrypted: bool = True
     rounds: int = 2
-    """So many calls of discard or delete it takes: their work is bounded."""
+    """The number of calls that a discard or a delete needs. Each call does a limited amount of work."""
     _work: dict[str, int] = field(default_factory=dict)
 
     def observe(self, site: str, backup_id: BackupId) -> BankFacts:
@@ -133,7 +133,7 @@ class FakeBank:
         return finished
 
     def collect(self) -> None:
-        """What is deleted and nobody reads is freed."""
+        """Free the deleted backups that no reader has pinned."""
         read = {backup_id for backup_id, _ in self.pins}
         self.sessions = {
             backup_id: session
@@ -148,7 +148,7 @@ class FakeBank:
     def find(
         self, backup_id: BackupId, site: str | None = None, volume_id: VolumeId | None = None
     ) -> BackupDescription | None:
-        """All of it is site-a's."""
+        """All backups belong to site-a."""
         self.faults.read("find")
         self.asked.append((backup_id, site, volume_id))
         session = self.sessions.get(backup_id)
@@ -157,7 +157,7 @@ class FakeBank:
         return self._describe(BackupId(backup_id), session)
 
     def select(self, selector: BackupSelector) -> Selection:
-        """By volume and time alone: the rest is the real bank's."""
+        """Selects only by volume and time. The real bank has further criteria."""
         self.faults.read("select")
         found = [
             (backup_id, session.snapshot_at)

@@ -238,7 +238,7 @@ class FakeCinder:
             done = cloud.after(cloud.upload_seconds)
             becomes = cloud.becomes("image", "active") if made else "gone"
             volume.status = "uploading"
-            if becomes != "stuck":  # cinder-volume died: for ever uploading, for ever queued
+            if becomes != "stuck":  # stuck: cinder-volume died, so volume and image keep their status
                 image.next = [(cloud.after(1), "saving"), (done, becomes)]
                 volume.next = [(done, "available")]
             if becomes == "gone":

@@ -23,7 +23,7 @@ NAMESPACE = "shop"
 
 @dataclass
 class FakeClaims:
-    """Binds what belongs together `bind_seconds` after both are there; deletes as the policy says."""
+    """Binds a claim to its volume `bind_seconds` after both exist. Deletes according to the reclaim policy."""
 
     cloud: FakeCloud
     faults: Faults
@@ -35,13 +35,13 @@ class FakeClaims:
     volumes: dict[str, PersistentVolumeFacts] = field(default_factory=dict)
     made: list[NewPersistentVolume | NewClaim] = field(default_factory=list)
     strange_deletes: list[str] = field(default_factory=list)
-    """Names of claims and volumes deleted that no restore had made."""
+    """The names of deleted claims and volumes that no restore had created."""
     _policies: dict[str, ReclaimPolicy] = field(default_factory=dict)
     _together_since: dict[str, datetime] = field(default_factory=dict)
     _uids: int = 0
 
     def add_claim(self, name: str, **changes: object) -> ClaimFacts:
-        """Somebody makes one."""
+        """Create a claim, as a user would."""
         claim = ClaimFacts(NAMESPACE, name, self._uid(), access_modes=("ReadWriteOnce",))
         self.claims[name] = replace(claim, **changes)  # type: ignore[arg-type]
         return self.claims[name]

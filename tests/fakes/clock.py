@@ -21,7 +21,7 @@ class FakeClock:
 
 
 class FakeIdentities:
-    """ULIDs that count."""
+    """Returns consecutive ULIDs."""
 
     def __init__(self) -> None:
         self.minted = 0

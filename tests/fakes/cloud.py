@@ -48,7 +48,7 @@ class Volume:
     metadata: dict[str, str] = field(default_factory=dict)
     image_metadata: dict[str, str] = field(default_factory=dict)
     next: list[tuple[datetime, str]] = field(default_factory=list)
-    """(when, status): what becomes of it; "gone" takes it away."""
+    """The pending change, as (time, status). The status "gone" removes the resource."""
     told_on_error: tuple[str, str] | None = ("VOLUME_VOLUME_001_003", "no weighed backends")
     encryption: VolumeEncryption | None = None
 
@@ -95,14 +95,14 @@ class Image:
     status: str
     content: str
     full_size_bytes: int
-    """Of the disk inside; that is the image itself when it is raw."""
+    """The size of the inner disk. For a raw image it is the size of the image."""
     created_at: datetime
     visible_at: datetime
     disk_format: str = "raw"
     length_bytes: int = 196_624
-    """Of an image that is not raw: what Glance holds."""
+    """The size of the file in Glance, if the image is not raw."""
     inspected: bool = True
-    """Whether this Glance looks for the size of the disk inside."""
+    """Whether this Glance determines the virtual size."""
     next: list[tuple[datetime, str]] = field(default_factory=list)
     encryption_key_id: str | None = None
     owns_key: bool = False
@@ -125,7 +125,7 @@ class Image:
 
 @dataclass
 class StoredSecret:
-    """In the key manager; `mark` is what Cinder's copies lose."""
+    """A secret in the key manager. Cinder's copies of it have no `mark`."""
 
     payload: bytes
     mark: str
@@ -150,20 +150,20 @@ class FakeCloud:
     images: dict[str, Image] = field(default_factory=dict)
     messages: list[UserMessage] = field(default_factory=list)
     volume_types: list[str] = field(default_factory=lambda: ["ssd", "hdd"])
-    """The first is the default; so it is with the zones."""
+    """The first one is the default. The same applies to the zones."""
     availability_zones: list[str] = field(default_factory=lambda: ["nova"])
     quota_left: QuotaLeft | None = field(default_factory=lambda: QuotaLeft(7, 90))
     image_size_bytes: int | None = None
-    """What upload-to-image makes, when it is not the volume's size."""
+    """The size of the image that upload-to-image creates, if it differs from that of the volume."""
     clones_images: bool = False
     """Glance keeps its images in the Ceph of the volumes, in clone format 1."""
     backend: str = "rbd"
     converts: bool = True
     """False: image_conversion_disable in cinder.conf."""
     disk_formats: tuple[str, ...] = ("raw", "qcow2", "vdi")
-    """What Glance takes."""
+    """The disk formats that Glance accepts."""
     inspects: bool = True
-    """Whether Glance tells virtual_size."""
+    """Whether Glance reports virtual_size."""
     refused_contents: tuple[str, ...] = ()
     """Disk formats whose data Glance answers with 415."""
     image_pinned: bool = False
@@ -184,7 +184,7 @@ class FakeCloud:
         self._turn_out.setdefault(kind, []).extend([status] * times)
 
     def appear_late(self, kind: str, seconds: float) -> None:
-        """The next resource of this kind is in no listing for so long."""
+        """For how long listings omit the next resource of this kind."""
         self._late[kind] = seconds
 
     def add_volume(self, volume_id: str, **changes: object) -> Volume:
@@ -207,7 +207,7 @@ class FakeCloud:
         return replace(of, key_id=self.add_secret(self.secrets[of.key_id].payload))
 
     def key_of(self, volume: Volume) -> bytes:
-        """The payload that opens what is in the volume."""
+        """Return the key that decrypts the volume."""
         assert volume.encryption is not None
         return self.secrets[volume.encryption.key_id].payload
 
@@ -230,7 +230,7 @@ class FakeCloud:
         self.messages.append(UserMessage(event_id, text, resource_id, now, f"req-{resource_id}"))
 
     def settle(self) -> None:
-        """Let everything happen that is due by now."""
+        """Apply all changes that are due."""
         now = self.clock.now()
         for volume in list(self.volumes.values()):
             while volume.next and volume.next[0][0] <= now:
@@ -272,7 +272,7 @@ class FakeCloud:
         return [v for v in resources.values() if v.visible_at <= self.clock.now()]
 
     def refuse_format(self, disk_format: str) -> None:
-        """As Glance says it, also through Cinder."""
+        """The error is that of Glance. Cinder forwards it."""
         if disk_format not in self.disk_formats:
             text = f"Unable to set 'disk_format' to '{disk_format}': it is not one of {self.disk_formats}"
             raise Unsupported(text, reason="ImageFormatRefused", status_code=400)

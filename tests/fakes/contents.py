@@ -31,7 +31,7 @@ class DiskImage:
 
     @property
     def format(self) -> str:
-        """As a manifest's content_format tells it."""
+        """Return the format, as in the content_format of a manifest."""
         return "qcow2" if self.kind == BACKED else self.kind
 
 
@@ -67,7 +67,7 @@ def uploaded(content: str, size_bytes: int, backend: str, disk_format: str) -> t
 
 
 def restored(content: str, backend: str, disk_format: str) -> str | None:
-    """What the volume holds that Cinder makes of an image; None: it goes into an error."""
+    """Return the content of a volume that Cinder creates from an image; None if the creation fails."""
     image = disk_image(content)
     if image is None:
         return content

@@ -13,8 +13,8 @@ from tests.fakes.kube import FakeKube
 
 
 class FakeContext(Context):
-    """Writes statuses into the objects that it is given, and keeps what is said and counted. Clouds, banks and jobs are
-    as a test gives them; a method of this class may be given, too."""
+    """Writes statuses into the given objects, and records Events and metrics. A test supplies clouds, banks and jobs,
+    and may replace methods of this class."""
 
     def __init__(self, **given: Any) -> None:
         self.said: list[tuple[str, bool]] = []

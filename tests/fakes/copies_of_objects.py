@@ -7,6 +7,6 @@ from tests.fakes.object_store import MemoryStore
 
 
 def lose_second_copies(store: MemoryStore) -> None:
-    """From here on each object is there once."""
+    """Delete the second copy of each object."""
     for key in [key for key in store.objects if layout.first(key) != key]:
         del store.objects[key]

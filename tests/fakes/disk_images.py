@@ -26,7 +26,7 @@ VDI_FIELDS = {
     "link": (424, "Q"),
     "parent": (440, "Q"),
 }
-"""Where each lies: VDIHeader of QEMU's block/vdi.c."""
+"""The offset of each field, from VDIHeader in QEMU's block/vdi.c."""
 
 
 def vdi_of(size_bytes: int, mibs: Mapping[int, bytes], **wrong: int) -> bytes:
@@ -66,7 +66,7 @@ def qcow2_with(content: bytes, chunk_bytes: int) -> bytes:
 
 
 def volume_in(qcow2: bytes) -> bytes:
-    """What a reader finds that goes by the format's tables alone, of an image without any options."""
+    """Decode an image by its tables alone. Optional features are not supported."""
     offset_bits = 0x00FF_FFFF_FFFF_FE00
     cluster_bits, size = struct.unpack_from(">IQ", qcow2, 20)
     l1_entries, l1_offset = struct.unpack_from(">IQ", qcow2, 36)

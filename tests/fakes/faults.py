@@ -15,7 +15,7 @@ When = Literal["before", "after"]
 
 
 class Crash(BaseException):
-    """kill -9: nothing may catch it but the test."""
+    """Simulates kill -9. Only the test may catch it."""
 
 
 @dataclass
@@ -25,14 +25,14 @@ class Faults:
     crashes: set[tuple[int, When]] = field(default_factory=set)
     _failures: list[tuple[str, BaseException, When]] = field(default_factory=list)
     tried: list[str] = field(default_factory=list)
-    """As effects, with those that failed."""
+    """Like `effects`, but includes the failed ones."""
 
     @property
     def begun(self) -> int:
         return len(self.tried)
 
     def fail_next(self, verb: str, error: BaseException, *, when: When = "before", times: int = 1) -> None:
-        """`after`: it happens, and its answer is lost."""
+        """With `after`, the effect happens and its answer is lost."""
         self._failures += [(verb, error, when)] * times
 
     def read(self, verb: str) -> None:

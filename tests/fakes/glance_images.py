@@ -26,7 +26,7 @@ class Image:
     disk_format: str = "raw"
     encryption_key_id: str | None = None
     statuses: list[str] = field(default_factory=list)
-    """Statuses that the next shows tell, before `status`."""
+    """The statuses that the next reads return, before `status` applies."""
 
 
 class Answer(requests.Response):

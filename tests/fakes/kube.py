@@ -30,7 +30,7 @@ class FakeKube:
         self._version = 0
 
     def put(self, path: str, body: Mapping[str, Any]) -> Object:
-        """As a user does."""
+        """Store an object, as a user would."""
         found = copy.deepcopy(dict(body))
         metadata = found.setdefault("metadata", {})
         self._version += 1
@@ -66,7 +66,7 @@ class FakeKube:
         return self._changed(where, found)
 
     def json_patch(self, path: str, operations: Sequence[Mapping[str, Any]], field_manager: str) -> Object:
-        """Adds or removes one finalizer, which is all that is patched so."""
+        """Adds or removes one finalizer. The operator uses this kind of patch for nothing else."""
         self._wrote("patch", path)
         *tests, last = operations
         found = self._changeable(path, {each["path"].rpartition("/")[2]: each["value"] for each in tests})

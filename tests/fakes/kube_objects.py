@@ -14,7 +14,7 @@ Object = dict[str, Any]
 
 
 class KubeObjects(KubeApi):
-    """Names are unique, uids new, versions grow, spec and status are written by different doors."""
+    """Names and uids are unique, and versions increase. Spec and status are written by separate methods."""
 
     def __init__(self) -> None:
         self.objects: dict[str, Object] = {}

@@ -40,7 +40,7 @@ DISCOVERY = {
 
 
 class WatchedKube(FakeKube):
-    """Keeps every change for the watches. Who reads or writes beside them holds `changed`."""
+    """Records every change for the watches. Hold the lock `changed` to read or write."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -138,7 +138,7 @@ class _Handler(BaseHTTPRequestHandler):
     do_GET = do_POST = do_PATCH = _answer  # noqa: N815 - http.server's names
 
     def log_message(self, *args: Any) -> None:
-        """Quiet."""
+        """Keep the output of tests clean."""
 
 
 class _Server(ThreadingHTTPServer):
@@ -146,7 +146,7 @@ class _Server(ThreadingHTTPServer):
     request_queue_size = 64
 
     def handle_error(self, *args: Any) -> None:
-        """An operator that ends leaves its watches."""
+        """Ignore broken connections: an operator that ends drops its watches."""
 
 
 @contextmanager

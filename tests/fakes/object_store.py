@@ -17,7 +17,7 @@ When = Literal["before", "after"]
 
 
 class Crash(BaseException):
-    """The process dies here; nothing of ours may catch it."""
+    """Simulates the death of the process. Production code must not catch it."""
 
 
 class MemoryStore:
@@ -52,11 +52,11 @@ class MemoryStore:
         self._dropped.add(key)
 
     def lag_lists(self, lists: int) -> None:
-        """Objects put from now on are missing from so many listings."""
+        """Omit new objects from this number of listings."""
         self._list_lag = lists
 
     def flip(self, key: str, bit: int) -> None:
-        """One bit of this object only; `spoil` and `lose` are for both copies of one that lies twice."""
+        """Flip one bit of this object only. `spoil` and `lose` also affect its second copy."""
         body = bytearray(self.objects[key])
         body[bit // 8] ^= 1 << bit % 8
         self.objects[key] = bytes(body)
@@ -70,7 +70,7 @@ class MemoryStore:
                 self.objects[each] = body
 
     def rewrite(self, key: str, old: bytes, new: bytes) -> None:
-        """Other bytes in both copies, as if they had been written so: the sum of a JSON object is theirs."""
+        """Replace both copies. A JSON object gets a matching checksum."""
         body = self.objects[key]
         assert old in body
         body = body.replace(old, new)
@@ -86,7 +86,7 @@ class MemoryStore:
             del self.objects[each]
 
     def _read(self, key: str) -> bytes | None:
-        """What a cache in front of the store would answer while `stale_reads` lasts: nothing."""
+        """Simulates a stale cache in front of the store: it finds nothing while `stale_reads` lasts."""
         if self.stale_reads > 0 and key in self.objects:
             self.stale_reads -= 1
             return None

@@ -27,7 +27,7 @@ class FakeObject:
         return FakeRecords(self, self.version)
 
     def change(self, record: Record) -> None:
-        """Somebody edits it."""
+        """Simulate an edit by a user."""
         self.record = record
         self.version += 1
 
@@ -60,7 +60,7 @@ class FakeRecords:
         self.version = self.stored.version
 
     def _kept(self, report: Report) -> Report:
-        """What is shown: a report without progress leaves the last one."""
+        """The status as displayed. A report without progress keeps the previous progress."""
         last = None if self.stored.report is None else self.stored.report.progress
         return report if report.progress is not None else replace(report, progress=last)
 

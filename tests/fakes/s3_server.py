@@ -53,8 +53,8 @@ class Answer:
 
 
 Rule = Callable[[Request], Answer | None]
-"""What the server does instead; None: what it always does. Asked with the headers first (`body` is empty),
-as a proxy decides, and with the body."""
+"""Returns a replacement answer, or None for the normal one. It is called with the headers only (`body` is empty), as in
+a proxy, and then with the body."""
 
 
 def error(status: int, code: str, message: str = "", more: str = "") -> Answer:
@@ -63,12 +63,12 @@ def error(status: int, code: str, message: str = "", more: str = "") -> Answer:
 
 
 def page(status: int, text: str = "404 page not found") -> Answer:
-    """What somebody else than the store says."""
+    """An answer that does not come from the store, such as the error page of a proxy."""
     return Answer(status, text.encode(), {"Content-Type": "text/html"})
 
 
 def on(answer: Answer, *methods: str, times: int | None = None, key: str = "") -> Rule:
-    """This answer to these methods (all of them without one), so often, for keys that hold `key`."""
+    """A rule that gives this answer a number of times, to these methods (default: all) and keys that contain `key`."""
     left = [times]
 
     def rule(request: Request) -> Answer | None:
@@ -82,7 +82,7 @@ def on(answer: Answer, *methods: str, times: int | None = None, key: str = "") -
 
 
 def body_limit(most_bytes: int) -> Rule:
-    """As an ingress has it: refused by the length, before the body has come."""
+    """Refuse a request by its length before the body is read, as an ingress does."""
     return lambda request: page(413, "413 Request Entity Too Large") if request.length > most_bytes else None
 
 
@@ -111,13 +111,13 @@ class S3Server(ThreadingHTTPServer):
         return f"{self._scheme}://127.0.0.1:{self.server_port}"
 
     def handle_error(self, *args: Any) -> None:
-        """A client that breaks off is what some tests are about."""
+        """Ignore broken connections: some tests disconnect on purpose."""
 
     def location(self, prefix: str = "") -> S3Location:
         return S3Location(self.url, BUCKET, prefix)
 
     def client(self, prefix: str = "") -> S3Store:
-        """One that does not wait between its tries."""
+        """Return a client that does not wait between retries."""
         return S3Store(self.location(prefix), CREDENTIALS, Retries(sleep=lambda _: None))
 
     def ruled(self, request: Request) -> Answer | None:
@@ -125,7 +125,7 @@ class S3Server(ThreadingHTTPServer):
             return next((told for rule in self.rules if (told := rule(request))), None)
 
     def answer(self, request: Request) -> Answer:
-        """What a good store says."""
+        """Return the answer of a correct store."""
         if not request.key:
             return self._delete_many(request) if request.method == "POST" else self._list(request)
         if request.method == "PUT":
@@ -200,7 +200,7 @@ def _tag(body: bytes) -> dict[str, str]:
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     wbufsize = -1
-    """Head and body in one packet: the second of two would wait 40 ms for the client's word."""
+    """Sends headers and body in one packet. A second packet would wait 40 ms for the client's delayed ACK."""
     server: S3Server
 
     def setup(self) -> None:

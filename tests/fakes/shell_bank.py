@@ -14,13 +14,13 @@ prefix: backups
 
 
 class ShellStore(MemoryStore):
-    """Behind the S3 door of the command line."""
+    """Replaces the S3 store of the command line."""
 
     def where(self) -> str:
         return WHERE
 
     def close(self) -> None:
-        """Nothing is held."""
+        """There is nothing to close."""
 
 
 class ShellBank:

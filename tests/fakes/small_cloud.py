@@ -1,4 +1,4 @@
-"""An OpenStack project on loopback where whatever is asked for is done at once: enough for whole backups."""
+"""An OpenStack project on loopback that completes every request at once. It supports whole backups."""
 
 from __future__ import annotations
 

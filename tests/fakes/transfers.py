@@ -43,11 +43,11 @@ class FakeTransfers:
         self._failures += [failure] * times
 
     def fail_with(self, of: Callable[[Image], bool], failure: JobFailed) -> None:
-        """Every backup's transfer of such an image ends so."""
+        """The result of every backup transfer of such an image."""
         self._unreadable = (of, failure)
 
     def restart(self) -> None:
-        """The operator was killed: what ran is gone, and nothing is known of it."""
+        """Simulate a killed operator: its jobs and their results are lost."""
         if self._running is not None and self.cloud.clock.now() >= self._running[1]:
             self.observe()
         self._interrupt()

@@ -32,7 +32,7 @@ class Volume:
         self.content = self.content[:offset] + data + self.content[offset + len(data) :]
 
     def transfer(self, number: int, attempt: int = 1, image: str | None = None) -> TransferProgress:
-        """One attempt, W1 to W4, as the engine and its child do it."""
+        """Run one attempt as the operator and its job do: the steps W1 to W4 of docs/bank-format.md."""
         bank, backup_id = bank_on(self.store), BACKUPS[number]
         if state.read_intent(self.store, SITE, backup_id) is None:
             bank.open_session(SITE, backup_id, VOLUME)
@@ -50,7 +50,7 @@ class Volume:
         return meter.now()
 
     def back_up(self, number: int, attempt: int = 1) -> TransferProgress:
-        """W1 to W7."""
+        """Run a whole backup: the steps W1 to W7 of docs/bank-format.md."""
         progress = self.transfer(number, attempt)
         bank_on(self.store).seal(SITE, BACKUPS[number], VOLUME)
         self.contents[number] = self.content

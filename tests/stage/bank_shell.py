@@ -15,11 +15,11 @@ from tests.stage.operator_process import ROOT
 
 OVERTAKEN = 75
 LIMIT_SECONDS = 600.0
-"""Only what never comes is given up."""
+"""The timeout is generous: it only has to detect a hang."""
 
 
 class BankShell:
-    """With a bank file in `folder`, for the bank below `prefix` of the rig's bucket."""
+    """Uses the bank below `prefix` in the rig's bucket. Writes its bank file into `folder`."""
 
     def __init__(
         self,
@@ -47,7 +47,8 @@ class BankShell:
         self._file.write_text(json.dumps(rows))  # JSON is YAML
 
     def collect(self) -> dict[str, Any]:
-        """`gc --run`, whatever the share; its report. One that was overtaken says so in `refusal`."""
+        """Run `gc --run` without a limit on deletions, and return its report. `refusal` is set if another collection
+        was faster."""
         words = ["gc", "--run", "--max-delete-percent", "100", "-o", "json"]
         done = subprocess.run(
             [sys.executable, "-m", "cinderbank", "bank", *words, "--bank", str(self._file)],

@@ -23,7 +23,7 @@ MIB = 1 << 20
 class Content:
     """What a volume holds: `used_mib` MiB of random data in pieces of 1 MiB, the rest zeros.
 
-    The pieces are spread over the volume by `seed`; `head` lies over the first bytes. Each piece repeats `random_bytes`
+    The pieces are spread over the volume by `seed`; `head` overwrites the first bytes. Each piece repeats `random_bytes`
     random ones: with a few, it is compressed to almost nothing.
     """
 
@@ -34,7 +34,7 @@ class Content:
     random_bytes: int = MIB
 
     def pieces(self) -> Iterator[tuple[int, bytes]]:
-        """Offset and bytes of what is not zeros; a later piece lies over an earlier one."""
+        """Offset and bytes of each piece of data. A later piece overwrites an earlier one."""
         chance = random.Random(self.seed)
         for piece in chance.sample(range(self.size_gib * 1024), self.used_mib):
             yield piece * MIB, chance.randbytes(self.random_bytes) * (MIB // self.random_bytes)
@@ -60,11 +60,11 @@ class Cloud:
 
     @property
     def clouds_yaml(self) -> str:
-        """A clouds.yaml with this cloud alone, called `openstack`: what goes into the Secret."""
+        """Return the clouds.yaml for the Secret. It has only this cloud, named `openstack`."""
         return yaml.safe_dump({"clouds": {"openstack": self.entry}})
 
     def make_volume(self, name: str, content: Content, volume_type: str | None = None) -> str:
-        """A volume with that content, by way of a Glance image; returns its id."""
+        """Create a volume with this content through a Glance image. Returns its id."""
         cinder, glance = self.connection.block_storage, self.connection.image
         with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
             raw, qcow2 = Path(folder, "raw"), Path(folder, "qcow2")
@@ -104,7 +104,7 @@ class Cloud:
         until(is_available, 600, f"volume {name}")
 
     def make_image(self, name: str, path: Path, disk_format: str) -> str:
-        """An active image of that file; returns its id."""
+        """Upload the file as an image. Returns its id."""
         glance = self.connection.image
         body = {"name": name, "disk_format": disk_format, "container_format": "bare"}
         image = glance.post("/images", json=body).json()["id"]
@@ -135,7 +135,7 @@ class Cloud:
         self.connection.block_storage.delete_volume(volume_id)
 
     def temporaries(self) -> list[str]:
-        """Every snapshot, volume and image of cinderbank's that is there: kind, name, status."""
+        """Return kind, name and status of every snapshot, volume and image that cinderbank has left."""
         cinder = self.connection.block_storage
         found = [f"snapshot {s.name} {s.status}" for s in cinder.snapshots() if is_ours(s.name)]
         found += [f"volume {v.name} {v.status}" for v in cinder.volumes() if is_ours(v.name)]
@@ -148,7 +148,7 @@ def is_ours(name: str | None) -> bool:
 
 
 def until(awaited: Callable[[], object], seconds: float, what: str) -> None:
-    """Poll until it is so; TimeoutError that names it when it is not in time."""
+    """Poll until the condition is true. Raises TimeoutError."""
     deadline = time.monotonic() + seconds
     while not awaited():
         if time.monotonic() > deadline:

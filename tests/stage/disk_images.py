@@ -10,16 +10,16 @@ from collections.abc import Sequence
 from pathlib import Path
 
 QEMU_FORMATS = {"qcow2": "qcow2", "vmdk": "vmdk", "vhd": "vpc", "vhdx": "vhdx", "vdi": "vdi", "qed": "qed"}  # fmt: skip
-"""As qemu-img calls them."""
+"""The names that qemu-img uses."""
 
 FORMATS = (*QEMU_FORMATS, "luks", "gpt", "iso")
 INNER_BYTES = 64 << 20
-"""Virtual size of the disk inside, if nothing else is said."""
+"""The default virtual size of the inner disk."""
 
 
 def head(disk_format: str, size_bytes: int = INNER_BYTES, options: Sequence[str] = ()) -> bytes:
-    """The first bytes of a disk of that format: its headers, and next to no data. `options` are more
-    words for `qemu-img create`."""
+    """Return the first bytes of a disk image: its headers, and almost no data. `options` are further arguments of
+    `qemu-img create`."""
     if disk_format == "iso":
         # ECMA-119: the primary volume descriptor is sector 16 of 2048 bytes.
         return bytes(16 * 2048) + b"\x01CD001\x01" + bytes(2041)

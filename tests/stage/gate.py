@@ -16,16 +16,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, unquote, urlsplit
 
 LIMIT_SECONDS = 600.0
-"""Only what never comes is given up."""
+"""The timeout is generous: it only has to detect a hang."""
 
 
 @dataclass
 class Hold:
-    """Requests that stand at the gate: all that fit, but for the first `passing` from now on.
-
-    `part` is of the key below the bank's prefix; with a `$` at its end, of the end of it. A DELETE is of
-    each key that a multi-object delete names.
-    """
+    """Blocks all matching requests, except for the first `passing` ones. `part` is a substring of the key below the
+    bank's prefix, or a suffix if it ends with `$`. A multi-object delete counts as a DELETE of each key."""
 
     verb: str
     part: str
@@ -40,7 +37,7 @@ class Hold:
         )
 
     def wait(self) -> None:
-        """Until the first one stands here."""
+        """Wait until the first request is blocked."""
         if not self._came.wait(LIMIT_SECONDS):
             raise TimeoutError(f"no {self.verb} of {self.part} came to the gate")
 
@@ -49,7 +46,7 @@ class Hold:
         self._over.wait()
 
     def end(self) -> None:
-        """Who stands here is sent away without an answer."""
+        """Close the connections of the blocked requests without an answer."""
         self._over.set()
 
 
@@ -61,7 +58,7 @@ class Gate:
         assert address.scheme == "http" and address.hostname and address.port, upstream
         self.upstream = (address.hostname, address.port)
         self.answered: Counter[tuple[str, str]] = Counter()
-        """Verb and key (with the bank's prefix) of what the server has done: status below 300."""
+        """Verb and key (with the bank's prefix) of each request that got a status below 300."""
         self._lock = threading.Lock()
         self._holds: list[Hold] = []
         handler = type("Handler", (_Handler,), {"gate": self})
@@ -79,7 +76,7 @@ class Gate:
 
     @contextmanager
     def holding(self, hold: Hold) -> Iterator[Hold]:
-        """From now on, until `end` or the end of the block."""
+        """Block matching requests until `end` is called or the `with` block ends."""
         with self._lock:
             self._holds.append(hold)
         try:
@@ -88,13 +85,13 @@ class Gate:
             self.end(hold)
 
     def end(self, hold: Hold) -> None:
-        """Let pass what comes from now on; who stands there is sent away. Idempotent."""
+        """Stop blocking new requests, and drop the blocked ones. Idempotent."""
         with self._lock:
             self._holds = [each for each in self._holds if each is not hold]
         hold.end()
 
     def done(self, verb: str, part: str) -> Counter[str]:
-        """How often the server did this verb, by key, of the keys that `part` is in."""
+        """Count the successful requests with this verb, for each key that contains `part`."""
         with self._lock:
             rows = list(self.answered.items())
         return Counter({key: count for (did, key), count in rows if did == verb and part in key})
@@ -126,7 +123,7 @@ class _Server(ThreadingHTTPServer):
     daemon_threads = True
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """Clients that are killed are what the tests are about."""
+        """Ignore broken connections: the tests kill clients on purpose."""
 
 
 class _Handler(BaseHTTPRequestHandler):

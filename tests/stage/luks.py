@@ -10,18 +10,18 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 HEADER_BYTES = 2_068_480
-"""Of what `qemu-img create -f luks` makes, as Cinder's RBD driver does; the data begins behind it."""
+"""The header size of `qemu-img create -f luks`, which Cinder's RBD driver uses. The data follows it."""
 
 PIECE_BYTES = 1 << 20
 
 
 class NotThatContent(Exception):
-    """The key opens nothing, or other data; the message is what qemu-io said, never the key."""
+    """The key is wrong, or the data differs. The message is the output of qemu-io, without the key."""
 
 
 @dataclass(frozen=True)
 class Pieces:
-    """Offset in the plain data -> the byte that 1 MiB from there is full of."""
+    """Maps an offset in the plain data to the byte that fills the MiB at this offset."""
 
     at: Mapping[int, int]
 
@@ -42,7 +42,7 @@ def container(blocks: Iterable[bytes]) -> Iterator[Path]:
 
 
 def write(path: Path, payload: bytes, pieces: Pieces) -> dict[int, bytes]:
-    """Writes them into the container; what has changed in it, by offset."""
+    """Write the data into the container. Returns the changed ciphertext, by offset."""
     _qemu_io(path, payload, [f"write -P {value} {at} {PIECE_BYTES}" for at, value in pieces.at.items()])
     changed = {}
     with path.open("rb") as file:

@@ -13,7 +13,7 @@ from queue import Empty, SimpleQueue
 from typing import Any
 
 LOOK_SECONDS = 0.5
-"""So often is looked again at what a watch does not tell."""
+"""The polling interval for changes that a watch does not report."""
 GROUP = "cinderbank.io/v1alpha1"
 TERMINAL = ("Completed", "Failed", "Canceled")
 
@@ -21,11 +21,11 @@ Object = dict[str, Any]
 
 
 class Refused(Exception):
-    """kubectl said no; the message is what it said."""
+    """kubectl failed. The message is its error output."""
 
 
 class NotInTime(Exception):
-    """An object did not come to what was awaited; the message shows its last status."""
+    """An object did not reach the expected state. The message shows its last status."""
 
 
 class Namespace:
@@ -37,7 +37,7 @@ class Namespace:
         self.name = name
 
     def run(self, *words: str, stdin: str | None = None) -> str:
-        """kubectl's output; Refused with what it said on stderr."""
+        """Return the output of kubectl. Raises Refused if it fails."""
         done = subprocess.run(self._command(*words), input=stdin, capture_output=True, text=True, timeout=240)
         if done.returncode:
             raise Refused(done.stderr.strip())
@@ -47,7 +47,7 @@ class Namespace:
         return [str(self.kubectl), "--kubeconfig", str(self.kubeconfig), "-n", self.name, *words]
 
     def create(self) -> None:
-        """Make the namespace unless it is there."""
+        """Create the namespace unless it exists."""
         self.apply(self.body)
 
     @property
@@ -67,7 +67,7 @@ class Namespace:
         return json.loads(said) if said.strip() else None
 
     def delete(self, kind: str, name: str) -> None:
-        """Ask for it and return at once; none of that name is fine."""
+        """Request the deletion without waiting. A missing object is not an error."""
         self.run("delete", kind, name, "--wait=false", "--ignore-not-found")
 
     def events(self, name: str) -> list[Object]:
@@ -84,10 +84,8 @@ class Namespace:
         seconds: float,
         each: Callable[[Object], None] = lambda _: None,
     ) -> Object:
-        """The object once `awaited` says yes; `each` sees every state on the way.
-
-        NotInTime after so many seconds without a change of the object: what goes on is not given up.
-        """
+        """Return the object once `awaited` is true for it. `each` is called with every state until then. Raises
+        NotInTime if the object does not change within the timeout."""
         seen: Object = {}
         changed = time.monotonic()
         with self._watched(kind, name) as states:
@@ -105,7 +103,7 @@ class Namespace:
 
     @contextmanager
     def _watched(self, kind: str, name: str) -> Iterator[SimpleQueue[Object]]:
-        """Every state of the object from now on, also when it is made only then."""
+        """Watch the states of the object. It need not exist yet."""
         states: SimpleQueue[Object] = SimpleQueue()
         selector = f"--field-selector=metadata.name={name}"
         command = self._command("get", kind, selector, "-o", "json", "--watch")
@@ -113,7 +111,7 @@ class Namespace:
         watches: list[subprocess.Popen[str]] = []
 
         def read() -> None:
-            while not ended.is_set():  # a watch ends with its API server, or when that wants it to
+            while not ended.is_set():  # the API server may end a watch at any time
                 with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as watch:
                     watches.append(watch)
                     if ended.is_set():
@@ -145,7 +143,7 @@ class Namespace:
             time.sleep(LOOK_SECONDS)
 
     def wait_phase(self, kind: str, name: str, phase: str, *, seconds: float) -> Object:
-        """The object in that phase; ends early when it is in another terminal one."""
+        """Wait for this phase. Stops early if the object reaches another terminal phase."""
         found = self.wait(kind, name, lambda o: phase_of(o) == phase or phase_of(o) in TERMINAL, seconds=seconds)
         if phase_of(found) != phase:
             raise NotInTime(f"{kind} {name}: {json.dumps(found.get('status'), indent=1)}")

@@ -78,20 +78,20 @@ class OperatorProcess:
                 stat = Path(f"/proc/{process.pid}/stat").read_text()
                 words = Path(f"/proc/{process.pid}/cmdline").read_bytes()
             except OSError:
-                continue  # it ended while it was looked at
+                continue  # the process has just ended
             parent = int(stat.rsplit(")", 1)[1].split()[1])
             if self.process is not None and parent == self.process.pid and b"/transfer-" in words:
                 found.append(process.pid)
         return found
 
     def kill_and_wait_for_its_children(self) -> None:
-        """SIGKILL; back when what it left behind has noticed and is gone."""
+        """Send SIGKILL, and wait until the child processes have ended too."""
         left = [process for pid in self.transfers() if (process := Process.read(pid)) is not None]
         self.kill()
         until(lambda: not any(each.again() for each in left), 240, "its transfers' end")
 
     def stop(self) -> int:
-        """SIGTERM; its exit code."""
+        """Send SIGTERM, and return the exit code."""
         if self.process is None or self.process.poll() is not None:
             return 0
         self.process.send_signal(signal.SIGTERM)
@@ -103,8 +103,8 @@ class OperatorProcess:
 
 
 def free_port() -> int:
-    """Of those that Linux gives to nobody by itself: it must still be free at the next start, and no
-    connection of somebody else may have it as its own end. Rigs have theirs from 15000 on."""
+    """Return a port outside of the ephemeral range, so that it is still free at the next start. Rigs use the ports from
+    15000 on."""
     for port in random.sample(range(10_000, 15_000), 100):
         with socket.socket() as probe:
             try:

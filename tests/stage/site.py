@@ -23,7 +23,7 @@ PERSISTENT_VOLUMES = ROOT / "deploy/persistent-volumes.yaml"
 
 
 class Stage:
-    """The rig that is up, with what .rig/env tells of it."""
+    """The running rig, with the settings from .rig/env."""
 
     def __init__(self, rig: Rig, own_project: str | None = None) -> None:
         """`own_project`: the name of a project at both sites that nobody else works in."""
@@ -57,18 +57,18 @@ class Site:
 
     @cached_property
     def cloud(self) -> Cloud:
-        """The first who asks needs the OpenStack part of the rig."""
+        """The first use needs the OpenStack part of the rig."""
         return self.stage.cloud(self.letter)
 
     def namespace(self, name: str) -> Namespace:
         return Namespace(self.cluster.kubectl, self.cluster.kubeconfig, name)
 
     def install(self) -> str:
-        """`kubectl apply -f deploy/cinderbank.yaml`, waiting until its kinds are known; what kubectl said."""
+        """Apply deploy/cinderbank.yaml, and wait for its CRDs. Returns the output of kubectl."""
         return install(self.namespace(OPERATOR_NAMESPACE))
 
     def install_persistent_volumes(self) -> None:
-        """`kubectl apply -f deploy/persistent-volumes.yaml`: the right to them."""
+        """Apply deploy/persistent-volumes.yaml, which lets the operator manage PersistentVolumes."""
         self.namespace(OPERATOR_NAMESPACE).run("apply", "--server-side", "-f", str(PERSISTENT_VOLUMES))
 
     def operator(self, settings: Mapping[str, str] = {}) -> OperatorProcess:
@@ -92,15 +92,15 @@ class Site:
                 os.environ["KUBECONFIG"] = before
 
     def make_volume(self, name: str, content: Content) -> str:
-        """A volume with that content, written as a server would: past Cinder, which with `Cloud.make_volume`
-        takes it through an image and twice as long. Returns its id."""
+        """Create a volume, and write the content directly to the back end. Returns its id. `Cloud.make_volume` uses an
+        image, and takes twice as long."""
         metadata = {"owner": "stage"}
         volume_id = self.cloud.make_blank_volume(name, content.size_gib, metadata=metadata)
         self.stage.rig.site(self.letter).write_volume(volume_id, content.pieces())
         return volume_id
 
     def volume_sha256(self, volume_id: str) -> str:
-        """Of the volume's bytes as the back end holds them, without Cinder or Glance."""
+        """Hash the volume's bytes directly on the back end, without Cinder or Glance."""
         return str(self.stage.rig.site(self.letter).volume_sha256(volume_id))
 
     def furnish(self, namespace: Namespace, *, prefix: str, bank: str = "main") -> None:
@@ -127,7 +127,7 @@ class Site:
 
 
 def install(namespace: Namespace) -> str:
-    """Into the cluster of that namespace. A CRD is Established before kubectl can find its kind."""
+    """Install into the cluster of this namespace. A CRD is Established before kubectl can find its kind."""
     said = namespace.run("apply", "--server-side", "--force-conflicts", "-f", str(ROOT / "deploy/cinderbank.yaml"))
     namespace.run("wait", "--for=condition=Established", "crd", "--all", "--timeout=240s")
 

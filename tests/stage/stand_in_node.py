@@ -38,7 +38,7 @@ class _Pod:
     deadline: float | None = None
     """The time of SIGKILL, once SIGTERM was sent."""
     is_reported: bool = False
-    """True if the API server has its end."""
+    """True once its termination was reported to the API server."""
 
 
 @dataclass

@@ -9,7 +9,7 @@ from pathlib import Path
 
 
 class TransferMemory(threading.Thread):
-    """Reads VmHWM of every transfer again and again; what it saw last is its peak."""
+    """Polls VmHWM of every transfer. The last value is its peak."""
 
     def __init__(self) -> None:
         super().__init__(daemon=True)
@@ -23,7 +23,7 @@ class TransferMemory(threading.Thread):
                 try:
                     self._look(process)
                 except (OSError, ValueError, LookupError):
-                    continue  # it ended while it was looked at
+                    continue  # the process has just ended
 
     def stop(self) -> None:
         self._ended.set()

@@ -424,7 +424,7 @@ def _snapshot_to_copy(o: BackupObserved) -> Step:
         error = ResourceFailed("the temporary volume failed or disappeared", reason="VolumeFailed")
         return before_fresh_try(o, intents.VOLUME, error) or CreateVolume(snapshot)
     what, limit = f"snapshot {snapshot.id} is {snapshot.status}", o.request.timeouts.snapshot
-    age = (o.now - (o.memory.started_at or o.now)).total_seconds() if is_given else age_seconds(o, intents.SNAPSHOT)
+    age = age_seconds(o, intents.SESSION if is_given else intents.SNAPSHOT)  # the session begins after the queue
     if snapshot.status in USELESS_SNAPSHOT and is_given:
         message = f"{what}, so its data is not reliable; use a snapshot that is available"
         raise ResourceFailed(message, reason="SnapshotInError")

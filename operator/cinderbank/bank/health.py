@@ -217,5 +217,5 @@ def _race(store: ObjectStore, key: str) -> bool:
     with ThreadPoolExecutor(RACERS, thread_name_prefix="race") as pool:
         won = list(pool.map(lambda body: store.put(key, body, if_absent=True), bodies))
     winners = [body for body, first in zip(bodies, won, strict=True) if first]
-    # None may succeed: when the response to the first one was lost, its retry is told that the object exists.
+    # None may succeed: when the response to the first one was lost, its retry finds that the object exists.
     return len(winners) <= 1 and store.get(key, MAX_CONTROL_BYTES) in (winners or bodies)

@@ -222,7 +222,7 @@ class Keyring:
         missing = [kek for kek in trusted if kek.id not in listing.wrapped[name]]
         self._wrap(data_key, missing, reads_only=True)
         once = [kek for kek in trusted if (name, kek.id) in listing.once]
-        with suppress(Forbidden, StoreFull):  # one copy is enough to go on
+        with suppress(Forbidden, StoreFull):  # one copy is enough to continue
             self._wrap(data_key, once, reads_only=True)
 
     def new_data_key(self, listing: KeyListing) -> DataKey:

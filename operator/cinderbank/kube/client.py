@@ -301,7 +301,7 @@ class KubeSecrets:
         return Secret(namespace, name, metadata["uid"], metadata["resourceVersion"], data)
 
 
-# Detects that a namespace or a CRD is being deleted. Whoever deletes one did not ask to delete data in the bank.
+# Detects that a namespace or a CRD is being deleted. That is not a request to delete data in the bank.
 #
 # Kubernetes then deletes each object as if a user had deleted it, and the object itself does not show the difference.
 # But the finalizer controllers of namespaces and CRDs mark the namespace or CRD first, and delete its objects after

@@ -1,7 +1,7 @@
 """Cleans up in the cloud for objects whose namespace was deleted before they were finished.
 
 Kubernetes deletes the Secrets of a namespace with everything else, so an operator that starts later cannot clean up, and a
-cloud may be away for days. A namespace does not wait for that: PATIENCE after its deletion, an object is let go. What it
+cloud may be down for days. A namespace does not wait for that: PATIENCE after its deletion, an object is released. What it
 may have left is kept as a ConfigMap in the operator's own namespace, and is deleted once any Secret opens its project.
 In the bank nothing is deleted: maintenance ends the session of a backup that nobody continues.
 """

@@ -35,7 +35,7 @@ LONGEST_RETRY_SECONDS = 300.0
 CONFLICT_SECONDS = 0.5
 """Delay after a Conflict: somebody else changed the object, so it is read again without the back-off of an error."""
 CURRENT_POSITIONS = 5
-"""So many waiting objects show each change of their position. Each costs a status write whenever the line moves."""
+"""The number of waiting objects whose position is kept current. Each costs a status write whenever the line moves."""
 
 Work = Callable[[Key, Raw], float | None]
 """Reconciles an object. Gets its key and the object; returns the seconds until the next tick, or None if only a change
@@ -266,7 +266,7 @@ class Turns:
         self._lock = threading.RLock()
 
     def enter(self, key: Key, raw: Raw, *, has_turn: bool = False) -> None:
-        """Puts an object into its line. One that is there keeps its position, or its turn."""
+        """Puts an object into its line. If it is in the line already, it keeps its position, or its turn."""
         spec = raw["spec"]
         bank = spec["source"].get("bank", spec).get("bankRef")
         name = key.kind, key.namespace, repr((spec["cloudCredentialsRef"], bank))

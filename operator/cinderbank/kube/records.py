@@ -105,7 +105,7 @@ class StatusWriter:
 
     def write_now(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
         """Writes the status. It is durable when this returns. Raises Unavailable (StatusRefused) if the API server refuses
-        it, with a growing `retry_after_seconds`, as whoever refuses it can be corrected. An Event then says so, because
+        it, with a growing `retry_after_seconds`, as the cause can be corrected. An Event reports the refusal, because
         the object itself cannot."""
         size_bytes = len(json.dumps(status))
         if size_bytes > STATUS_LIMIT_BYTES:

@@ -41,7 +41,7 @@ from cinderbank.restore.tick import RESTORE
 from cinderbank.runs import intents
 from cinderbank.runs.failure import NO_TRANSFER_SLOT
 from cinderbank.runs.model import FINALIZER
-from cinderbank.runs.record import Identity, LastError, M, Memory, Phase, Record
+from cinderbank.runs.record import Identity, M, Memory, Phase, Record
 from cinderbank.runs.status import RunStatus
 from cinderbank.runs.steps import Idle, Offline, Records, TickContext
 from cinderbank.runs.tick import Kind, TickResult, tick, tick_blocked
@@ -79,14 +79,15 @@ class Reconciler(ABC):
         """Puts a new object into its line before any tick, so that the order does not depend on which tick is first."""
         with suppress(InvalidSpec):  # its tick reports that
             self.spec.read(raw.get("spec"), "spec")
-            memory = self.status.remembered(raw.get("status"))
-            self._line_up(key, raw, memory, memory.last_error if memory.failures else None)
+            self._line_up(key, raw, self.status.remembered(raw.get("status")))
 
-    def _line_up(self, key: Key, raw: Raw, memory: Memory, error: CinderbankError | LastError | None) -> None:
+    def _line_up(self, key: Key, raw: Raw, memory: Memory, raised: CinderbankError | None = None) -> None:
         """A backup keeps its turn while it has resources in the cloud, a restore until Cinder creates its volume. Any
-        other object lets the next one pass while it has an error."""
+        other object lets the next one pass while it has an error. A Conflict of a status write does not count."""
         outcome, has_created = memory.outcome, intents.has_created(memory)
-        stays = error is None or error.reason in (NO_TRANSFER_SLOT, Conflict.default_reason)
+        recorded = memory.last_error if memory.failures else None
+        error = recorded if raised is None or isinstance(raised, Conflict) else raised
+        stays = error is None or error.reason == NO_TRANSFER_SLOT
         if key.kind != VOLUME_BACKUP:
             stays = stays and outcome is None and not intents.made_something(memory, intents.VOLUME)
         elif outcome is not None:
@@ -116,20 +117,21 @@ class Reconciler(ABC):
         if identity.deleting and not identity.has_finalizer:
             self.forget(key)
             return None
-        with suppress(Forbidden):  # whoever may not read the namespace goes on
+        with suppress(Forbidden):  # without the right to read the namespace, clean up as usual
             if identity.deleting and self._is_torn_down(key, raw, PATIENCE):
                 self._context.left.keep(raw)
                 self.records(key, raw).remove_finalizer()
                 return None
-        memory: Any = self.status.remembered(raw.get("status"))
+        try:
+            memory: Any = self.status.remembered(raw.get("status"))
+            spec = self.spec.read(raw.get("spec"), "spec")
+        except InvalidSpec:
+            self._context.turns.leave(key)
+            raise
 
         def request() -> Any:
-            return self.request(key, spec, named, torn_down)
+            return self.request(key, spec, named, lambda: identity.deleting and self._is_torn_down(key, raw))
 
-        def torn_down() -> bool:
-            return identity.deleting and self._is_torn_down(key, raw)
-
-        spec = self.spec.read(raw.get("spec"), "spec")
         records = self.records(key, raw)
         named = Named(memory.backup_id or BackupId(""), "")
         if not identity.deleting and self._rests(raw, Record(identity, request(), memory)):
@@ -150,7 +152,7 @@ class Reconciler(ABC):
         record = Record(identity, request(), self._resumed(key, memory))
         result = tick(self.kind, record, world)
         after = result.memory.last_error
-        self._line_up(key, raw, result.memory, result.error or (after if result.memory.failures else None))
+        self._line_up(key, raw, result.memory, result.error)
         refused = after is not None and after != memory.last_error and after.reason == AuthRefused.default_reason
         if refused and result.step == "ForgetTransfer":
             # A job could not log in. Without its token the operator logs in again, under the limits of LogIns.
@@ -168,7 +170,7 @@ class Reconciler(ABC):
         return replace(memory, next_try_at=None)
 
     def _is_torn_down(self, key: Key, raw: Raw, least: timedelta = timedelta.min) -> bool:
-        """True if the namespace or the CRD is being deleted, and the object was deleted at least so long ago."""
+        """True if the namespace or the CRD is being deleted, and the object has been deleting for `least` or longer."""
         deleting_for = self._context.clock.now() - datetime.fromisoformat(raw["metadata"]["deletionTimestamp"])
         return deleting_for >= least and is_torn_down(self._context.api, key.kind, key.namespace, deleting_for)
 

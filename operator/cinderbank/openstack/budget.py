@@ -31,11 +31,11 @@ LONGEST_PAUSE_SECONDS = 60.0
 MOST_PACES = 10_000
 
 PATIENCE_SECONDS = 10.0
-"""How long a thread waits for the list of another one. Of a cloud that hangs, all must be told at the same time."""
+"""How long a thread waits for another thread's list. If the cloud hangs, all of them must time out together."""
 
 
 class _Pace:
-    """The rate of some requests. Whoever is next holds the lock."""
+    """Limits the rate of a group of requests. The next thread to send holds the lock."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
@@ -131,7 +131,7 @@ class SharedList(Generic[T]):
     """One list request for all threads that wait for one at the same time. Thread-safe.
 
     The request is always sent after the question, so its answer is as new as that to a request of one's own. But only
-    what is in it counts. Whoever finds nothing asks alone, because absence must be proven.
+    what is in it counts. A caller that finds nothing asks again, because absence must be proven.
     """
 
     def __init__(self, count: Callable[[str], None] = lambda outcome: None) -> None:
@@ -150,7 +150,7 @@ class SharedList(Generic[T]):
         if is_first:
             is_our_turn = self._turn.acquire(timeout=PATIENCE_SECONDS)
             with self._lock:
-                self._next = None  # whoever comes now needs a later answer
+                self._next = None  # later callers need a newer answer
             try:
                 ours.found = read(ours.wanted)
             except CinderbankError:

@@ -245,7 +245,7 @@ def _cloud(name: str, entry: Mapping[str, object], where: str) -> Cloud:
 
 
 def _auth(entry: Mapping[str, object], where: str) -> dict[str, Any]:
-    """The section `auth`, completed as openstacksdk does it: its keys may also stand beside it, and one domain may be
+    """The section `auth`, completed as openstacksdk does it: its keys may also be outside of it, and one domain may be
     that of both user and project."""
     section = entry.get("auth", {})
     if not isinstance(section, dict):
@@ -259,7 +259,7 @@ def _auth(entry: Mapping[str, object], where: str) -> dict[str, Any]:
     auth = {key.replace("-", "_"): value for key, value in section.items() if value is not None}
     if not auth and not beside:
         raise InvalidSpec(f"{where}: `auth` is missing")
-    # The SDK prefers what stands beside `auth` for project and domain, and `auth` for everything else.
+    # The SDK prefers the keys outside of `auth` for project and domain, and `auth` for everything else.
     scope = {key: value for key, value in beside.items() if key.startswith(("project_", "tenant_")) or "domain" in key}
     auth = beside | auth | scope
     if auth.keys() & {"project_id", "project_name", "tenant_id", "tenant_name"}:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 
+from cinderbank.errors import Unavailable
 from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
 from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind
 from cinderbank.restore.drill import with_drill_images
@@ -40,7 +42,10 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
         return seen if cleaning else with_claim(_observe_backup(seen, context), context)
     if not cleaning and intents.is_done(memory, intents.PIN) and not intents.has_created(memory):
         needed_gib = request.size_gib or size_gib(known(memory.size_bytes))
-        if no_room := context.take_turn() or over_quota(context.cinder.quota_left(), needed_gib):
+        no_room = context.take_turn()
+        with suppress(Unavailable):  # the restore can work without this check
+            no_room = no_room or over_quota(context.cinder.quota_left(), needed_gib)
+        if no_room:
             context.bank.heartbeat(uid)
             return replace(seen, no_room=no_room)
     seen = replace(seen, transfer=context.transfers.observe())

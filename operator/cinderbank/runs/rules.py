@@ -39,7 +39,7 @@ The finalizer and `kubectl delete`:
 
 None of this needs the source volume to exist. The cloud and the bank must be reachable while resources of this object
 may exist there. Until then the finalizer stays, and a condition names what cannot be reached. Only an object whose
-namespace is being deleted is let go earlier (kube/left.py).
+namespace is being deleted is released earlier (kube/left.py).
 """
 
 from __future__ import annotations
@@ -244,7 +244,7 @@ DELETABLE_VOLUME = frozenset(
 GONE_IMAGE = frozenset({"deleted", "pending_delete"})
 LATE_POLL_SECONDS = 300.0
 STUBBORN_TRIES = 3
-"""After this many deletes of a resource without effect, the user is told."""
+"""After this many deletes of a resource without effect, the problem is reported."""
 
 
 def still_there(images: Iterable[ImageFacts]) -> list[ImageFacts]:

@@ -203,7 +203,7 @@ def _publish(
 
 def _not_stored(kind: Kind[L], initial: L, context: Offline, step: Step | None, error: CinderbankError) -> TickResult:
     """The object could not be written, so this tick does not count. The next one observes everything again."""
-    if isinstance(error, BrokenInvariant):  # what the API server refuses is told by the writer
+    if isinstance(error, BrokenInvariant):  # StatusWriter reports refusals of the API server
         context.records.event(error.reason, error.message, warning=True)
     seconds = error.retry_after_seconds or (1.0 if isinstance(error, Conflict) else 5.0)
     name = "" if step is None else type(step).__name__

@@ -6,14 +6,16 @@ from collections import defaultdict
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
-from cinderbank.errors import OverQuota
+from cinderbank.errors import Conflict, InvalidSpec, OverQuota
 from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.kinds import object_path
 from cinderbank.kube.queue import Turns, WorkQueue
 from cinderbank.kube.runs import BackupReconciler, RestoreReconciler
+from tests.fakes.cinder import FakeCinder
 from tests.fakes.transfers import FakeTransfers
 from tests.unit.kube.test_left import BACKUP, House
 
@@ -124,3 +126,33 @@ def test_restores_take_turns_too_but_not_behind_backups() -> None:
     team.work(until=lambda: first in team.begun)
     assert team.phases()[6] == team.phases()[9] == "Queued" and third not in team.begun
     team.work()
+
+
+def test_backups_with_a_lasting_conflict_let_the_next_ones_pass() -> None:
+    team = Team(3)
+    team.cloud.faults.fail_next("create_snapshot", Conflict("the volume is being migrated"), times=10_000)
+    team.work(until=lambda: team.phases()[2] == "Snapshotting")
+
+
+def test_a_backup_whose_status_cannot_be_read_gives_its_turn_back() -> None:
+    team = Team(3)
+    first, _, third = team.keys
+    team.work(until=lambda: first in team.begun)
+    team.raw(first)["status"]["backupID"] = 7
+    with pytest.raises(InvalidSpec):
+        team.of[VOLUME_BACKUP].reconcile(first, team.raw(first))
+    assert team.context.turns.take(third, team.raw(third), 2) is None
+
+
+def test_the_time_in_the_queue_does_not_count_for_the_timeout_of_a_given_snapshot() -> None:
+    team = Team(2)
+    volume = SPEC["source"]["volumeID"]
+    with patch.object(team.cloud, "new_id", return_value="99999999-2222-4333-8444-555555555555"):
+        given = FakeCinder(team.cloud).create_snapshot(volume, name="mine", description="", metadata={})
+    third = team.add(VOLUME_BACKUP, {**SPEC, "source": {"snapshotID": given.id}})
+    team.work(until=lambda: team.phases()[2] == "Queued")
+    team.clock.advance(12 * 3600)
+    team.cloud.settle()
+    team.cloud.snapshots[given.id].status = "backing-up"
+    team.work(until=lambda: "backing-up" in str(team.raw(third)["status"]))
+    assert "SnapshotTimeout" not in str(team.raw(third)["status"])
