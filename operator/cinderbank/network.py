@@ -84,6 +84,7 @@ class _Timed(RawIOBase):
 
     def __init__(self, raw: Any) -> None:
         self._raw = raw
+        self.seconds_per_byte = 0.0  # for headers, which could be an endless series of `100 Continue`
         self._left_seconds: float | None = None
 
     def readable(self) -> bool:
@@ -97,7 +98,7 @@ class _Timed(RawIOBase):
         began = time.monotonic()
         count: int = self._raw.readinto(buffer)
         left = PATIENCE_SECONDS if self._left_seconds is None else self._left_seconds - (time.monotonic() - began)
-        self._left_seconds = left + count / SLOWEST_BYTES_PER_SECOND
+        self._left_seconds = left + count * self.seconds_per_byte
         if self._left_seconds < 0:
             raise TimeoutError("the answer comes too slowly")
         return count
@@ -105,8 +106,9 @@ class _Timed(RawIOBase):
 
 class _Answer(HTTPResponse):
     def begin(self) -> None:
-        self.fp = BufferedReader(_Timed(self.fp.detach()))
+        self.fp = BufferedReader(timed := _Timed(self.fp.detach()))
         super().begin()
+        timed.seconds_per_byte = 1 / SLOWEST_BYTES_PER_SECOND
 
 
 class _Checked(HTTPConnection):
