@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 from pathlib import Path
@@ -38,6 +39,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker(pytest.mark.xdist_group(str(item.path.relative_to(TESTS))))
         if ring in ON_THE_RIG and item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(1200))
+
+
+def pytest_collection_finish() -> None:
+    """Without this, each full garbage collection walks through all modules and thousands of collected tests."""
+    gc.freeze()
+    gc.set_threshold(10_000)
 
 
 def shares_a_fixture(item: pytest.Item) -> bool:

@@ -51,7 +51,7 @@ RINGS = {
     "types": Ring([[str(BIN / "mypy")]]),
     # Barbican comes now, because adding it restarts a Cinder.
     "rig": Ring([[*RIG, "up"], [*RIG, "up", "--only", "barbican"]]),
-    "unit": Ring([pytest("unit", *ON_ALL_CORES)], ("style", "layers", "types")),
+    "unit": Ring([pytest("unit", *ON_ALL_CORES)]),
     "integration": Ring([pytest("integration", *(f"tests/contract/{each}" for each in IN_A_CLUSTER))], ("rig",)),
     "contract": Ring(
         [pytest("contract", *SIDE_BY_SIDE, *(f"--ignore=tests/contract/{each}" for each in IN_A_CLUSTER))],

@@ -506,6 +506,15 @@ def test_nothing_is_held_for_a_quota_that_nobody_raises() -> None:
     assert "refused 12 times" in assert_failed(simulation, "QuotaExceeded").message
 
 
+def test_an_outage_does_not_count_as_refusals() -> None:
+    simulation = BackupSimulation()
+    simulation.faults.fail_next("create_volume_from_snapshot", Unavailable("503"), times=14)
+    run(simulation, until=lambda s: s.stored.record.memory.failures == 14)
+    simulation.faults.fail_next("create_volume_from_snapshot", OverQuota("gigabytes"), times=3)
+    run(simulation)
+    assert_backed_up(simulation)
+
+
 def test_a_volume_that_was_deleted_meanwhile_is_not_called_a_wrong_value() -> None:
     simulation = BackupSimulation()
     run(simulation, until=lambda s: s.steps[-1:] == ["PinSource"])

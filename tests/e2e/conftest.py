@@ -35,7 +35,7 @@ LONGEST = (
     "test_drill",
     "test_encrypted",
     "test_restore_of_deleted",
-    "test_two_sites",
+    "test_selection",
 )
 
 
@@ -59,18 +59,23 @@ class Running:
     unused: list[str] = field(default_factory=list)
     """Names of namespaces that the operator serves; empty if it serves all."""
 
+    @property
+    def serves_all(self) -> bool:
+        """Never at site A, where the ring `integration` leaves hundreds of objects."""
+        return WORKER is None and self.site.letter == "b"
+
     def start(self) -> None:
         """Start the operator, or start it again with new namespaces. It keeps the last two: they may be cleaning up."""
-        if WORKER is not None:
-            self.unused = [f"{WORKER}-{os.urandom(4).hex()}" for _ in range(NAMESPACES)]
+        if not self.serves_all:
+            self.unused = [f"e2e-{os.urandom(4).hex()}" for _ in range(NAMESPACES)]
             kept = self.operator.settings.get("CINDERBANK_NAMESPACES", "").split(",")[-2:]
             self.operator.settings["CINDERBANK_NAMESPACES"] = ",".join(filter(None, kept + self.unused))
         self.operator.stop()
         self.operator.start()
 
     def namespace(self, name: str) -> Namespace:
-        """A new one that the operator serves. It has that name only if this is the only test process."""
-        if WORKER is not None:
+        """A new one that the operator serves. It has that name only if the operator serves all."""
+        if not self.serves_all:
             if not self.unused:
                 self.start()
             print(f"namespace at site {self.site.letter}: {self.unused[0]}")
@@ -127,6 +132,7 @@ def scene(request: pytest.FixtureRequest, stage: Stage, a: Running, b: Running) 
 def make_scene(stage: Stage, a: Running, b: Running, test: str) -> Scene:
     unique = f"{re.sub('[^a-z0-9]+', '-', test.lower()).strip('-')[:40]}-{os.urandom(3).hex()}"
     at_a, at_b = a.namespace(unique), b.namespace(unique)
+    # One site with maintenance is enough for a bank.
     a.site.furnish(at_a, prefix=unique)
-    b.site.furnish(at_b, prefix=unique)
+    b.site.furnish(at_b, prefix=unique, maintenance={"suspend": True})
     return Scene(at_a, at_b, Bucket(stage.environment), unique)

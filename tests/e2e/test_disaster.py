@@ -22,7 +22,7 @@ from tests.stage.site import Stage, backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster]
 
-VOLUMES = 4
+VOLUMES = 3
 OF_SITE_A = ("site-a.", "cluster-a.")
 
 

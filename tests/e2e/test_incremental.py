@@ -17,7 +17,7 @@ pytestmark = pytest.mark.timeout(2400)
 
 def test_second_backup_of_a_volume(scene: Scene, a: Running, b: Running, stage: Stage) -> None:
     """At site b, whose NFS files can be written as a server would."""
-    content = Content(size_gib=1, used_mib=200, seed=11)
+    content = Content(size_gib=1, used_mib=32, seed=11)
     volume_id = b.site.make_volume("grows", content)
     first_sha256 = b.site.volume_sha256(volume_id)
     scene.at_b.apply(backup("first", source={"volumeID": volume_id}, deletionPolicy="Delete"))

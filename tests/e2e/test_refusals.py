@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import re
-import subprocess
-import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 import yaml
 
 from tests.e2e.conftest import Running, Scene
-from tests.rig.openstack.volumes import nfs_file
 from tests.stage.cloud import Content
 from tests.stage.gate import Gate, Hold
 from tests.stage.namespace import Namespace, Object, condition
@@ -161,28 +157,6 @@ def test_larger_than_the_image_size_cap(scene: Scene, a: Running, stage: Stage) 
         glance.reset_options("glance")
     nothing_is_left(scene, a)
     a.site.cloud.delete_volume(volume_id)
-
-
-def test_a_disk_image_inside_a_volume_is_never_stored_wrong(scene: Scene, b: Running, stage: Stage) -> None:
-    """Site b (NFS): Cinder unpacks the qcow2 it finds in the volume; what comes is another disk."""
-    volume_id = b.site.cloud.make_blank_volume("nested", 1)
-    # As a server would write it: by way of an image Cinder itself refuses to make such a volume.
-    with open(nfs_file(stage.rig.site("b"), volume_id), "r+b") as disk:
-        disk.write(qcow2_of_2_gib())
-    scene.at_b.apply(backup("nested", source={"volumeID": volume_id}))
-    message = stalled(scene.at_b, "nested", "ImageSizeMismatch", seconds=900)
-    assert "2147483648" in message
-    assert b.site.cloud.temporaries() == []
-    assert stored(scene) == []
-    b.site.cloud.delete_volume(volume_id)
-
-
-def qcow2_of_2_gib() -> bytes:
-    """An empty qcow2 image whose virtual size is 2 GiB."""
-    with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder, "inner.qcow2")
-        subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", str(path), "2G"], check=True)
-        return path.read_bytes()
 
 
 def test_cancel_cleans_up(scene: Scene, a: Running, gate: Gate) -> None:

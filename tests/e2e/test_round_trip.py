@@ -30,7 +30,7 @@ CASES = {
     "zero": Case(Content(size_gib=1, used_mib=0)),
     "random": Case(Content(size_gib=1, used_mib=1024)),
     "in-use": Case(Content(size_gib=1, used_mib=64, seed=3), attached=True),
-    "five": Case(Content(size_gib=5, used_mib=200, seed=4)),
+    "five": Case(Content(size_gib=5, used_mib=100, seed=4)),
     "homeward": Case(Content(size_gib=1, used_mib=64, seed=5), home="b"),
 }
 

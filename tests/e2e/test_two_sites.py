@@ -11,7 +11,7 @@ from tests.e2e.conftest import Running, Scene
 from tests.soak.two_sites import soak
 from tests.stage.site import Stage
 
-pytestmark = pytest.mark.timeout(0 if os.environ.get("CINDERBANK_NIGHTLY") else 2400)
+pytestmark = [pytest.mark.timeout(0), pytest.mark.nightly]
 
 SECONDS = float(os.environ.get("CINDERBANK_TWO_SITES_SECONDS", "20"))
 SEED = int(os.environ.get("CINDERBANK_TWO_SITES_SEED", "1"))

@@ -103,15 +103,14 @@ class Site:
         """Hash the volume's bytes directly on the back end, without Cinder or Glance."""
         return str(self.stage.rig.site(self.letter).volume_sha256(volume_id))
 
-    def furnish(self, namespace: Namespace, *, prefix: str, bank: str = "main") -> None:
+    def furnish(self, namespace: Namespace, *, prefix: str, bank: str = "main", **spec: Any) -> None:
         """The namespace with the two Secrets and a BackupBank on `prefix`."""
         s3 = self.stage.environment
         keys = {"access-key-id": s3["S3_ACCESS_KEY"], "secret-access-key": s3["S3_SECRET_KEY"]}
+        body = self.bank(bank, prefix=prefix)
+        body["spec"] |= spec
         namespace.apply(
-            namespace.body,
-            secret("openstack", {"clouds.yaml": self.cloud.clouds_yaml}),
-            secret("bank", keys),
-            self.bank(bank, prefix=prefix),
+            namespace.body, secret("openstack", {"clouds.yaml": self.cloud.clouds_yaml}), secret("bank", keys), body
         )
 
     def bank(self, name: str, *, prefix: str, **changes: Any) -> Object:

@@ -14,6 +14,7 @@ import resource
 import signal
 import sys
 import threading
+import traceback
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
@@ -22,6 +23,7 @@ from typing import NoReturn
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.index import Geometry
+from cinderbank.cli import importing
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, naming
 from cinderbank.facts import JobFailed, TransferSucceeded
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, JobBank, Result, load, tell, termination_message
@@ -96,7 +98,8 @@ def _outcome(file: Path) -> Result | JobFailed:
         return JobFailed("OutOfMemory", "the job has too little memory", retryable=True)
     except Exception as error:  # noqa: BLE001
         # Its text may contain a URL or a header; the class and the position are enough.
-        what = f"unexpected {type(error).__name__} at {_place(error)}"
+        place = traceback.extract_tb(error.__traceback__)[-1]
+        what = f"unexpected {type(error).__name__} at {Path(place.filename).name}:{place.lineno}"
         log.error("%s", what)
         return JobFailed(Retryable.default_reason, what, retryable=True)
 
@@ -130,15 +133,6 @@ def _end_late(seconds: float) -> None:
     message = f"the job was not finished after {seconds / HOUR:.0f} h; check the speed of the cloud and the S3 store"
     tell(JobFailed("JobTooSlow", message, retryable=True))
     os._exit(TRY_AGAIN)
-
-
-def _place(error: Exception) -> str:
-    trace = error.__traceback__
-    while trace is not None and trace.tb_next is not None:
-        trace = trace.tb_next
-    if trace is None:
-        return "an unknown place"
-    return f"{Path(trace.tb_frame.f_code.co_filename).name}:{trace.tb_lineno}"
 
 
 def do(job: Job) -> Result | JobFailed:
@@ -175,10 +169,10 @@ def _transfer(
         return TransferSucceeded(meter.now(), copy.description.content_hash)
     if access.cloud is None:
         raise _incomplete("cloud")
-    from cinderbank.openstack.glance import OpenStackGlance
-    from cinderbank.openstack.key_manager import OpenStackKeyManager
-    from cinderbank.openstack.session import connect, parse_cloud
-
+    with importing():
+        from cinderbank.openstack.glance import OpenStackGlance
+        from cinderbank.openstack.key_manager import OpenStackKeyManager
+        from cinderbank.openstack.session import connect, parse_cloud
     bank = _open_bank(access.bank, opened, uploads.slow_down, limited=True)
     cacert = None
     if access.cloud.authorities:

@@ -136,10 +136,6 @@ def build_settings() -> kopf.OperatorSettings:
     settings.watching.chunk_size = 500
     settings.execution.max_workers = 2  # only its login uses threads; our handlers are async and return at once
     settings.process.ultimate_exiting_timeout = 15
-    # kopf should never store these; if it does, the name shows where they came from
-    settings.persistence.finalizer = f"{GROUP}/kopf"
-    settings.persistence.progress_storage = kopf.AnnotationsProgressStorage(prefix=GROUP, v1=False)
-    settings.persistence.diffbase_storage = kopf.AnnotationsDiffBaseStorage(prefix=GROUP, key="last", v1=False)
     return settings
 
 

@@ -26,6 +26,7 @@ from cinderbank.errors import (
     CinderbankError,
     Conflict,
     DataCorrupt,
+    Forbidden,
     InvalidSpec,
     OverQuota,
     Permanent,
@@ -81,7 +82,8 @@ def with_error(
     if may_end and is_for_good and memory.outcome is None:
         outcome = Outcome(phase=Phase.FAILED, reason=error.reason, message=error.message, at=now)
         return concluded(replace(memory, last_error=noted_error), outcome)
-    failures = 1 if error.reason == NO_TRANSFER_SLOT else memory.failures + 1
+    is_first_refusal = isinstance(error, Forbidden | OverQuota) and not is_same  # too many of them end the run
+    failures = 1 if is_first_refusal or error.reason == NO_TRANSFER_SLOT else memory.failures + 1
     wait = timedelta(seconds=delay_seconds(error, failures, seed))
     return replace(memory, failures=failures, last_error=noted_error, next_try_at=now + wait)
 

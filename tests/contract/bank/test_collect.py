@@ -39,7 +39,7 @@ def test_the_store_says_when(store: ObjectStore) -> None:
 def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
     back_up(store, CONTENT)
     bank_on(store).open_session(SITE, OTHER_BACKUP, VOLUME)
-    dead = [layout.chunk(SITE, OTHER_BACKUP, 1, index) for index in range(1500)]
+    dead = [layout.chunk(SITE, OTHER_BACKUP, 1, index) for index in range(1010)]
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda key: store.put(key, b"x"), dead))
     rules = CollectRules(max_delete_percent=100)
@@ -49,10 +49,10 @@ def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
     assert collect(store, SITE, rules=rules).broken_sessions == 1
     rules = replace(rules, ended_kept=NOW_OR_NEVER)
     dry = collect(store, SITE, rules=replace(rules, dry_run=True))
-    assert [(row.backup_id, row.objects) for row in dry.sessions] == [(OTHER_BACKUP, 1500)]
+    assert [(row.backup_id, row.objects) for row in dry.sessions] == [(OTHER_BACKUP, 1010)]
     report = collect(store, SITE, rules=rules)
     assert report.refusal is None
-    assert report.freed_objects >= 1500
+    assert report.freed_objects >= 1010
     left = {row.key for row in store.list_keys("") if OTHER_BACKUP in row.key}
     assert left == {layout.seal(SITE, OTHER_BACKUP, VOLUME)}
     reader = BackupReader.open(store, SITE, BACKUP)

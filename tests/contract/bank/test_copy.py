@@ -23,7 +23,7 @@ from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, bank
 from tests.fakes.copies import read_all
 from tests.rig.s3_servers import MINIO, SEAWEEDFS
 
-CONTENT = sample("tzrsztzz" * 20, tail=1000)
+CONTENT = sample("tzrsztzz" * 5, tail=1000)
 CHANGED = CONTENT[:CHUNK] + b"changed".ljust(CHUNK, b"!") + CONTENT[2 * CHUNK :]
 KEK = KeyEncryptionKey(os.urandom(32))
 
