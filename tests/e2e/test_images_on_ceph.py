@@ -21,7 +21,7 @@ def test_an_image_goes_as_soon_as_ceph_lets_it(scene: Scene, a: Running, stage: 
     sha256 = site.volume_sha256(volume_id)
 
     with images_on_ceph(site, clone_format=1):
-        here.apply(backup("on-ceph", source={"volumeID": volume_id}, transport="Raw"))
+        here.apply(backup("on-ceph", source={"volumeID": volume_id}))
         found = here.wait_phase("vbk", "on-ceph", "Completed", seconds=1200)
         backup_id = found["status"]["backupID"]
         here.apply(restore("held", backup_id=backup_id, transport="Raw"))

@@ -14,7 +14,7 @@ import pytest
 from kubernetes.client import ApiClient, Configuration
 
 from cinderbank.backup.api import VolumeBackupStatus
-from cinderbank.errors import Conflict, Forbidden, SourceGone, Unavailable
+from cinderbank.errors import Conflict, SourceGone, Unavailable
 from cinderbank.facts import BackupId, Condition
 from cinderbank.kube.client import KubeApi, KubeSecrets
 from cinderbank.kube.kinds import collection_path, object_path
@@ -27,8 +27,8 @@ from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 from tests.fakes.glance import FakeGlance
-from tests.stage.namespace import Namespace, Object
-from tests.stage.site import OPERATOR_NAMESPACE, Site, backup
+from tests.stage.namespace import Namespace, Object, Refused
+from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, Site, backup
 
 KIND = "VolumeBackup"
 MEMORY = Memory(backup_id=BackupId("01JD0000000000000000000000"), site="site-a")
@@ -214,8 +214,8 @@ def test_secrets_are_read_by_name(api: KubeApi, namespace: Namespace) -> None:
     second = secrets.find(namespace.name, "keys")
     assert second is not None
     assert second.resource_version != first.resource_version
-    with pytest.raises(Forbidden):
-        list(api.list_all(f"/api/v1/namespaces/{namespace.name}/secrets"))
+    with pytest.raises(Refused, match="cannot list resource"):
+        namespace.run("get", "secrets", f"--as=system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR_ACCOUNT}")
 
 
 def test_lists_come_in_chunks_and_whole(api: KubeApi, namespace: Namespace, monkeypatch: pytest.MonkeyPatch) -> None:

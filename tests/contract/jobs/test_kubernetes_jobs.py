@@ -229,6 +229,18 @@ def test_a_job_is_running_while_its_node_does_not_answer(programs: JobPrograms) 
     assert has_progress(programs.observe("one"))
 
 
+def test_the_pod_of_a_lost_node_is_deleted_by_force(programs: JobPrograms, monkeypatch: pytest.MonkeyPatch) -> None:
+    programs.run(f"{saying(TransferProgress(4, 2))}\n{BLOCKS}")
+    programs.wait(has_progress)
+    programs.node.answers = False
+    monkeypatch.setattr("cinderbank.kube.jobs.FORCE_SECONDS", -1.0)
+    monkeypatch.setattr("cinderbank.kube.jobs.END_SECONDS", 120.0)
+    programs.forget("one")
+    assert programs.found("pods") == []
+    programs.node.answers = True
+    until(lambda: programs.node.running() == 0, 120, "the end of its process")
+
+
 @pytest.mark.parametrize("kind", [of_jobs.CHECK])
 def test_a_long_result_is_read_from_the_log(programs: JobPrograms, kind: of_jobs.Kind) -> None:
     ended = CheckEnded(replace(CHECKED, examples=CHECKED.examples * 20), ("x" * 500,) * 10)
