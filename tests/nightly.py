@@ -22,7 +22,7 @@ TWO_SITES_SECONDS = 900
 
 PARTS: dict[str, list[str]] = {
     "model": ["-m", "tests.model", "--schedules", str(SCHEDULES), "--mutants", str(MUTANT_SCHEDULES)],
-    "interleavings": ["-m", "pytest", "-q", "--timeout=0", "tests/crash/bank/test_interleaving.py"],
+    "interleavings": ["-m", "pytest", "-q", "--timeout=0", "-n", "auto", "tests/crash/bank/test_interleaving.py"],
     "memory": ["-m", "pytest", "-q", "--timeout=0", "tests/unit/transfer/test_memory.py"],
     "schedules": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/unit/policy"],
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],

@@ -508,7 +508,7 @@ def test_nothing_is_held_for_a_quota_that_nobody_raises() -> None:
 
 def test_an_outage_does_not_count_as_refusals() -> None:
     simulation = BackupSimulation()
-    simulation.faults.fail_next("create_volume_from_snapshot", Unavailable("503"), times=14)
+    simulation.faults.fail_next("snapshots_tagged", Unavailable("503"), times=14)
     run(simulation, until=lambda s: s.stored.record.memory.failures == 14)
     simulation.faults.fail_next("create_volume_from_snapshot", OverQuota("gigabytes"), times=3)
     run(simulation)

@@ -33,9 +33,12 @@ class Interleaving:
         self._sessions: list[tuple[str, BackupId, bytes]] = []
         bank_on(self.store).open()
 
-    def run(self, steps: int = STEPS) -> None:
+    def run(self, steps: int = STEPS, backups: int = 0) -> None:
+        """Takes up to three times as many steps while fewer than `backups` are completed."""
         try:
-            for _ in range(steps):
+            for step in range(3 * steps):
+                if step >= steps and len(self.invariant.completed) >= backups:
+                    break
                 self._step()
                 self.invariant.check()
         finally:

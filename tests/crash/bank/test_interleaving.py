@@ -25,7 +25,7 @@ SEEDS = int(os.environ.get("CINDERBANK_INTERLEAVINGS", "12"))
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_p14_two_sites_at_once(seed: int) -> None:
     schedule = Interleaving(seed)
-    schedule.run()
+    schedule.run(backups=3)
     # A schedule in which nothing happens would lose nothing either.
     assert len(schedule.invariant.completed) >= 3
 
@@ -34,7 +34,7 @@ def test_p14_two_sites_at_once(seed: int) -> None:
 def test_two_operators_under_one_site_name_lose_nothing(seed: int) -> None:
     """Which is a mistake that is told (bank.health); ids of sessions are unique all the same."""
     schedule = Interleaving(seed, sites=(SITE,))
-    schedule.run()
+    schedule.run(backups=3)
     assert len(schedule.invariant.completed) >= 3
 
 
