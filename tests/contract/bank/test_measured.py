@@ -37,15 +37,16 @@ def yes(ok: bool) -> str:
 
 def race(store: S3Store) -> str:
     """Of 20 keys that 16 create at once, how many had exactly one winner."""
-    with ThreadPoolExecutor(RACERS) as pool:
-        good = 0
-        for number in range(RACES):
-            key = f"race/{number}"
-            bodies = [f"{racer}".encode() for racer in range(RACERS)]
-            won = list(pool.map(lambda b, k=key: store.put(k, b, if_absent=True), bodies))
-            winners = [body for body, first in zip(bodies, won, strict=True) if first]
-            good += winners == [store.get(key, 100)]
-    return f"{good} of {RACES}"
+
+    def one(number: int) -> bool:
+        key = f"race/{number}"
+        bodies = [f"{racer}".encode() for racer in range(RACERS)]
+        with ThreadPoolExecutor(RACERS) as pool:
+            won = list(pool.map(lambda body: store.put(key, body, if_absent=True), bodies))
+        return [body for body, first in zip(bodies, won, strict=True) if first] == [store.get(key, 100)]
+
+    with ThreadPoolExecutor(4) as races:  # on SeaweedFS one race takes up to 15 s, nearly all of it waiting
+        return f"{sum(races.map(one, range(RACES)))} of {RACES}"
 
 
 def fresh(store: S3Store) -> str:
