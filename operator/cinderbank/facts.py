@@ -115,6 +115,20 @@ class ImageFacts:
 
 
 @dataclass(frozen=True, slots=True)
+class ServerFacts:
+    """A Nova server, GET /v2.1/servers/{id}."""
+
+    id: str
+    name: str
+    project_id: str
+    status: str = "ACTIVE"
+    availability_zone: str = ""
+    volume_ids: tuple[VolumeId, ...] = ()
+    """The attached volumes."""
+    metadata: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
 class UserMessage:
     """A Cinder user message (GET /v3/messages). Only these say why an operation failed in the background."""
 

@@ -1,4 +1,4 @@
-"""The interfaces to Cinder, Glance, Barbican, a bank and its jobs, and what each method guarantees.
+"""The interfaces to Cinder, Glance, Nova, Barbican, a bank and its jobs, and what each method guarantees.
 
 The operator's decisions depend on these protocols only. openstack/, bank/ and jobs/ implement them, and tests/fakes
 in memory.
@@ -25,6 +25,7 @@ from cinderbank.facts import (
     PointKey,
     QuotaLeft,
     Selection,
+    ServerFacts,
     SnapshotFacts,
     SnapshotId,
     TransferFacts,
@@ -202,6 +203,16 @@ class ImageData(Protocol):
     def upload(self, image_id: ImageId, body: Body) -> None:
         """Send the data of a `queued` image. Returns when Glance has stored it. Not idempotent: Glance refuses data for an
         image that is not queued. The body is sent a second time only after a 401, with a new token."""
+
+
+class Nova(Protocol):
+    """The servers of one project. Errors are as in ports.Cinder, and InvalidSpec (ComputeNotFound) without Nova."""
+
+    def find_server(self, server_id: str) -> ServerFacts | None:
+        """The server, or None (404). An administrator also finds those of other projects: see its `project_id`."""
+
+    def servers(self) -> Sequence[ServerFacts]:
+        """All servers of this project, sorted by name."""
 
 
 # The key manager (Barbican).

@@ -15,6 +15,7 @@ from cinderbank.facts import (
     ImageFacts,
     ImageId,
     QuotaLeft,
+    ServerFacts,
     SnapshotFacts,
     SnapshotId,
     UserMessage,
@@ -147,6 +148,7 @@ class FakeCloud:
     delete_seconds: float = 2.0
     volumes: dict[str, Volume] = field(default_factory=dict)
     snapshots: dict[str, Snapshot] = field(default_factory=dict)
+    servers: dict[str, ServerFacts] = field(default_factory=dict)
     images: dict[str, Image] = field(default_factory=dict)
     messages: list[UserMessage] = field(default_factory=list)
     volume_types: list[str] = field(default_factory=lambda: ["ssd", "hdd"])

@@ -46,6 +46,7 @@ from cinderbank.openstack.budget import Budget, ProjectLists
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.key_manager import OpenStackKeyManager
+from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.session import Connection, LogIns, connect, parse_cloud
 from cinderbank.ports import Clock, Identities
 from cinderbank.process import Cache, write_secret_files
@@ -102,6 +103,10 @@ class Cloud:
     origin: str
     """Everything that decides which project of which cloud answers, and how its certificate is checked. Only Secrets that
     agree in all of it share lists, so that none can read or forge those of another project."""
+
+    @property
+    def nova(self) -> OpenStackNova:
+        return OpenStackNova(self.connection)
 
     def for_job(self) -> JobCloud:
         data = self.secret.data

@@ -6,7 +6,7 @@ import html
 import re
 import ssl
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, TypeVar
@@ -15,6 +15,7 @@ import requests
 import urllib3.exceptions
 from keystoneauth1 import exceptions as keystone
 from openstack import exceptions as sdk
+from openstack.connection import Connection
 from openstack.proxy import Proxy
 
 from cinderbank.errors import (
@@ -322,6 +323,25 @@ def uuid(text: str, what: str) -> str:
     return text
 
 
+def optional_service(connection: Connection, service_type: str) -> Proxy:
+    """A proxy for a service that the cloud may not have. Sends nothing."""
+    config = connection.config
+    return Proxy(
+        session=connection.session,
+        service_type=service_type,
+        interface=config.get_interface(service_type),
+        region_name=config.get_region_name(service_type),
+        endpoint_override=config.get_endpoint(service_type),
+    )
+
+
+def endpoint(proxy: Proxy, call: Call) -> str | None:
+    """The URL of the service, without a final slash. None if the catalogue does not have it."""
+    with mapped(call), suppress(keystone.EndpointNotFound):
+        return (proxy.get_endpoint() or "").rstrip("/") or None
+    return None
+
+
 def read(proxy: Proxy, path: str, call: Call, **options: Any) -> dict[str, Any]:
     """Send a GET. `options` are `params` and `microversion`."""
     return _body(_get(proxy, path, call, **options), call)
@@ -471,6 +491,13 @@ class Body:
 
     def inner(self, key: str) -> Body:
         return Body(self._content.get(key), self._call)
+
+    def objects(self, key: str) -> list[Body]:
+        """Empty for null and for a missing key."""
+        value = self._content.get(key) or []
+        if not isinstance(value, list) or len(value) > ENTRIES_LIMIT:
+            raise unexpected(self._call, f"`{key}` is not a list of at most {ENTRIES_LIMIT} entries")
+        return [Body(each, self._call) for each in value]
 
     def id(self, key: str = "id") -> str:
         value = self._content.get(key)

@@ -8,14 +8,23 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 
-from keystoneauth1.exceptions import EndpointNotFound
 from openstack.connection import Connection
-from openstack.proxy import Proxy
 
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unsupported
-from cinderbank.openstack.calls import Body, Call, is_uuid, made, mapped, read, read_bytes, unexpected, write
+from cinderbank.openstack.calls import (
+    Body,
+    Call,
+    endpoint,
+    is_uuid,
+    made,
+    optional_service,
+    read,
+    read_bytes,
+    unexpected,
+    write,
+)
 from cinderbank.ports import MAX_PAYLOAD_BYTES, Secret
 
 SERVICE = "key-manager"
@@ -29,14 +38,7 @@ class OpenStackKeyManager:
     """The secrets of one project. Threads may share it, as they may share its Connection."""
 
     def __init__(self, connection: Connection) -> None:
-        config = connection.config
-        self._proxy = Proxy(
-            session=connection.session,
-            service_type=SERVICE,
-            interface=config.get_interface(SERVICE),
-            region_name=config.get_region_name(SERVICE),
-            endpoint_override=config.get_endpoint(SERVICE),
-        )
+        self._proxy = optional_service(connection, SERVICE)
 
     def read_secret(self, secret_id: str) -> Secret:
         call = Call("read", f"secret {secret_id}")
@@ -101,16 +103,13 @@ class OpenStackKeyManager:
 
     def _url(self, path: str, call: Call) -> str:
         """The catalogue's URL of Barbican may or may not end in the version."""
-        endpoint = None
-        with mapped(call), suppress(EndpointNotFound):
-            endpoint = self._proxy.get_endpoint()
-        if not endpoint:
+        root = endpoint(self._proxy, call)
+        if root is None:
             raise InvalidSpec(
                 f"{call}: the catalogue of this cloud has no {SERVICE} service (Barbican) for these "
                 "credentials; the operator continues once it has one",
                 reason="KeyManagerNotFound",
             )
-        root = endpoint.rstrip("/")
         return f"{root if root.endswith('/v1') else f'{root}/v1'}{path}"
 
 

@@ -65,6 +65,7 @@ OVERRIDES = {
     "volume_endpoint_override": "block-storage",
     "volumev3_endpoint_override": "block-storage",
     "image_endpoint_override": "image",
+    "compute_endpoint_override": "compute",
     "key_manager_endpoint_override": "key-manager",
 }
 

@@ -92,6 +92,9 @@ class Cloud:
     def key_manager(self, method: str, path: str, *answers: Answer | Reset | Silence) -> None:
         self._scripts[method, f"/key-manager/v1{path}"].extend(answers)
 
+    def nova(self, method: str, path: str, *answers: Answer | Reset | Silence) -> None:
+        self._scripts[method, f"/compute/v2.1{path}"].extend(answers)
+
     def asked(self, method: str, ending: str) -> list[Request]:
         return [it for it in self.requests if it.method == method and it.path.endswith(ending)]
 
@@ -137,7 +140,12 @@ class Cloud:
         return {"id": name, "status": "CURRENT", "links": links}
 
     def _token(self) -> dict[str, Any]:
-        paths = {"volumev3": f"/volume/v3/{PROJECT}", "image": "/image", "key-manager": "/key-manager"}
+        paths = {
+            "volumev3": f"/volume/v3/{PROJECT}",
+            "image": "/image",
+            "key-manager": "/key-manager",
+            "compute": "/compute/v2.1",
+        }
         token: dict[str, Any] = {
             "methods": ["password"],
             "expires_at": "2999-01-01T00:00:00.000000Z",

@@ -1,0 +1,21 @@
+"""A fake of Nova."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from cinderbank.facts import ServerFacts
+from tests.fakes.cloud import FakeCloud
+
+
+class FakeNova:
+    def __init__(self, cloud: FakeCloud) -> None:
+        self.cloud = cloud
+
+    def find_server(self, server_id: str) -> ServerFacts | None:
+        self.cloud.faults.read("find_server")
+        return self.cloud.servers.get(server_id)
+
+    def servers(self) -> Sequence[ServerFacts]:
+        self.cloud.faults.read("servers")
+        return sorted(self.cloud.servers.values(), key=lambda each: (each.name, each.id))
