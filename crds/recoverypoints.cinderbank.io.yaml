@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5f13bc57384349ec
+    cinderbank.io/schema-hash: 20646bc2392820b2
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -249,6 +249,128 @@ spec:
                   type: string
                   maxLength: 255
                 maxProperties: 32
+              server:
+                description: The server that had the volume, if the backup was made as a part of it.
+                type: object
+                required:
+                - id
+                - name
+                - setID
+                - volumes
+                properties:
+                  id:
+                    description: Id of the server in Nova.
+                    type: string
+                    maxLength: 64
+                    pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                  name:
+                    description: Name of the server.
+                    type: string
+                    maxLength: 255
+                  setID:
+                    description: The same in all backups that were made together. A restore of the server
+                      never mixes sets.
+                    type: string
+                    maxLength: 64
+                    pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                  volumes:
+                    description: 'The attached volumes: the boot volume first, then by device.'
+                    type: array
+                    items:
+                      description: A volume of a server.
+                      type: object
+                      required:
+                      - volumeID
+                      properties:
+                        volumeID:
+                          description: Id of the volume in Cinder.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                        device:
+                          description: Device name according to Nova, for example /dev/vdb.
+                          type: string
+                          maxLength: 45
+                        boot:
+                          description: True if the server boots from this volume.
+                          type: boolean
+                        excluded:
+                          description: True if the volume is left out on purpose. The set is complete
+                            without it.
+                          type: boolean
+                    maxItems: 128
+                  flavor:
+                    description: The flavor. Unset if Nova did not describe the server.
+                    type: object
+                    required:
+                    - name
+                    properties:
+                      name:
+                        description: Name of the flavor.
+                        type: string
+                        maxLength: 255
+                      vcpus:
+                        description: Number of virtual CPUs.
+                        type: integer
+                        format: int64
+                        maximum: 1099511627776
+                        minimum: 0
+                      ramMiB:
+                        description: Memory in MiB.
+                        type: integer
+                        format: int64
+                        maximum: 1099511627776
+                        minimum: 0
+                  image:
+                    description: Name, or else id, of the image that the server boots from. Its root disk
+                      is then not a volume, and is not backed up.
+                    type: string
+                    maxLength: 255
+                  availabilityZone:
+                    description: Availability zone in Nova.
+                    type: string
+                    maxLength: 255
+                  keyName:
+                    description: Name of the key pair.
+                    type: string
+                    maxLength: 255
+                  securityGroups:
+                    description: Names of the security groups.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 255
+                    maxItems: 16
+                  ports:
+                    description: The network interfaces.
+                    type: array
+                    items:
+                      description: A network interface of a server.
+                      type: object
+                      required:
+                      - network
+                      properties:
+                        id:
+                          description: Id of the port in Neutron.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                        network:
+                          description: Name of the network.
+                          type: string
+                          maxLength: 255
+                        macAddress:
+                          description: MAC address.
+                          type: string
+                          maxLength: 45
+                        addresses:
+                          description: Fixed and floating IP addresses.
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 45
+                          maxItems: 16
+                    maxItems: 32
               snapshotTime:
                 description: 'When the snapshot was taken: the recovery point.'
                 type: string

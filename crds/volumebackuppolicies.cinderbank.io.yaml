@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: de4ab3dfb861f1f1
+    cinderbank.io/schema-hash: 4b4f6a8069716738
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -206,6 +206,39 @@ spec:
                         - message: set at least one label; an empty map would match no or all claims by
                             mistake
                           rule: self.size() > 0
+                  servers:
+                    description: All volumes that are attached to these servers. See docs/servers.md.
+                    type: object
+                    properties:
+                      ids:
+                        description: Ids (UUIDs) of servers in Nova.
+                        type: array
+                        items:
+                          type: string
+                          maxLength: 36
+                          x-kubernetes-validations:
+                          - message: must be a server's UUID as shown by `openstack server list`; for
+                              a name use names
+                            rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
+                        maxItems: 256
+                      names:
+                        description: Names of servers in Nova, with patterns as in volumeNames.
+                        type: array
+                        items:
+                          type: string
+                          maxLength: 255
+                          minLength: 1
+                        maxItems: 64
+                      metadata:
+                        description: Metadata that a server must have in Nova, all entries.
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 255
+                        maxProperties: 32
+                    x-kubernetes-validations:
+                    - message: set at least one of ids, names and metadata
+                      rule: has(self.ids) || has(self.names) || has(self.metadata)
                   exclude:
                     description: Volumes to leave out, even if other fields match them.
                     type: object
@@ -256,12 +289,49 @@ spec:
                             - message: set at least one label; an empty map would match no or all claims
                                 by mistake
                               rule: self.size() > 0
+                      servers:
+                        description: All volumes that are attached to these servers. See docs/servers.md.
+                        type: object
+                        properties:
+                          ids:
+                            description: Ids (UUIDs) of servers in Nova.
+                            type: array
+                            items:
+                              type: string
+                              maxLength: 36
+                              x-kubernetes-validations:
+                              - message: must be a server's UUID as shown by `openstack server list`;
+                                  for a name use names
+                                rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
+                            maxItems: 256
+                          names:
+                            description: Names of servers in Nova, with patterns as in volumeNames.
+                            type: array
+                            items:
+                              type: string
+                              maxLength: 255
+                              minLength: 1
+                            maxItems: 64
+                          metadata:
+                            description: Metadata that a server must have in Nova, all entries.
+                            type: object
+                            additionalProperties:
+                              type: string
+                              maxLength: 255
+                            maxProperties: 32
+                        x-kubernetes-validations:
+                        - message: set at least one of ids, names and metadata
+                          rule: has(self.ids) || has(self.names) || has(self.metadata)
                     x-kubernetes-validations:
-                    - message: set at least one of volumeIDs, volumeNames, metadata and persistentVolumeClaims
+                    - message: set at least one of volumeIDs, volumeNames, metadata, persistentVolumeClaims
+                        and servers
                       rule: has(self.volumeIDs) || has(self.volumeNames) || has(self.metadata) || has(self.persistentVolumeClaims)
+                        || has(self.servers)
                 x-kubernetes-validations:
-                - message: set at least one of volumeIDs, volumeNames, metadata and persistentVolumeClaims
+                - message: set at least one of volumeIDs, volumeNames, metadata, persistentVolumeClaims
+                    and servers
                   rule: has(self.volumeIDs) || has(self.volumeNames) || has(self.metadata) || has(self.persistentVolumeClaims)
+                    || has(self.servers)
               maxVolumes:
                 description: Maximum number of volumes to back up, as a protection against a selector
                   that matches far too many. Volumes that already have backups of this policy come first,
@@ -297,8 +367,8 @@ spec:
                             && !key.startsWith('kustomize.toolkit.fluxcd.io/') && !key.startsWith('helm.toolkit.fluxcd.io/')
                             && !key.startsWith('cinderbank.io/') && key != 'app.kubernetes.io/instance')
                   spec:
-                    description: Spec of the VolumeBackups, without source, cancel and hold. A change
-                      applies to new VolumeBackups.
+                    description: Spec of the VolumeBackups, without source, server, cancel and hold. A
+                      change applies to new VolumeBackups.
                     type: object
                     required:
                     - cloudCredentialsRef

@@ -1646,7 +1646,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5f13bc57384349ec
+    cinderbank.io/schema-hash: 20646bc2392820b2
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1887,6 +1887,128 @@ spec:
                   type: string
                   maxLength: 255
                 maxProperties: 32
+              server:
+                description: The server that had the volume, if the backup was made as a part of it.
+                type: object
+                required:
+                - id
+                - name
+                - setID
+                - volumes
+                properties:
+                  id:
+                    description: Id of the server in Nova.
+                    type: string
+                    maxLength: 64
+                    pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                  name:
+                    description: Name of the server.
+                    type: string
+                    maxLength: 255
+                  setID:
+                    description: The same in all backups that were made together. A restore of the server
+                      never mixes sets.
+                    type: string
+                    maxLength: 64
+                    pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                  volumes:
+                    description: 'The attached volumes: the boot volume first, then by device.'
+                    type: array
+                    items:
+                      description: A volume of a server.
+                      type: object
+                      required:
+                      - volumeID
+                      properties:
+                        volumeID:
+                          description: Id of the volume in Cinder.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                        device:
+                          description: Device name according to Nova, for example /dev/vdb.
+                          type: string
+                          maxLength: 45
+                        boot:
+                          description: True if the server boots from this volume.
+                          type: boolean
+                        excluded:
+                          description: True if the volume is left out on purpose. The set is complete
+                            without it.
+                          type: boolean
+                    maxItems: 128
+                  flavor:
+                    description: The flavor. Unset if Nova did not describe the server.
+                    type: object
+                    required:
+                    - name
+                    properties:
+                      name:
+                        description: Name of the flavor.
+                        type: string
+                        maxLength: 255
+                      vcpus:
+                        description: Number of virtual CPUs.
+                        type: integer
+                        format: int64
+                        maximum: 1099511627776
+                        minimum: 0
+                      ramMiB:
+                        description: Memory in MiB.
+                        type: integer
+                        format: int64
+                        maximum: 1099511627776
+                        minimum: 0
+                  image:
+                    description: Name, or else id, of the image that the server boots from. Its root disk
+                      is then not a volume, and is not backed up.
+                    type: string
+                    maxLength: 255
+                  availabilityZone:
+                    description: Availability zone in Nova.
+                    type: string
+                    maxLength: 255
+                  keyName:
+                    description: Name of the key pair.
+                    type: string
+                    maxLength: 255
+                  securityGroups:
+                    description: Names of the security groups.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 255
+                    maxItems: 16
+                  ports:
+                    description: The network interfaces.
+                    type: array
+                    items:
+                      description: A network interface of a server.
+                      type: object
+                      required:
+                      - network
+                      properties:
+                        id:
+                          description: Id of the port in Neutron.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                        network:
+                          description: Name of the network.
+                          type: string
+                          maxLength: 255
+                        macAddress:
+                          description: MAC address.
+                          type: string
+                          maxLength: 45
+                        addresses:
+                          description: Fixed and floating IP addresses.
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 45
+                          maxItems: 16
+                    maxItems: 32
               snapshotTime:
                 description: 'When the snapshot was taken: the recovery point.'
                 type: string
@@ -1943,7 +2065,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: de4ab3dfb861f1f1
+    cinderbank.io/schema-hash: 4b4f6a8069716738
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2141,6 +2263,39 @@ spec:
                         - message: set at least one label; an empty map would match no or all claims by
                             mistake
                           rule: self.size() > 0
+                  servers:
+                    description: All volumes that are attached to these servers. See docs/servers.md.
+                    type: object
+                    properties:
+                      ids:
+                        description: Ids (UUIDs) of servers in Nova.
+                        type: array
+                        items:
+                          type: string
+                          maxLength: 36
+                          x-kubernetes-validations:
+                          - message: must be a server's UUID as shown by `openstack server list`; for
+                              a name use names
+                            rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
+                        maxItems: 256
+                      names:
+                        description: Names of servers in Nova, with patterns as in volumeNames.
+                        type: array
+                        items:
+                          type: string
+                          maxLength: 255
+                          minLength: 1
+                        maxItems: 64
+                      metadata:
+                        description: Metadata that a server must have in Nova, all entries.
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 255
+                        maxProperties: 32
+                    x-kubernetes-validations:
+                    - message: set at least one of ids, names and metadata
+                      rule: has(self.ids) || has(self.names) || has(self.metadata)
                   exclude:
                     description: Volumes to leave out, even if other fields match them.
                     type: object
@@ -2191,12 +2346,49 @@ spec:
                             - message: set at least one label; an empty map would match no or all claims
                                 by mistake
                               rule: self.size() > 0
+                      servers:
+                        description: All volumes that are attached to these servers. See docs/servers.md.
+                        type: object
+                        properties:
+                          ids:
+                            description: Ids (UUIDs) of servers in Nova.
+                            type: array
+                            items:
+                              type: string
+                              maxLength: 36
+                              x-kubernetes-validations:
+                              - message: must be a server's UUID as shown by `openstack server list`;
+                                  for a name use names
+                                rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
+                            maxItems: 256
+                          names:
+                            description: Names of servers in Nova, with patterns as in volumeNames.
+                            type: array
+                            items:
+                              type: string
+                              maxLength: 255
+                              minLength: 1
+                            maxItems: 64
+                          metadata:
+                            description: Metadata that a server must have in Nova, all entries.
+                            type: object
+                            additionalProperties:
+                              type: string
+                              maxLength: 255
+                            maxProperties: 32
+                        x-kubernetes-validations:
+                        - message: set at least one of ids, names and metadata
+                          rule: has(self.ids) || has(self.names) || has(self.metadata)
                     x-kubernetes-validations:
-                    - message: set at least one of volumeIDs, volumeNames, metadata and persistentVolumeClaims
+                    - message: set at least one of volumeIDs, volumeNames, metadata, persistentVolumeClaims
+                        and servers
                       rule: has(self.volumeIDs) || has(self.volumeNames) || has(self.metadata) || has(self.persistentVolumeClaims)
+                        || has(self.servers)
                 x-kubernetes-validations:
-                - message: set at least one of volumeIDs, volumeNames, metadata and persistentVolumeClaims
+                - message: set at least one of volumeIDs, volumeNames, metadata, persistentVolumeClaims
+                    and servers
                   rule: has(self.volumeIDs) || has(self.volumeNames) || has(self.metadata) || has(self.persistentVolumeClaims)
+                    || has(self.servers)
               maxVolumes:
                 description: Maximum number of volumes to back up, as a protection against a selector
                   that matches far too many. Volumes that already have backups of this policy come first,
@@ -2232,8 +2424,8 @@ spec:
                             && !key.startsWith('kustomize.toolkit.fluxcd.io/') && !key.startsWith('helm.toolkit.fluxcd.io/')
                             && !key.startsWith('cinderbank.io/') && key != 'app.kubernetes.io/instance')
                   spec:
-                    description: Spec of the VolumeBackups, without source, cancel and hold. A change
-                      applies to new VolumeBackups.
+                    description: Spec of the VolumeBackups, without source, server, cancel and hold. A
+                      change applies to new VolumeBackups.
                     type: object
                     required:
                     - cloudCredentialsRef
@@ -2782,7 +2974,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: bc9c6d64094e549e
+    cinderbank.io/schema-hash: e751af2db80d1123
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2964,6 +3156,129 @@ spec:
                     x-kubernetes-validations:
                     - message: must be the name of a Kubernetes object in this namespace, such as openstack
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+              server:
+                description: The server that has the volume; it is stored with the backup. A policy with
+                  selector.servers sets it, and so does `cinderbank backup --server`.
+                type: object
+                required:
+                - id
+                - name
+                - setID
+                - volumes
+                properties:
+                  id:
+                    description: Id of the server in Nova.
+                    type: string
+                    maxLength: 64
+                    pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                  name:
+                    description: Name of the server.
+                    type: string
+                    maxLength: 255
+                  setID:
+                    description: The same in all backups that were made together. A restore of the server
+                      never mixes sets.
+                    type: string
+                    maxLength: 64
+                    pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                  volumes:
+                    description: 'The attached volumes: the boot volume first, then by device.'
+                    type: array
+                    items:
+                      description: A volume of a server.
+                      type: object
+                      required:
+                      - volumeID
+                      properties:
+                        volumeID:
+                          description: Id of the volume in Cinder.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                        device:
+                          description: Device name according to Nova, for example /dev/vdb.
+                          type: string
+                          maxLength: 45
+                        boot:
+                          description: True if the server boots from this volume.
+                          type: boolean
+                        excluded:
+                          description: True if the volume is left out on purpose. The set is complete
+                            without it.
+                          type: boolean
+                    maxItems: 128
+                  flavor:
+                    description: The flavor. Unset if Nova did not describe the server.
+                    type: object
+                    required:
+                    - name
+                    properties:
+                      name:
+                        description: Name of the flavor.
+                        type: string
+                        maxLength: 255
+                      vcpus:
+                        description: Number of virtual CPUs.
+                        type: integer
+                        format: int64
+                        maximum: 1099511627776
+                        minimum: 0
+                      ramMiB:
+                        description: Memory in MiB.
+                        type: integer
+                        format: int64
+                        maximum: 1099511627776
+                        minimum: 0
+                  image:
+                    description: Name, or else id, of the image that the server boots from. Its root disk
+                      is then not a volume, and is not backed up.
+                    type: string
+                    maxLength: 255
+                  availabilityZone:
+                    description: Availability zone in Nova.
+                    type: string
+                    maxLength: 255
+                  keyName:
+                    description: Name of the key pair.
+                    type: string
+                    maxLength: 255
+                  securityGroups:
+                    description: Names of the security groups.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 255
+                    maxItems: 16
+                  ports:
+                    description: The network interfaces.
+                    type: array
+                    items:
+                      description: A network interface of a server.
+                      type: object
+                      required:
+                      - network
+                      properties:
+                        id:
+                          description: Id of the port in Neutron.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                        network:
+                          description: Name of the network.
+                          type: string
+                          maxLength: 255
+                        macAddress:
+                          description: MAC address.
+                          type: string
+                          maxLength: 45
+                        addresses:
+                          description: Fixed and floating IP addresses.
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 45
+                          maxItems: 16
+                    maxItems: 32
               backupName:
                 description: Name of the backup in the bank. It need not be unique. Defaults to metadata.name.
                 type: string
@@ -3117,6 +3432,9 @@ spec:
             - fieldPath: .tags
               message: tags cannot be changed; create a new VolumeBackup instead
               rule: has(self.tags) == has(oldSelf.tags) && (!has(self.tags) || self.tags == oldSelf.tags)
+            - fieldPath: .server
+              message: server cannot be changed; create a new VolumeBackup instead
+              rule: has(self.server) == has(oldSelf.server) && (!has(self.server) || self.server == oldSelf.server)
             - fieldPath: .incremental
               message: incremental cannot be changed; create a new VolumeBackup instead
               rule: has(self.incremental) == has(oldSelf.incremental) && (!has(self.incremental) || self.incremental

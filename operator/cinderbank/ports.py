@@ -294,6 +294,8 @@ class BackupDescription:
     """The disk image format that the volume's own bytes look like (qcow2, vmdk, luks, ...), if any."""
     encryption: VolumeEncryption | None = None
     """Set for an encrypted volume. Its key is then in the manifest, and the data is ciphertext."""
+    server: str | None = None
+    """The server that had the volume: the JSON text of a backup.server.Server."""
 
 
 class Bank(Protocol):
@@ -457,6 +459,7 @@ class BackupTransfer:
     description: str
     snapshot_at: datetime
     tags: Mapping[str, str] = field(default_factory=dict)
+    server: str | None = None
     kind: Literal["backup"] = "backup"
 
 

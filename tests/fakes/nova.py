@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from cinderbank.backup.server import AttachedVolume, Server
 from cinderbank.facts import ServerFacts
 from tests.fakes.cloud import FakeCloud
 
@@ -15,6 +16,10 @@ class FakeNova:
     def find_server(self, server_id: str) -> ServerFacts | None:
         self.cloud.faults.read("find_server")
         return self.cloud.servers.get(server_id)
+
+    def describe(self, server: ServerFacts, set_id: str) -> Server:
+        volumes = tuple(AttachedVolume(volume_id=each) for each in server.volume_ids)
+        return Server(id=server.id, name=server.name, set_id=set_id, volumes=volumes)
 
     def servers(self) -> Sequence[ServerFacts]:
         self.cloud.faults.read("servers")

@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import AfterValidator, Field
 
+from cinderbank.backup.server import Server
 from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy, EncryptedVolumes, Incremental
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import SnapshotId, VolumeId
@@ -133,6 +134,7 @@ class VolumeBackupSpec(ApiModel):
                 "timeouts",
                 "retryLimit",
                 "tags",
+                "server",
                 "incremental",
                 "transport",
                 "encryptedVolumes",
@@ -147,6 +149,9 @@ class VolumeBackupSpec(ApiModel):
     """Credentials for the OpenStack project of the volume."""
     bank_ref: ObjectRef
     """The BackupBank that stores the backup."""
+    server: Server | None = None
+    """The server that has the volume; it is stored with the backup. A policy with selector.servers sets it, and so does
+    `cinderbank backup --server`."""
     backup_name: Annotated[str, Field(min_length=1, max_length=255)] | None = None
     """Name of the backup in the bank. It need not be unique. Defaults to metadata.name."""
     description: Annotated[str, Field(max_length=1024)] | None = None
@@ -199,6 +204,7 @@ class VolumeBackupSpec(ApiModel):
             transport=record.Transport(self.transport),
             encrypted_volumes=self.encrypted_volumes,
             tags=self.tags,
+            server=None if self.server is None else self.server.to_text(),
             claim_name=None if claim is None else claim.name,
             snapshot_id=None if source.snapshot_id is None else SnapshotId(source.snapshot_id),
         )

@@ -51,6 +51,7 @@ class BackupRequest(Request):
     hold: bool = False
     incremental: Incremental = Incremental.AUTO
     tags: Mapping[str, str] = field(default_factory=dict)
+    server: str | None = None
     claim_name: str | None = None
     encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REFUSE
     snapshot_id: SnapshotId | None = None
@@ -176,6 +177,7 @@ class StartTransfer(Effect):
                 description=o.request.description,
                 snapshot_at=known(memory.snapshot_taken_at),
                 tags={**o.request.tags, **claimed},
+                server=o.request.server,
             )
         )
         return memory

@@ -73,6 +73,7 @@ NAME = "cinderbank-manifest"
 MAX_MANIFEST_BYTES = 16 * 1024 * 1024
 HASH_ALGORITHM = "blake3-256"
 KEYED_HASH_ALGORITHM = "blake3-256-keyed"
+MAX_SERVER_CHARS = 256 * 1024
 MAX_SESSIONS = 0xFFFF
 TRANSPORTS = frozenset({"Raw", "Qcow2", "Vdi"})
 """The values that the format allows. Backups with Qcow2 are not written any more."""
@@ -144,6 +145,8 @@ def dump(manifest: Manifest) -> bytes:
     }
     if manifest.hash_key is not None:
         content |= {"chunk_hash": KEYED_HASH_ALGORITHM, "hash_key": manifest.hash_key}
+    if about["server"] is None:
+        del about["server"]
     about["snapshot_at"] = about["snapshot_at"].astimezone(UTC).isoformat()
     fields = {
         "bank_id": manifest.bank_id,
@@ -253,6 +256,7 @@ def _description(backup: Fields, content: Fields) -> BackupDescription:
         volume_metadata=backup.text_map("volume_metadata"),
         image_metadata=backup.text_map("image_metadata"),
         tags=backup.text_map("tags"),
+        server=backup.optional("server", lambda name: backup.text(name, MAX_SERVER_CHARS)),
         stored_bytes=content.integer("stored_bytes"),
         reused_bytes=content.optional("reused_bytes", content.integer) or 0,
         base_id=backup.optional("base_id", backup.backup_id),

@@ -18,6 +18,7 @@ from typing import Annotated, Any
 
 from pydantic import Field
 
+from cinderbank.backup.server import Server
 from cinderbank.facts import Condition, PointKey
 from cinderbank.ports import Described, Unreadable
 from cinderbank.runs.model import (
@@ -54,6 +55,8 @@ MAX_TAG_NAME = 63
 MAX_TAGS_CHARACTERS = 4096
 """Maximum length of all tags together, names included: ten thousand RecoveryPoints must fit into etcd, whatever the
 writers of a bank store."""
+MAX_SERVER_BYTES = 16 << 10
+"""A longer description of a server is left out, for the same reason. One with 128 volumes takes 10 KiB."""
 MAX_NAME = 255
 MAX_DESCRIPTION = 1024
 MAX_MESSAGE = 512
@@ -105,6 +108,8 @@ class RecoveryPointStatus(ApiModel):
         default_factory=dict
     )
     """Tags of the backup, limited to 32 tags and 4096 characters in total."""
+    server: Server | None = None
+    """The server that had the volume, if the backup was made as a part of it."""
     snapshot_time: Time | None = None
     """When the snapshot was taken: the recovery point."""
     size_gib: Count | None = None
@@ -126,11 +131,13 @@ class RecoveryPointStatus(ApiModel):
 def status_of(
     found: Described | Unreadable, degraded: bool, previous: object, generation: int, now: datetime
 ) -> dict[str, Any]:
-    """Returns the status as JSON. It has at most 7 KiB of ASCII text or 24 KiB of any text, whatever the bank contains."""
+    """Returns the status as JSON. Besides `server` it has at most 7 KiB of ASCII text or 24 KiB of any text, whatever
+    the bank contains."""
     conditions = merge_conditions(_conditions(found, degraded), previous, generation, now)
     if isinstance(found, Unreadable):
         return RecoveryPointStatus(conditions=conditions, last_read_time=now).dump()
     about = found.about
+    server = Server.from_text(about.server)
     return RecoveryPointStatus(
         conditions=conditions,
         last_read_time=now,
@@ -140,6 +147,7 @@ def status_of(
         volume_type=shown_text(about.volume_type, MAX_NAME),
         bootable=about.bootable,
         tags=shown_tags(about.tags),
+        server=server if server and len(server.to_text().encode()) <= MAX_SERVER_BYTES else None,
         snapshot_time=about.snapshot_at,
         size_gib=-(-about.size_bytes >> 30),
         size_bytes=about.size_bytes,

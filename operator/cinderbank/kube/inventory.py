@@ -398,6 +398,8 @@ def child_of(raw: Mapping[str, Any]) -> Child | None:
     backup_id, site = status.get("backupID"), status.get("site")
     is_written = state is not ChildState.WORKING or bool(_condition(status, "Reconciling"))
     is_stored = isinstance(backup_id, str) and isinstance(site, str)
+    server = _mapping(spec.get("server"))
+    needed = (each["volumeID"] for each in server.get("volumes", ()) if not each.get("excluded"))
     return Child(
         name=metadata["name"],
         uid=metadata["uid"],
@@ -412,6 +414,8 @@ def child_of(raw: Mapping[str, Any]) -> Child | None:
         stored=(str(site), BackupId(str(backup_id))) if is_stored else None,
         reason=str(_condition(status, "Ready").get("reason", "")) if has_reason else "",
         trigger=labels.get(TRIGGER_LABEL, ""),
+        server_id=sys.intern(server.get("id", "")),
+        server_volumes=tuple(VolumeId(sys.intern(each)) for each in needed),
         no_status_since=None if is_written else time_of(metadata.get("creationTimestamp")),
     )
 

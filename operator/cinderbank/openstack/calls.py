@@ -492,6 +492,10 @@ class Body:
     def inner(self, key: str) -> Body:
         return Body(self._content.get(key), self._call)
 
+    def names(self) -> list[str]:
+        """The keys whose values are not empty."""
+        return [key for key, value in self._content.items() if value]
+
     def objects(self, key: str) -> list[Body]:
         """Empty for null and for a missing key."""
         value = self._content.get(key) or []

@@ -5,15 +5,24 @@ The service is optional, so it is called only when needed.
 
 from __future__ import annotations
 
+import logging
+import re
 from collections.abc import Sequence
+from contextlib import suppress
 
 from openstack.connection import Connection
 
-from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.backup.server import MOST_NAMES, MOST_PORTS, MOST_VOLUMES, AttachedVolume, Flavor, Port, Server
+from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
 from cinderbank.facts import ServerFacts, VolumeId
 from cinderbank.openstack.calls import Body, Call, endpoint, is_uuid, optional_service, pages, read
 
+log = logging.getLogger(__name__)
+
 ATTACHED = "os-extended-volumes:volumes_attached"
+
+MICROVERSION = "2.47"
+"""The first in which a server shows the name and the size of its flavor."""
 
 
 class OpenStackNova:
@@ -21,6 +30,7 @@ class OpenStackNova:
 
     def __init__(self, connection: Connection) -> None:
         self._proxy = optional_service(connection, "compute")
+        self._glance = connection.image
 
     def find_server(self, server_id: str) -> ServerFacts | None:
         if not is_uuid(server_id):
@@ -37,6 +47,61 @@ class OpenStackNova:
         found = pages(self._proxy, self._url("/servers/detail", call), call, key="servers", params={})
         return sorted((_facts(Body(each, call)) for each in found), key=lambda each: (each.name, each.id))
 
+    def describe(self, server: ServerFacts, set_id: str) -> Server:
+        """How the server is now. If Nova does not say, only its id, name and volumes: that must not stop a backup.
+        Raises InvalidSpec if it has more than MOST_VOLUMES."""
+        if len(server.volume_ids) > MOST_VOLUMES:
+            raise InvalidSpec(
+                f"server {server.id} has more than {MOST_VOLUMES} volumes; select them as volumes instead"
+            )
+        try:
+            return self._described(server, set_id)
+        except (CinderbankError, ValueError) as error:
+            log.warning("%s; its volumes are backed up without its flavor, networks and devices", error)
+            volumes = tuple(AttachedVolume(volume_id=each) for each in server.volume_ids)
+            return Server(id=server.id, name=server.name, set_id=set_id, volumes=volumes)
+
+    def _described(self, known: ServerFacts, set_id: str) -> Server:
+        call = Call("describe", f"server {known.id}")
+
+        def get(path: str) -> Body:
+            url = self._url(f"/servers/{known.id}{path}", call)
+            return Body(read(self._proxy, url, call, microversion=MICROVERSION), call)
+
+        server = get("").inner("server")
+        attachments = get("/os-volume_attachments").objects("volumeAttachments")
+        port_ids = {}
+        with suppress(CinderbankError):  # Nova asks Neutron for these
+            port_ids = {
+                it.text("mac_addr"): it.id("port_id") for it in get("/os-interface").objects("interfaceAttachments")
+            }
+        flavor = server.inner("flavor")
+        image = self._image_name(server.inner("image").id()) if "image" in server.names() else None
+        groups = sorted({each.text("name") for each in server.objects("security_groups")})
+        return Server(
+            id=known.id,
+            name=server.text("name"),
+            set_id=set_id,
+            volumes=_volumes(attachments, server.text("OS-EXT-SRV-ATTR:root_device_name"), has_image=bool(image)),
+            flavor=Flavor(
+                name=flavor.text("original_name"),
+                vcpus=flavor.needed_number("vcpus"),
+                ram_mib=flavor.needed_number("ram"),
+            ),
+            image=image,
+            availability_zone=known.availability_zone or None,
+            key_name=server.text("key_name") or None,
+            security_groups=tuple(groups[:MOST_NAMES]),
+            ports=_ports(server.inner("addresses"), port_ids),
+        )
+
+    def _image_name(self, image_id: str) -> str:
+        """The name, which another site may know too. The id if the image has none or is gone."""
+        call = Call("read", f"image {image_id}")
+        with suppress(CinderbankError):
+            return Body(read(self._glance, f"/images/{image_id}", call), call).text("name") or image_id
+        return image_id
+
     def _url(self, path: str, call: Call) -> str:
         root = endpoint(self._proxy, call)
         if root is None:
@@ -46,6 +111,32 @@ class OpenStackNova:
                 reason="ComputeNotFound",
             )
         return root + path
+
+
+def _volumes(attachments: list[Body], root_device: str, *, has_image: bool) -> tuple[AttachedVolume, ...]:
+    """Nova shows no boot index, and the root device only to administrators. Without it the root is the first disk."""
+
+    def position(attachment: Body) -> tuple[bool, bool, int, str]:
+        device = attachment.text("device")
+        letters = re.sub("^/dev/(xv|[vsh])d", "", device)
+        return not device, device != root_device, len(letters), letters
+
+    return tuple(
+        AttachedVolume(volume_id=each.id("volumeId"), device=each.text("device"), boot=number == 0 and not has_image)
+        for number, each in enumerate(sorted(attachments, key=position)[:MOST_VOLUMES])
+    )
+
+
+def _ports(addresses: Body, ids_by_mac: dict[str, str]) -> tuple[Port, ...]:
+    """Nova lists IP addresses by network. Those with the same MAC address belong to one port."""
+    ports: dict[tuple[str, str], list[str]] = {}
+    for network in addresses.names():
+        for each in addresses.objects(network):
+            ports.setdefault((network, each.text("OS-EXT-IPS-MAC:mac_addr")), []).append(each.text("addr"))
+    return tuple(
+        Port(id=ids_by_mac.get(mac), network=network, mac_address=mac, addresses=tuple(found[:MOST_NAMES]))
+        for (network, mac), found in list(ports.items())[:MOST_PORTS]
+    )
 
 
 def _facts(server: Body) -> ServerFacts:

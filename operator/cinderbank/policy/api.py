@@ -6,7 +6,7 @@ from dataclasses import fields
 from datetime import timedelta
 from typing import TYPE_CHECKING, Annotated
 
-from pydantic import Field, create_model
+from pydantic import AfterValidator, Field, create_model
 
 from cinderbank.backup.api import VolumeBackupSpec
 from cinderbank.errors import InvalidSpec
@@ -18,6 +18,7 @@ from cinderbank.runs.model import (
     AGE,
     MESSAGE,
     REASON,
+    UUID_FORM,
     WAITING,
     ApiModel,
     CloudID,
@@ -25,6 +26,7 @@ from cinderbank.runs.model import (
     Conditions,
     Count,
     Duration,
+    Matching,
     ObjectName,
     Resource,
     Ruled,
@@ -148,7 +150,14 @@ Keep = Annotated[int, Field(ge=0, le=10_000)] | None
 CinderName = Annotated[str, Field(min_length=1, max_length=255)]
 Labels = Annotated[dict[str, Annotated[str, Field(max_length=63)]], Field(max_length=32)]
 
-OF_EACH_BACKUP = ("source", "cancel", "hold")
+ServerUUID = Annotated[
+    str,
+    Field(max_length=36),
+    Matching(UUID_FORM, "must be a server's UUID as shown by `openstack server list`; for a name use names"),
+    AfterValidator(str.lower),
+]
+
+OF_EACH_BACKUP = ("source", "server", "cancel", "hold")
 """Fields of a VolumeBackup that a template cannot set, as they concern a single backup."""
 
 
@@ -161,13 +170,31 @@ class ClaimPattern(ApiModel):
     """Labels that a claim must have, all of them."""
 
 
+class ServerPattern(ApiModel):
+    """Selects servers of the project. A server matches if any of the fields matches it."""
+
+    rules = (
+        rule("has(self.ids) || has(self.names) || has(self.metadata)", "set at least one of ids, names and metadata"),
+    )
+
+    ids: Annotated[tuple[ServerUUID, ...], Field(max_length=256)] = ()
+    """Ids (UUIDs) of servers in Nova."""
+    names: Annotated[tuple[CinderName, ...], Field(max_length=64)] = ()
+    """Names of servers in Nova, with patterns as in volumeNames."""
+    metadata: Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=32)] = Field(
+        default_factory=dict
+    )
+    """Metadata that a server must have in Nova, all entries."""
+
+
 class VolumePattern(ApiModel):
     """Selects volumes of the project. A volume matches if any of the fields matches it."""
 
     rules = (
         rule(
-            "has(self.volumeIDs) || has(self.volumeNames) || has(self.metadata) || has(self.persistentVolumeClaims)",
-            "set at least one of volumeIDs, volumeNames, metadata and persistentVolumeClaims",
+            "has(self.volumeIDs) || has(self.volumeNames) || has(self.metadata) || has(self.persistentVolumeClaims)"
+            " || has(self.servers)",
+            "set at least one of volumeIDs, volumeNames, metadata, persistentVolumeClaims and servers",
         ),
     )
 
@@ -183,6 +210,8 @@ class VolumePattern(ApiModel):
     persistent_volume_claims: ClaimPattern | None = None
     """Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org). Only the first 5000
     matching claims, by name, are used."""
+    servers: ServerPattern | None = None
+    """All volumes that are attached to these servers. See docs/servers.md."""
 
 
 class VolumeSelector(VolumePattern):
@@ -217,7 +246,7 @@ else:
     TemplateSpec = create_model(
         "TemplateSpec",
         __base__=ApiModel,
-        __doc__="The spec of a VolumeBackup, without source, cancel and hold.",
+        __doc__="The spec of a VolumeBackup, without source, server, cancel and hold.",
         **{
             name: (field.annotation, field)
             for name, field in VolumeBackupSpec.model_fields.items()
@@ -232,7 +261,7 @@ class Template(ApiModel):
     metadata: TemplateMetadata = TemplateMetadata()
     """Labels for the VolumeBackups."""
     spec: TemplateSpec
-    """Spec of the VolumeBackups, without source, cancel and hold. A change applies to new VolumeBackups."""
+    """Spec of the VolumeBackups, without source, server, cancel and hold. A change applies to new VolumeBackups."""
 
     def to_labels(self) -> dict[str, str]:
         """Returns the labels of the template. Drops labels that are not allowed, in case the policy was stored without

@@ -9,9 +9,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, Generic, TypeVar
 
+from cinderbank.backup.server import Server
 from cinderbank.bank.bank import StoredBank
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone
-from cinderbank.facts import NOT_ENCRYPTED, BackupId, VolumeFacts, VolumeId
+from cinderbank.facts import NOT_ENCRYPTED, BackupId, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.claims import persistent_volume_facts
 from cinderbank.kube.context import Context
 from cinderbank.kube.inventory import (
@@ -38,6 +39,7 @@ from cinderbank.policy.selection import (
     child_name,
     drill_name,
     labels_of,
+    run_label,
     trigger_digest,
 )
 from cinderbank.runs.claim import CSI_DRIVER
@@ -107,6 +109,8 @@ class PolicyObjects:
         self._context = context
         self._api = context.api
         self._volumes: Answers[str, tuple[VolumeFacts, ...]] = Answers(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
+        self._servers: Answers[str, Sequence[ServerFacts]] = Answers(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
+        self._described: Answers[tuple[str, ...], Server] = Answers(MAX_AGE_SECONDS, MAX_AGE_SECONDS, clock)
         self._claims: Answers[tuple[str, str], _Claims] = Answers(MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
         self._damaged: Answers[tuple[str, str], Damaged] = Answers(DAMAGE_MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
 
@@ -117,6 +121,18 @@ class PolicyObjects:
         # opened each time, so that a changed or deleted Secret takes effect at once
         cloud = self._context.clouds.open(project.namespace, project.secret_name, project.cloud_name)
         return self._volumes.get(cloud.origin, lambda _: tuple(cloud.cinder.volumes()))
+
+    def servers(self, project: Project) -> Sequence[ServerFacts]:
+        """Returns all servers of the project; may be a minute old."""
+        cloud = self._context.clouds.open(project.namespace, project.secret_name, project.cloud_name)
+        return self._servers.get(cloud.origin, lambda _: cloud.nova.servers())
+
+    def described(self, key: Key, project: Project, server: ServerFacts, run: Run) -> Server:
+        """Returns the description of a server for the backups of this run."""
+        cloud = self._context.clouds.open(project.namespace, project.secret_name, project.cloud_name)
+        # Another policy may back up the same server at the same time.
+        set_id = f"{run_label(run.at)}-{trigger_digest(f'{key.namespace}/{key.name}')[:8]}"
+        return self._described.get((cloud.origin, server.id, set_id), lambda _: cloud.nova.describe(server, set_id))
 
     def claimed(self, namespace: str, labels: Mapping[str, str]) -> Claimed:
         """Returns the volumes of the PersistentVolumeClaims with these labels; may be a minute old. Only claims count
@@ -212,7 +228,9 @@ class PolicyObjects:
         now, then = {} if there is None else there["metadata"], raw["metadata"]
         return "deletionTimestamp" not in now and all(now.get(each) == then.get(each) for each in ("uid", "generation"))
 
-    def create_child(self, key: Key, spec: VolumeBackupPolicySpec, volume_id: VolumeId, run: Run) -> None:
+    def create_child(
+        self, key: Key, spec: VolumeBackupPolicySpec, volume_id: VolumeId, run: Run, server: Server | None = None
+    ) -> None:
         """Creates the VolumeBackup of one volume for a run. Idempotent. Raises InvalidSpec if another object has its
         name (ChildNameTaken) or the API server rejects the template.
 
@@ -224,6 +242,8 @@ class PolicyObjects:
             others = {**others, TRIGGER_LABEL: trigger_digest(run.trigger)}
         labels = labels_of(key.name, volume_id, run.at)
         body = {"source": {"volumeID": volume_id}, **spec.template.spec.dump()}
+        if server is not None:
+            body["server"] = server.dump()
         self._create(VOLUME_BACKUP, key, name, others, labels, body)
 
     def _create(

@@ -22,6 +22,7 @@ from cinderbank.policy.selection import Child, ChildState, newest_good
 # | `Held` | its `spec.hold` is true |
 # | `MinGood` | it is among the newest minGood |
 # | `Last` `Hourly` `Daily` `Weekly` `Monthly` `Yearly` | it is among the newest keepLast, or the newest of its hour (day, ...), for the newest keepHourly (keepDaily, ...) hours that have one |
+# | `WholeServer` | the same rules, applied to the runs that have all volumes of its server, keep its run |
 # | `NewestFailed` | the last finished backup of its volume failed or was lost, so the older ones stay |
 # | `NoRule` | the policy has no keep rule, so nothing is deleted |
 # | `DeletesLimited` | it is deleted after a later run (maxDeletesPerRun) |
@@ -42,6 +43,7 @@ class Why(StrEnum):
     WEEKLY = "Weekly"
     MONTHLY = "Monthly"
     YEARLY = "Yearly"
+    WHOLE_SERVER = "WholeServer"
     NEWEST_FAILED = "NewestFailed"
     NO_RULE = "NoRule"
     FAILED_LAST = "FailedLast"
@@ -85,23 +87,50 @@ class Verdict:
 
 
 def judge(
-    retention: Retention, children: Iterable[Child], zone: ZoneInfo, deleted_in_run: int = 0
+    retention: Retention,
+    children: Iterable[Child],
+    zone: ZoneInfo,
+    deleted_in_run: int = 0,
+    needed: Collection[str] = (),
 ) -> tuple[Verdict, ...]:
     """Decides about each backup. Returns those to delete, oldest first, then those to keep, newest first.
 
     Backups that are already being deleted are not returned. `deleted_in_run` is the number that was deleted since the
-    last run began.
+    last run began. `needed` is the result of `needed_by_servers`.
     """
     per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:
         per_volume[child.volume_id].append(child)
     verdicts = [verdict for found in per_volume.values() for verdict in _of_volume(retention, found, zone)]
+    verdicts = [
+        Verdict(v.child, True, (Why.WHOLE_SERVER,)) if not v.kept and v.child.name in needed else v for v in verdicts
+    ]
     most = limit_of(retention, len(per_volume)).max_deletes_per_run or 0
     deleted = sorted((v for v in verdicts if not v.kept), key=_failed_first)
     room = max(0, most - deleted_in_run)
     later = [Verdict(v.child, True, (Why.DELETES_LIMITED,)) for v in deleted[room:]]
     kept = sorted([v for v in verdicts if v.kept] + later, key=_age, reverse=True)
     return (*deleted[:room], *kept)
+
+
+def needed_by_servers(retention: Retention, children: Iterable[Child], zone: ZoneInfo) -> set[str]:
+    """Returns the names of the backups in those complete sets of each server that the rules keep.
+
+    After a run in which one volume failed, the rules for single volumes would keep backups of different runs. The server
+    could not be restored from them.
+    """
+    good = {(child.run_at, child.volume_id): child for child in children if child.state is ChildState.GOOD}
+    complete: dict[str, dict[datetime, Child]] = defaultdict(dict)
+    """One backup stands for each set, by server and run: a held one if there is any, else the one with the last snapshot."""
+    for child in sorted((c for c in good.values() if c.server_id), key=lambda c: (c.hold, c.point_at, c.name)):
+        if all((child.run_at, volume_id) in good for volume_id in child.server_volumes):
+            complete[child.server_id][child.run_at] = child
+    needed: set[str] = set()
+    for runs in complete.values():
+        sets = sorted(runs.values(), key=lambda c: c.point_at, reverse=True)
+        reasons = _keep_reasons(retention, sets, zone)
+        needed |= {good[c.run_at, volume_id].name for c in sets if reasons[c.name] for volume_id in c.server_volumes}
+    return needed
 
 
 def limit_of(retention: Retention, volumes: int) -> Retention:

@@ -10,7 +10,7 @@ from enum import StrEnum
 from fnmatch import fnmatchcase
 from hashlib import blake2b
 
-from cinderbank.facts import BackupId, VolumeFacts, VolumeId
+from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, RESTORE_TAG
 
 # Selection of volumes.
@@ -27,20 +27,20 @@ PASSING_STATUSES = frozenset({"creating", "deleting", "error_deleting"})
 
 @dataclass(frozen=True, slots=True)
 class Pattern:
-    """Matches volumes by any of its fields. An empty one matches none."""
+    """Matches volumes, or servers, by any of its fields. An empty one matches none."""
 
-    volume_ids: frozenset[VolumeId] = frozenset()
-    """Also those of the selected PersistentVolumeClaims."""
-    volume_names: tuple[str, ...] = ()
+    ids: frozenset[str] = frozenset()
+    """For volumes also those of the selected PersistentVolumeClaims and servers."""
+    names: tuple[str, ...] = ()
     """Patterns: * matches any text, ? one character, [ab] one of the listed characters. Case-sensitive."""
     metadata: Mapping[str, str] = field(default_factory=dict)
-    """A volume must have all of these entries."""
+    """All of these entries must be there."""
 
-    def matches(self, volume: VolumeFacts) -> bool:
+    def matches(self, found: VolumeFacts | ServerFacts) -> bool:
         return (
-            volume.id in self.volume_ids
-            or any(fnmatchcase(volume.name, glob) for glob in self.volume_names)
-            or (bool(self.metadata) and self.metadata.items() <= volume.metadata.items())
+            found.id in self.ids
+            or any(fnmatchcase(found.name, glob) for glob in self.names)
+            or (bool(self.metadata) and self.metadata.items() <= found.metadata.items())
         )
 
 
@@ -57,23 +57,36 @@ class Claimed:
 class Selection:
     volumes: tuple[VolumeFacts, ...]
     """Sorted by id."""
-    absent: tuple[VolumeId, ...]
+    absent: tuple[str, ...]
     """Ids that the selector or a claim names and that do not exist in the project; sorted."""
     claims_cut: bool = False
+    servers: tuple[ServerFacts, ...] = ()
+    """The servers that selector.servers matches."""
+    excluded: frozenset[VolumeId] = frozenset()
+    """The volumes that `exclude` matches."""
+
+    def server_of(self, volume_id: VolumeId) -> ServerFacts | None:
+        """The first selected server that has this volume."""
+        return next((each for each in self.servers if volume_id in each.volume_ids), None)
 
 
 def select(
     volumes: Iterable[VolumeFacts], include: Pattern, exclude: Pattern, *, claims_cut: bool = False
 ) -> Selection:
     present: set[VolumeId] = set()
-    chosen = []
+    chosen, excluded = [], []
     for volume in volumes:
         present.add(volume.id)
         is_passing = _is_ours(volume) or volume.status in PASSING_STATUSES
-        if not is_passing and include.matches(volume) and not exclude.matches(volume):
+        if exclude.matches(volume):
+            excluded.append(volume.id)
+        elif not is_passing and include.matches(volume):
             chosen.append(volume)
     return Selection(
-        tuple(sorted(chosen, key=lambda each: each.id)), tuple(sorted(include.volume_ids - present)), claims_cut
+        tuple(sorted(chosen, key=lambda each: each.id)),
+        tuple(sorted(include.ids - present)),
+        claims_cut,
+        excluded=frozenset(excluded),
     )
 
 
@@ -154,6 +167,9 @@ class Child:
     """Value of TRIGGER_LABEL; empty for a scheduled run."""
     no_status_since: datetime | None = None
     """When it was created, as long as the operator has never written its status."""
+    server_id: str = ""
+    server_volumes: tuple[VolumeId, ...] = ()
+    """The volumes that a restore of that server needs from this run."""
 
 
 def run_label(at: datetime) -> str:

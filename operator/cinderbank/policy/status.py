@@ -40,7 +40,8 @@ from cinderbank.runs.model import clipped, condition_of
 NO_STATUS_LIMIT = timedelta(minutes=10)
 NOTHING_SELECTED = (
     "the selector matches no volume of the project; compare spec.selector with the output of `openstack"
-    " volume list --long`, using the credentials of spec.template.spec.cloudCredentialsRef"
+    " volume list --long` or `openstack server list --long`, using the credentials of"
+    " spec.template.spec.cloudCredentialsRef"
 )
 
 
@@ -67,6 +68,8 @@ def volumes_selected(spec: VolumeBackupPolicySpec, selection: Selection, left_ou
     parts = [f"{count} volumes are selected"]
     if absent:
         parts.append(f"not found in the project: {', '.join(absent[:5])}{', ...' if len(absent) > 5 else ''}")
+    if bare := [each.id for each in selection.servers if not each.volume_ids]:
+        parts.append(f"{len(bare)} selected servers have no volume and are not backed up, such as {bare[0]}")
     if left_out:
         parts.append(f"skipped in the last run because an earlier backup is still running: {left_out}")
     if spec.suspend:

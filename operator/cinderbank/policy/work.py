@@ -9,14 +9,24 @@ from dataclasses import replace
 from datetime import datetime
 from math import inf
 
+from cinderbank.backup.server import Server
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec, Permanent, needs_human
-from cinderbank.facts import Condition, VolumeFacts, VolumeId
+from cinderbank.facts import Condition, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.context import Context
 from cinderbank.kube.inventory import VOLUME_RESTORE, Key, Project, Raw, time_of
 from cinderbank.policy.api import VolumeBackupPolicySpec, VolumeBackupPolicyStatus, VolumePattern
 from cinderbank.policy.objects import PolicyObjects
-from cinderbank.policy.retention import Retention, Verdict, Why, drilled, judge, limit_of, plan_drills
-from cinderbank.policy.schedule import Judged, RunMemory, RunRules, ended, judge_runs, plan_run
+from cinderbank.policy.retention import (
+    Retention,
+    Verdict,
+    Why,
+    drilled,
+    judge,
+    limit_of,
+    needed_by_servers,
+    plan_drills,
+)
+from cinderbank.policy.schedule import Judged, Run, RunMemory, RunRules, ended, judge_runs, plan_run
 from cinderbank.policy.selection import Child, ChildState, Claimed, Pattern, Selection, protectable, select, within
 from cinderbank.policy.status import (
     Outcome,
@@ -89,7 +99,7 @@ class PolicyReconciler:
         known = {child.volume_id for child in children}
         chosen = within(selection.volumes, tick.spec.max_volumes, known)
         try:
-            outcome = self._continue_run(tick, memory, chosen, judged.next_at)
+            outcome = self._continue_run(tick, memory, selection, chosen, judged.next_at)
         except Conflict:
             raise
         except CinderbankError as error:
@@ -113,16 +123,32 @@ class PolicyReconciler:
     def _select(self, tick: Tick, volumes: Sequence[VolumeFacts]) -> Selection:
         include, include_cut = self._pattern(tick, tick.spec.selector)
         exclude, exclude_cut = self._pattern(tick, tick.spec.selector.exclude)
-        return select(volumes, include, exclude, claims_cut=include_cut or exclude_cut)
+        selection = select(volumes, include, exclude, claims_cut=include_cut or exclude_cut)
+        servers, asked = self._servers(tick, tick.spec.selector), tick.spec.selector.servers
+        absent = set(asked.ids if asked else ()) - {each.id for each in servers}
+        return replace(selection, servers=servers, absent=tuple(sorted(absent.union(selection.absent))))
+
+    def _servers(self, tick: Tick, asked: VolumePattern) -> tuple[ServerFacts, ...]:
+        if asked.servers is None:
+            return ()
+        return tuple(filter(asked.servers.to(Pattern).matches, self.objects.servers(tick.project)))
+
+    def _server_of(self, tick: Tick, selection: Selection, volume_id: VolumeId, run: Run) -> Server | None:
+        server = selection.server_of(volume_id)
+        if server is None:
+            return None
+        return self.objects.described(tick.key, tick.project, server, run).excluding(selection.excluded)
 
     def _pattern(self, tick: Tick, asked: VolumePattern | None) -> tuple[Pattern, bool]:
-        """Returns the pattern with the volumes of its claims, and whether there are too many claims."""
+        """Returns the pattern with the volumes of its claims and servers, and whether there are too many claims."""
         if asked is None:
             return Pattern(), False
         claims, claimed = asked.persistent_volume_claims, Claimed()
         if claims is not None:
             claimed = self.objects.claimed(tick.key.namespace, claims.match_labels)
-        ids = claimed.volumes.union(map(VolumeId, asked.volume_ids))
+        ids = claimed.volumes.union(
+            map(VolumeId, asked.volume_ids), *(each.volume_ids for each in self._servers(tick, asked))
+        )
         return Pattern(ids, asked.volume_names, asked.metadata), claimed.cut
 
     def _unprotected(
@@ -151,7 +177,9 @@ class PolicyReconciler:
         raw = self._context.writer.write_now(tick.raw, status.dump())
         return replace(tick, raw=raw, before=status)
 
-    def _continue_run(self, tick: Tick, memory: RunMemory, chosen: Sequence[VolumeId], next_at: datetime) -> Outcome:
+    def _continue_run(
+        self, tick: Tick, memory: RunMemory, selection: Selection, chosen: Sequence[VolumeId], next_at: datetime
+    ) -> Outcome:
         """Creates backups of the current run. A backup that is rejected for good stops neither the other ones nor
         retention, which may delete what it was rejected for (a quota)."""
         if memory.run is None:
@@ -162,7 +190,8 @@ class PolicyReconciler:
             if made == BATCH:
                 break
             try:
-                self.objects.create_child(tick.key, tick.spec, volume_id, memory.run)
+                server = self._server_of(tick, selection, volume_id, memory.run)
+                self.objects.create_child(tick.key, tick.spec, volume_id, memory.run, server)
                 made += 1
             except (InvalidSpec, Forbidden) as error:
                 refused.append(error)
@@ -198,7 +227,8 @@ class PolicyReconciler:
             retention = tick.spec.retention.to_domain()
         except CinderbankError as error:
             return tick, replace(outcome, retention_error=error)
-        verdicts = judge(retention, children, rules.timetable.zone, outcome.memory.deleted_in_run)
+        needed = needed_by_servers(retention, tick.children, rules.timetable.zone)
+        verdicts = judge(retention, children, rules.timetable.zone, outcome.memory.deleted_in_run, needed)
         lost = [each.child.name for each in verdicts if each.child.state is ChildState.LOST]
         outcome = replace(outcome, verdicts=verdicts, lost=lost)
         if tick.spec.retention.dry_run or all(each.kept for each in verdicts):
@@ -227,9 +257,13 @@ class PolicyReconciler:
             volumes = _volumes_of(outcome.verdicts or (), state)
             for first in range(0, len(volumes), BATCH):
                 some = frozenset(volumes[first : first + BATCH])
-                truth = self.objects.verified_children(tick.key, some, min_good)
+                with_siblings = some.union(*(c.server_volumes for c in tick.children if c.volume_id in some))
+                truth = self.objects.verified_children(tick.key, with_siblings, min_good)
+                needed = needed_by_servers(limited, truth, rules.timetable.zone)
                 spent = outcome.memory.deleted_in_run + len(going)
-                verdicts = judge(limited, truth, rules.timetable.zone, spent)
+                verdicts = judge(
+                    limited, (c for c in truth if c.volume_id in some), rules.timetable.zone, spent, needed
+                )
                 going += [v for v in verdicts if not v.kept and v.child.state is state]
                 lost += [v.child.name for v in verdicts if v.child.state is ChildState.LOST]
                 if len(going) >= BATCH:

@@ -110,6 +110,7 @@ def _description(transfer: BackupTransfer) -> BackupDescription:
         volume_metadata=dict(volume.metadata),
         image_metadata=dict(volume.image_metadata),
         tags=dict(transfer.tags),
+        server=transfer.server,
         stored_bytes=0,
         encryption=volume.encryption,
     )

@@ -44,7 +44,7 @@ names = st.text(max_size=30)
 
 @given(names, names, st.dictionaries(names, names, max_size=5))
 def test_round_trip_of_any_names(name: str, text: str, tags: dict[str, str]) -> None:
-    description = replace(MANIFEST.description, backup_name=name, description=text, tags=tags)
+    description = replace(MANIFEST.description, backup_name=name, description=text, tags=tags, server=text)
     manifest = replace(MANIFEST, description=description)
     assert manifests.parse(manifests.dump(manifest), "k") == manifest
 

@@ -6,6 +6,7 @@ import json
 import unicodedata
 from dataclasses import replace
 from datetime import UTC, datetime
+from typing import Any
 
 import pytest
 from hypothesis import given
@@ -81,3 +82,14 @@ def test_the_spec_becomes_a_choice() -> None:
     since = datetime(2026, 11, 21, 20, tzinfo=UTC)
     assert spec.to_choice(NOW) == Choice(5, frozenset("b"), frozenset({VolumeId(VOLUME)}), since)
     assert Catalog().to_choice(NOW) == Choice(1000)
+
+
+def test_the_description_of_a_server_is_harmless_or_left_out() -> None:
+    def shown(text: str) -> Any:
+        return status_of(Described(replace(ABOUT, server=text), False), False, None, 1, NOW).get("server")
+
+    good = {"id": "s", "name": "\x1b[2Jdb", "setID": "one", "volumes": [{"volumeID": VOLUME}]}
+    assert shown(json.dumps(good))["name"] == "\ufffd[2Jdb"
+    huge = good | {"ports": [{"network": "🙂" * 255}] * 32}
+    for text in ("[" * 100_000, "\ud800", "{}", json.dumps(good | {"id": "../x"}), json.dumps(huge)):
+        assert shown(text) is None

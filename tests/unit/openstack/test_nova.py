@@ -7,6 +7,7 @@ from collections.abc import Callable
 import pytest
 from openstack.connection import Connection
 
+from cinderbank.backup.server import Flavor, Port
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import ServerFacts, VolumeId
 from cinderbank.openstack.nova import ATTACHED, OpenStackNova
@@ -56,3 +57,51 @@ def test_a_cloud_without_nova(cloud: Cloud, connect_to: Callable[..., Connection
         OpenStackNova(connect_to()).find_server(ID)
     assert refused.value.reason == "ComputeNotFound"
     assert OpenStackNova(connect_to(compute_endpoint_override=f"{cloud.url}/compute/v2.1")).find_server(ID) is None
+
+
+# Descriptions.
+
+KNOWN = ServerFacts(ID, "db", PROJECT, volume_ids=(VOLUME,))
+MAC = "fa:16:3e:00:00:01"
+DETAILS = SERVER | {
+    "flavor": {"original_name": "m1.small", "vcpus": 2, "ram": 4096},
+    "image": "",
+    "key_name": "ops",
+    "security_groups": [{"name": "default"}, {"name": "default"}],
+    "addresses": {"inner": [{"addr": each, "OS-EXT-IPS-MAC:mac_addr": MAC} for each in ("10.0.0.5", "fd00::5")]},
+    "metadata": {"admin_pass": "hunter2"},
+    "OS-EXT-SRV-ATTR:user_data": "hunter2",
+}
+
+
+def answer_with(cloud: Cloud, server: object, *devices: str | None) -> None:
+    cloud.nova("GET", f"/servers/{ID}", Answer(body={"server": server}))
+    attached = [{"volumeId": VOLUME, "device": each} for each in devices]
+    cloud.nova("GET", f"/servers/{ID}/os-volume_attachments", Answer(body={"volumeAttachments": attached}))
+
+
+def test_a_server_is_described_without_its_secrets(cloud: Cloud, nova: OpenStackNova) -> None:
+    answer_with(cloud, DETAILS, None, "/dev/vdaa", "/dev/sdb", "/dev/vda")
+    ports = [{"mac_addr": MAC, "port_id": OTHER}]
+    cloud.nova("GET", f"/servers/{ID}/os-interface", Answer(body={"interfaceAttachments": ports}))
+    found = nova.describe(KNOWN, "one")
+    assert [each.device for each in found.volumes] == ["/dev/vda", "/dev/sdb", "/dev/vdaa", ""]
+    assert [each.boot for each in found.volumes] == [True, False, False, False]
+    assert found.ports == (Port(id=OTHER, network="inner", mac_address=MAC, addresses=("10.0.0.5", "fd00::5")),)
+    assert found.flavor == Flavor(name="m1.small", vcpus=2, ram_mib=4096)
+    assert (found.image, found.key_name, found.security_groups) == (None, "ops", ("default",))
+    assert "hunter2" not in found.to_text()
+
+
+def test_a_server_from_an_image_has_no_boot_volume(cloud: Cloud, nova: OpenStackNova) -> None:
+    answer_with(cloud, DETAILS | {"image": {"id": OTHER}}, "/dev/vdb")
+    cloud.glance("GET", f"/images/{OTHER}", Answer(body={"name": "debian"}), Answer(404))
+    found = nova.describe(KNOWN, "one")
+    assert (found.image, found.volumes[0].boot) == ("debian", False)
+    assert nova.describe(KNOWN, "one").image == OTHER
+
+
+def test_a_server_that_cannot_be_described_still_has_its_volumes(cloud: Cloud, nova: OpenStackNova) -> None:
+    cloud.nova("GET", f"/servers/{ID}", Answer(500))
+    found = nova.describe(KNOWN, "one")
+    assert (found.flavor, [each.volume_id for each in found.volumes]) == (None, [VOLUME])

@@ -17,8 +17,11 @@ from cinderbank.policy.api import OF_EACH_BACKUP, Template
 from cinderbank.policy.selection import RUN_LABEL, VOLUME_LABEL, child_name, labels_of
 from cinderbank.policy.work import BATCH, PolicyReconciler
 from tests.fakes.clock import START, FakeClock
+from tests.fakes.cloud import FakeCloud
 from tests.fakes.context import FakeContext
+from tests.fakes.faults import Faults
 from tests.fakes.kube import FakeKube
+from tests.fakes.nova import FakeNova
 from tests.unit.policy.children import volume, volume_id
 
 API = "/apis/cinderbank.io/v1alpha1/namespaces/team"
@@ -42,11 +45,12 @@ class FakeClouds:
         self.found: list[VolumeFacts] = [volume(1), volume(2), volume(3)]
         self.error: CinderbankError | None = None
         self.lists = 0
+        self.nova = FakeNova(FakeCloud(FakeClock(), Faults()))
 
     def open(self, namespace: str, secret_name: str, cloud_name: str) -> Any:
         if self.error is not None:
             raise self.error
-        return SimpleNamespace(cinder=self, origin=secret_name)
+        return SimpleNamespace(cinder=self, nova=self.nova, origin=secret_name)
 
     def volumes(self) -> list[VolumeFacts]:
         self.lists += 1

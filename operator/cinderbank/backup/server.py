@@ -1,0 +1,105 @@
+"""The description of a Nova server that is stored with the backup of each of its volumes.
+
+It has neither user data nor metadata, because both often contain passwords. The operator never acts on it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Annotated, Self
+
+from pydantic import AfterValidator, Field, ValidationError
+
+from cinderbank.runs.model import ApiModel, CloudID, Cut
+
+MOST_VOLUMES = 128
+MOST_PORTS = 32
+MOST_NAMES = 16
+
+
+def _printable(text: str) -> str:
+    return "".join(each if each.isprintable() else "\N{REPLACEMENT CHARACTER}" for each in text)
+
+
+Name = Annotated[str, Cut(255), AfterValidator(_printable)]
+Address = Annotated[str, Cut(45), AfterValidator(_printable)]
+Figure = Annotated[int, Field(ge=0, le=1 << 40)]
+
+
+class Flavor(ApiModel):
+    """The flavor of a server, with the figures that help to choose one at another site."""
+
+    name: Name
+    """Name of the flavor."""
+    vcpus: Figure = 0
+    """Number of virtual CPUs."""
+    ram_mib: Figure = 0
+    """Memory in MiB."""
+
+
+class Port(ApiModel):
+    """A network interface of a server."""
+
+    id: CloudID | None = None
+    """Id of the port in Neutron."""
+    network: Name
+    """Name of the network."""
+    mac_address: Address = ""
+    """MAC address."""
+    addresses: Annotated[tuple[Address, ...], Field(max_length=MOST_NAMES)] = ()
+    """Fixed and floating IP addresses."""
+
+
+class AttachedVolume(ApiModel):
+    """A volume of a server."""
+
+    volume_id: CloudID
+    """Id of the volume in Cinder."""
+    device: Address = ""
+    """Device name according to Nova, for example /dev/vdb."""
+    boot: bool = False
+    """True if the server boots from this volume."""
+    excluded: bool = False
+    """True if the volume is left out on purpose. The set is complete without it."""
+
+
+class Server(ApiModel):
+    """A Nova server as it was when its volumes were backed up."""
+
+    id: CloudID
+    """Id of the server in Nova."""
+    name: Name
+    """Name of the server."""
+    set_id: CloudID
+    """The same in all backups that were made together. A restore of the server never mixes sets."""
+    volumes: Annotated[tuple[AttachedVolume, ...], Field(max_length=MOST_VOLUMES)]
+    """The attached volumes: the boot volume first, then by device."""
+    flavor: Flavor | None = None
+    """The flavor. Unset if Nova did not describe the server."""
+    image: Name | None = None
+    """Name, or else id, of the image that the server boots from. Its root disk is then not a volume, and is not backed
+    up."""
+    availability_zone: Name | None = None
+    """Availability zone in Nova."""
+    key_name: Name | None = None
+    """Name of the key pair."""
+    security_groups: Annotated[tuple[Name, ...], Field(max_length=MOST_NAMES)] = ()
+    """Names of the security groups."""
+    ports: Annotated[tuple[Port, ...], Field(max_length=MOST_PORTS)] = ()
+    """The network interfaces."""
+
+    def excluding(self, volume_ids: Collection[str]) -> Self:
+        volumes = (each.model_copy(update={"excluded": each.volume_id in volume_ids}) for each in self.volumes)
+        return self.model_copy(update={"volumes": tuple(volumes)})
+
+    def to_text(self) -> str:
+        """The JSON text that a bank stores."""
+        return self.model_dump_json(by_alias=True, exclude_defaults=True)
+
+    @classmethod
+    def from_text(cls, text: str | None) -> Self | None:
+        """None if the text is missing or invalid. The volume can be restored anyway."""
+        try:
+            return cls.model_validate_json(text) if text else None
+        except ValidationError:
+            return None
