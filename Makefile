@@ -4,7 +4,7 @@ PYTHON ?= $(shell command -v python3.11 || command -v python3)
 VENV := .venv/bin
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-down test check nightly bench fmt crds manifest up down status image
+.PHONY: help demo demo-down test check nightly bench fmt crds manifest up down status image executable docs
 
 help: ## This list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -56,6 +56,12 @@ status: ## What of the rig runs
 
 image: ## Build the container image (buildah or docker)
 	@deploy/image/build.sh
+
+executable: .venv/ready ## Build the command as one file in dist/, for this kind of machine
+	@PATH="$(CURDIR)/$(VENV):$$PATH" deploy/executable.sh
+
+docs: .venv/ready ## Build the site of the documentation: dist/docs/index.html
+	@$(VENV)/zensical build --strict --clean
 
 # Made anew when the lock changes; `ready` is touched last, so that a killed install is done again.
 .venv/ready: pyproject.toml uv.lock

@@ -87,7 +87,7 @@ cloud): it has the deletes of retention, each of which is proven in the bank bef
 A real operator; API server, cloud and S3 store are stand-ins that answer at once, so this part needs no rig. 100
 VolumeBackups wait for one of two transfer slots, 100 fail because their Keystone is away, and all others are Completed.
 `started again` ends when every unfinished one was looked at. `at rest` has one list of everything; each minute or so a
-transfer gives up its slot, and those that wait are told. [sizing.md](sizing.md) works with these figures.
+transfer gives up its slot, and those that wait are told. [Size a large installation](getting-started.md#size-a-large-installation) works with these figures.
 
 `two teams`: the operator watches the whole cluster. One namespace makes three backups, one after the other. Then another
 namespace gets 8,000 VolumeBackups at once that name a missing Secret, and the first makes three more backups while the

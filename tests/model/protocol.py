@@ -122,4 +122,4 @@ BELTS = frozenset(
         "tombs_stay_while_rolls_name_them",
     }
 )
-"""Without one of these no other backup is lost; docs/bank-safety.md says what each is for."""
+"""Without one of these no other backup is lost; docs/how-it-works.md says what each is for."""

@@ -1,6 +1,6 @@
 """Tests whether an object store can hold a bank, and detects another operator that writes as the same site.
 
-Two operators with the same site name, by mistake, lose no data (docs/bank-safety.md, "Two sites of one name"). But each
+Two operators with the same site name, by mistake, lose no data (docs/how-it-works.md, "Two sites of one name"). But each
 may delete backups of the other, and numbers and selectors of the site cover both. So it is reported, and nothing is
 stopped.
 
@@ -184,7 +184,7 @@ def _problems(store: ObjectStore, found: StoreCapabilities) -> list[str]:
         problems.append(
             f"the store at {store.where()} ignores or refuses If-None-Match: sessions of dead operators "
             "can be discarded, but not ended by a collection, and an attempt that was taken for dead "
-            "can make its own backup unreadable (docs/bank-safety.md)"
+            "can make its own backup unreadable (docs/how-it-works.md)"
         )
     return problems
 

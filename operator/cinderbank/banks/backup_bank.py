@@ -572,7 +572,7 @@ def _rolled_back(found: BankFound) -> tuple[Condition, ...]:
         f"the bucket was rolled back to an older state, or objects were deleted from it: data key {lost}, which"
         " encrypted the newest backups, is gone. New backups use a new data key. To read backups with the lost"
         f" one again, restore the objects below keys/{lost}/ from a copy of the bucket or from their older"
-        " versions. If this was not done on purpose, change the S3 credentials (docs/bank-keys.md)"
+        " versions. If this was not done on purpose, change the S3 credentials (docs/security.md)"
     )
     return (Condition(ROLLED_BACK, "True", "DataKeyLost", message),)
 

@@ -1,7 +1,8 @@
 """Translates error responses of S3 stores, and network failures, into the project's own exceptions.
 
 One table serves all stores. Its codes are those that AWS, Ceph RGW, MinIO, Google (XML API), Cloudflare R2, Backblaze
-B2, Swift's s3api, Alibaba OSS, Wasabi, SeaweedFS and Garage document or send. docs/s3-servers.md shows this table.
+B2, Swift's s3api, Alibaba OSS, Wasabi, SeaweedFS and Garage document or send.
+docs/reference/s3-stores.md shows this table.
 
 An error is permanent only when the store itself says so, in an S3 error document: the page of a proxy proves nothing,
 whatever its status. Messages contain only codes, statuses and our own words: texts of the HTTP client or of a store may
@@ -199,7 +200,7 @@ NO_FEATURE = Refusal(
     Unsupported,
     "BankFeatureMissing",
     "the store does not support this request",
-    "docs/s3-servers.md says what a bank needs",
+    "docs/banks.md says what a bank needs",
     _codes("MethodNotAllowed NotImplemented UnsupportedOperation"),
     frozenset({405, 501}),
 )

@@ -1,4 +1,4 @@
-"""Compares the table in docs/s3-servers.md with what the S3 servers really do.
+"""Compares the table in docs/reference/s3-stores.md with what the S3 servers really do.
 
 CINDERBANK_WRITE_MEASUREMENTS=1 writes the rows of the servers that run, with the date. Read them before you commit
 them. Without it, the rows are compared with new measurements, except for the times.
@@ -23,7 +23,7 @@ from tests.contract.bank.conftest import credentials_of, emptied, location_of
 from tests.fakes.backups import SITE
 from tests.rig.s3 import CHOICES, Store
 
-PAGE = Path(__file__).parents[3] / "docs" / "s3-servers.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/s3-stores.md"
 pytestmark = pytest.mark.timeout(1200)
 
 EMPTY_MD5 = "1B2M2Y8AsgTpgAmY7PhCfg=="
