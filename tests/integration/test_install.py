@@ -25,7 +25,10 @@ DOCS = {path.name: path.read_text() for path in (ROOT / "docs").glob("*.md")}
 REPOSITORY = "registry.example.org/cinderbank"
 IMAGE = f"{REPOSITORY}:0.1.0"
 _, WITH_HELM, WITH_KUBECTL, _, UNINSTALL, *_ = blocks("docs/getting-started.md")
-VALUES = sorted({each for text in DOCS.values() for each in re.findall(r"--set ('[^']+'|[^\s`]+)", text)})
+OUR_SET = re.compile(r"cinderbank (init|backup|restore|retry) [^`\n]*|--set FIELD")
+VALUES = sorted(
+    {each for text in DOCS.values() for each in re.findall(r"--set ('[^']+'|[^\s`]+)", OUR_SET.sub("", text))}
+)
 
 
 @pytest.fixture

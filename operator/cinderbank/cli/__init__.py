@@ -1,4 +1,4 @@
-"""The command line `cinderbank`: starts the operator, jobs and the commands for banks.
+"""The command line `cinderbank`: finds the module of a command, and runs it.
 
 Each command imports only what it needs: the memory of a job counts for every transfer, and it needs neither kopf nor
 the Kubernetes client.
@@ -12,23 +12,39 @@ import os
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from importlib import import_module
 from pathlib import Path
-from typing import get_args
+from typing import Any, get_args
 
 USAGE_ERROR = 64
 """EX_USAGE of sysexits.h: the command line or the settings are wrong, and a retry does not help."""
 
 COMMANDS = {
-    "operator": "run the operator: watch VolumeBackups, VolumeRestores and BackupBanks and work on them",
-    "job": "do one transfer, check or collection (started by the operator)",
-    "bank": "inspect and maintain a bank: ls, show, check, export, delete, gc, key, stats",
-    "crds": "print or write the CustomResourceDefinitions",
-    "version": "print the version",
+    "backup": ("runs", "back up volumes"),
+    "restore": ("runs", "show a plan, then restore backups as new volumes"),
+    "get": ("look", "list backups, restores, banks, policies and recovery points"),
+    "describe": ("look", "say what an object does, why it waits, and what to do"),
+    "wait": ("runs", "show the progress of backups and restores until they end"),
+    "retry": ("runs", "repeat a failed backup or restore"),
+    "cancel": ("runs", "stop a backup or restore"),
+    "bank": ("", "inspect and maintain a bank: ls, show, check, export, delete, gc, key, stats"),
+    "completion": ("reference", "print the completion script for a shell"),
+    "operator": ("", "run the operator: watch VolumeBackups, VolumeRestores and BackupBanks and work on them"),
+    "job": ("", "do one transfer, check or collection (started by the operator)"),
+    "crds": ("", "print or write the CustomResourceDefinitions"),
+    "version": ("", "print the version"),
 }
+"""Module and summary of each command. The module has a function of that name with the decorator `options`, whose
+docstring is the text of --help. Commands without a module read their arguments themselves."""
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     command, *arguments = list(sys.argv[1:] if argv is None else argv) or [""]
+    if command in ("-n", "--namespace", "--context", "--kubeconfig") and (
+        name := next((each for each in arguments[1::2] if each in COMMANDS), None)
+    ):  # as kubectl allows it, before the command
+        place = 1 + 2 * arguments[1::2].index(name)
+        command, arguments = name, [command, *arguments[:place], *arguments[place + 1 :]]
     match command:
         case "operator":
             return _operator(arguments)
@@ -42,23 +58,47 @@ def main(argv: Sequence[str] | None = None) -> int:
             return bank.run(arguments)
         case "crds":
             return _crds(arguments)
-        case "version":
+        case "version" | "--version":
             from cinderbank.config import installed_version
 
             print(f"cinderbank {installed_version()}")
             return 0
-    asked = command in ("-h", "--help")
+        case "__complete":
+            return int(function_of("reference", "complete")(arguments))
+        case _ if command in COMMANDS:
+            return _run(command, arguments)
+    asked = command in ("-h", "--help", "help")
     print(
         "usage: cinderbank COMMAND [OPTIONS]\n\n"
         "Back up OpenStack Cinder volumes through Glance into an S3 bank, and restore\n"
         "them at any site that can read it.\n\n"
-        f"commands:\n{listing(COMMANDS)}\n\n"
+        f"commands:\n{listing({name: text for name, (_, text) in COMMANDS.items()})}\n\n"
         "`cinderbank COMMAND --help` shows the options of a command.",
         file=sys.stdout if asked else sys.stderr,
     )
     if command and not asked:
         print(f"\ncinderbank: there is no command {command!r}", file=sys.stderr)
     return 0 if asked else USAGE_ERROR
+
+
+def complete_for_kubectl() -> int:
+    """The program kubectl_complete-cinderbank, which kubectl asks to complete the arguments of its plugin."""
+    return main(["__complete", *sys.argv[1:]])
+
+
+def function_of(module: str, command: str) -> Any:
+    return getattr(import_module(f"cinderbank.cli.{module}"), command.replace("-", "_").replace(" ", "_"))
+
+
+def _run(command: str, argv: Sequence[str]) -> int:
+    from inspect import getdoc
+
+    from cinderbank.cli.bank import guarded, parser_of
+
+    with importing():
+        function = function_of(COMMANDS[command][0], command)
+    parser = parser_of(f"cinderbank {command}", getdoc(function), function.options)
+    return guarded(command, lambda: function(parser.parse_intermixed_args(argv)))
 
 
 @contextmanager
@@ -108,6 +148,7 @@ def _operator(argv: Sequence[str]) -> int:
 
 def _crds(argv: Sequence[str]) -> int:
     """Exit code: 0, or 1 when --check finds an outdated file."""
+    from cinderbank.cli.reference import commands_reference
     from cinderbank.config import settings_reference
     from cinderbank.kube.kinds import HEADER, render_all, render_reference
     from cinderbank.metrics import metrics_reference
@@ -132,7 +173,12 @@ def _crds(argv: Sequence[str]) -> int:
         files[manifest] = manifest.read_text("utf-8").partition(HEADER)[0] + "".join(
             crds[name] for name in sorted(crds)
         )
-    pages = {"custom-resources": render_reference, "settings": settings_reference, "metrics": metrics_reference}
+    pages = {
+        "commands": commands_reference,
+        "custom-resources": render_reference,
+        "settings": settings_reference,
+        "metrics": metrics_reference,
+    }
     files |= {tree / f"docs/reference/{name}.md": render() for name, render in pages.items()}
     stale = [path for path, text in files.items() if not path.is_file() or path.read_text("utf-8") != text]
     for path in stale:

@@ -16,13 +16,12 @@ import re
 import sys
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
-from importlib import import_module
 from inspect import getdoc
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
 from cinderbank.bank import layout
-from cinderbank.cli import listing
+from cinderbank.cli import function_of, listing
 from cinderbank.errors import AuthRefused, BrokenInvariant, CinderbankError, Forbidden, InvalidSpec, Retryable
 
 OK, DAMAGED, UNCHECKED, USAGE, DATA, REFUSED, UNFIT = 0, 1, 2, 64, 65, 66, 69
@@ -90,39 +89,45 @@ def run(argv: Sequence[str]) -> int:
         if verb and not asked:
             print(f"\ncinderbank bank: there is no {verb!r}", file=sys.stderr)
         return OK if asked else USAGE
+    return guarded(f"bank {verb}", lambda: _run_verb(verb, arguments))
+
+
+def guarded(command: str, work: Callable[[], int]) -> int:
+    """Run a command. An error becomes one line on stderr and an exit code."""
     try:
-        return _run_verb(verb, arguments)
+        return work()
     except CinderbankError as error:
-        print(f"cinderbank bank {verb}: {error.reason}: {error.message}", file=sys.stderr)
+        message = "".join(c if c.isprintable() or c == "\n" else "?" for c in error.message)
+        print(f"cinderbank {command}: {error.reason}: {message}", file=sys.stderr)
         return exit_code(error)
     except KeyboardInterrupt:
-        print(f"cinderbank bank {verb}: interrupted", file=sys.stderr)
+        print(f"cinderbank {command}: interrupted", file=sys.stderr)
         return INTERRUPTED
     except BrokenPipeError:
         # For example `| head` has ended. Nothing may be written at exit either.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return LOCAL_FILE if verb == "export" else OK
+        return LOCAL_FILE if command == "bank export" else OK
     except OSError as error:
         where = error.filename or "output"
-        print(f"cinderbank bank {verb}: {where}: {error.strerror}", file=sys.stderr)
+        print(f"cinderbank {command}: {where}: {error.strerror}", file=sys.stderr)
         return LOCAL_FILE
 
 
-def _run_verb(verb: str, arguments: Sequence[str]) -> int:
-    module = import_module(f"cinderbank.cli.{VERBS[verb][0]}")
-    function = getattr(module, verb.replace("-", "_").replace(" ", "_"))
-    parser = Parser(
-        prog=f"cinderbank bank {verb}",
-        description=getdoc(function),
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
-    for each in (BANK, OUTPUT, *function.options):
+def parser_of(program: str, description: str | None, declared: Sequence[Option | Sequence[Option]]) -> Parser:
+    parser = Parser(prog=program, description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    for each in declared:
         if isinstance(each, Option):
             parser.add_argument(*each.names, **each.how)
         else:
             group = parser.add_mutually_exclusive_group()
             for one in each:
                 group.add_argument(*one.names, **one.how)
+    return parser
+
+
+def _run_verb(verb: str, arguments: Sequence[str]) -> int:
+    function = function_of(VERBS[verb][0], verb)
+    parser = parser_of(f"cinderbank bank {verb}", getdoc(function), (BANK, OUTPUT, *function.options))
     parsed = parser.parse_args(arguments)
     if parsed.bank is None and os.environ.get(FILE_VARIABLE):
         parsed.bank = Path(os.environ[FILE_VARIABLE])
@@ -204,7 +209,7 @@ BANK = Option(
     metavar="FILE",
     help=f"the bank file (YAML; docs/bank-cli.md); by default the one that {FILE_VARIABLE} names",
 )
-OUTPUT = Option("-o", dest="output", choices=("table", "json"), default="table", help="format of the output")
+OUTPUT = Option("-o", "--output", choices=("table", "json"), default="table", help="format of the output")
 BACKUP = Option("backup", type=BACKUP_ID, metavar="BACKUP_ID")
 BACKUPS = Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", nargs="+")
 SITE = Option("--site", type=SITE_NAME, help="site that wrote the backup; needed when several sites have this id")

@@ -198,6 +198,26 @@ def connect(connect_timeout_seconds: float, read_timeout_seconds: float, pool_si
     return KubeApi(ApiClient(configuration), connect_timeout_seconds, read_timeout_seconds)
 
 
+def connect_as_user(kubeconfig: str | None, context: str | None) -> tuple[KubeApi, str]:
+    """Connects as kubectl does: with a kubeconfig, and only without one with the ServiceAccount of the Pod. Also returns
+    the default namespace. Raises InvalidSpec."""
+    named, default = kubeconfig or os.environ.get("KUBECONFIG"), Path("~/.kube/config").expanduser()
+    if not (named or context or default.exists()) and is_in_pod():
+        return connect(10, 60, pool_size=16), own_namespace()
+    path, configuration = named or str(default), Configuration()
+    loading: Any = kube_config
+    try:
+        loading.load_kube_config(path, context, configuration)
+        contexts = loading.kube_config.KubeConfigMerger(path).config
+        chosen = contexts["contexts"].get_with_name(context or contexts["current-context"])["context"]
+    except Exception as error:  # noqa: BLE001 - whatever the file causes; a YAML error would quote its secrets
+        why = str(error) if isinstance(error, kube_config.ConfigException | OSError) else type(error).__name__
+        raise InvalidSpec(f"cannot use {path} ({why}); set KUBECONFIG, --kubeconfig or --context") from None
+    configuration.connection_pool_maxsize = 16
+    configuration.retries = urllib3.Retry(total=1, redirect=0)
+    return KubeApi(ApiClient(configuration), 10, 60), chosen.safe_get("namespace") or "default"
+
+
 _POD_NAMESPACE = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
 
 

@@ -128,7 +128,7 @@ class Cloud(BaseModel):
 
 def parse_cloud(content: bytes, cloud_name: str) -> Cloud:
     """The entry with this name in a clouds.yaml. Raises InvalidSpec, which names the key, its value and what to do."""
-    clouds = _load(content).get("clouds")
+    clouds = load_clouds(content).get("clouds")
     if not isinstance(clouds, dict) or not clouds:
         raise InvalidSpec("clouds.yaml has no entry under `clouds`")
     entry = clouds.get(cloud_name)
@@ -161,7 +161,8 @@ class _TextLoader(yaml.BaseLoader):
 _TextLoader.add_implicit_resolver("tag:yaml.org,2002:merge", re.compile("^<<$"), ["<"])
 
 
-def _load(content: bytes) -> dict[str, object]:
+def load_clouds(content: bytes) -> dict[str, Any]:
+    """A whole clouds.yaml, with every value as text. Raises InvalidSpec."""
     if len(content) > FILE_LIMIT_BYTES:
         raise InvalidSpec(f"clouds.yaml is longer than {FILE_LIMIT_BYTES} bytes")
     try:

@@ -1,0 +1,86 @@
+"""What the commands for a cluster share: their options, the connection, and how they print a problem."""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+import shutil
+import sys
+import textwrap
+from collections.abc import Iterable
+from typing import TextIO
+
+from cinderbank.cli.answers import clean
+from cinderbank.cli.bank import Option
+from cinderbank.kube.client import connect_as_user
+from cinderbank.people.advice import Problem
+from cinderbank.people.cluster import Cluster, credentials_named
+
+FAILED = 1
+"""Exit code: a backup, a restore or a check has failed, or waits for the user."""
+
+LABEL_WIDTH = 14
+
+
+def pair(given: str) -> tuple[str, str]:
+    name, equals, value = given.partition("=")
+    if not name or not equals:
+        raise argparse.ArgumentTypeError(f"{given!r} is not NAME=VALUE")
+    return name, value
+
+
+def pairs(name: str, metavar: str, text: str) -> Option:
+    return Option(name, type=pair, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
+
+
+CLUSTER = (
+    Option("-n", "--namespace", help="the namespace; by default that of the context"),
+    Option("--context", help="the context of the kubeconfig; by default the current one"),
+    Option("--kubeconfig", metavar="FILE", help="by default KUBECONFIG, or ~/.kube/config"),
+)
+BANK_NAME = Option("--bank", metavar="NAME", help="the BackupBank; by default the only one, or main")
+CREDENTIALS = Option(
+    "--credentials",
+    type=credentials_named,
+    metavar="SECRET[/CLOUD]",
+    help="the Secret with clouds.yaml, and the cloud in it; by default those that init has stored",
+)
+SET = pairs("--set", "FIELD=VALUE", "set any field of the spec, or remove it with an empty value")
+OBJECTS = Option("objects", nargs="+", metavar="OBJECT", help="NAME or KIND/NAME, such as backup/db-x7k2p")
+
+
+def cluster_of(arguments: argparse.Namespace) -> Cluster:
+    """Raises InvalidSpec if there is no kubeconfig."""
+    api, namespace = connect_as_user(arguments.kubeconfig, arguments.context)
+    return Cluster(api, arguments.namespace or namespace)
+
+
+def command(arguments: argparse.Namespace, *words: str) -> str:
+    """Returns a command to suggest, for the same cluster and namespace as the current one."""
+    given = {name: vars(arguments).get(name) for name in ("namespace", "context", "kubeconfig")}
+    return f"`{shlex.join(['cinderbank', *words, *(f'--{name}={value}' for name, value in given.items() if value)])}`"
+
+
+def say(text: str) -> None:
+    """Prints a line that is not part of the result."""
+    print(clean(text), file=sys.stderr, flush=True)
+
+
+def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = None, width: int = LABEL_WIDTH) -> None:
+    """Prints each value that is set behind its label. A terminal gets wrapped lines."""
+    file = file or sys.stdout
+    columns = max(shutil.get_terminal_size().columns, 60) if file.isatty() else sys.maxsize
+    wrapper = textwrap.TextWrapper(
+        columns, subsequent_indent=" " * width, break_long_words=False, break_on_hyphens=False
+    )
+    for label, value in lines:
+        if value:
+            print(wrapper.fill(clean(f"{label:<{width - 1}} {value}")), file=file, flush=True)
+
+
+def problem_lines(problem: Problem) -> list[tuple[str, object]]:
+    return [
+        ("Waits:" if problem.passes else "Problem:", f"{problem.reason}: {problem.message}"),
+        ("Meaning:", problem.meaning),
+        ("What to do:", problem.action),
+    ]

@@ -1,0 +1,92 @@
+"""Shows the progress of backups and restores while they run, and their results at the end."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from collections.abc import Sequence
+
+from cinderbank.cli.answers import clean, print_json, print_table
+from cinderbank.cli.bank import OK
+from cinderbank.cli.cluster import FAILED, print_labeled, problem_lines, say
+from cinderbank.kube.inventory import VOLUME_RESTORE, Raw, time_of
+from cinderbank.people.advice import is_ready, problems
+from cinderbank.people.cluster import at, condition, title
+
+BAR_CHARACTERS = 20
+
+
+class Progress:
+    """Writes to stderr. A terminal gets one line for each object, which is redrawn. A log gets a new line for each
+    phase, each problem, and each tenth of the data."""
+
+    def __init__(self) -> None:
+        self._drawn = 0
+        self._logged: dict[str, object] = {}
+
+    def show(self, objects: Sequence[Raw]) -> None:
+        width = max(len(title(raw)) for raw in objects)
+        if sys.stderr.isatty():
+            self._draw(objects, width)
+            return
+        for raw in objects:
+            state = (at(raw, "status.phase"), [each.reason for each in problems(raw)], _percent(raw) // 10)
+            if self._logged.get(title(raw)) != state:
+                self._logged[title(raw)] = state
+                say(_line(raw, width))
+
+    def _draw(self, objects: Sequence[Raw], width: int) -> None:
+        # The cursor cannot return to a line that has left the screen, and a wrapped line would count twice.
+        columns, rows = shutil.get_terminal_size()
+        room = max(rows - 2, 1)
+        shown = objects if len(objects) <= room else sorted(objects, key=_rank)[:room]
+        lines = [_line(raw, width) for raw in shown]
+        if len(objects) > 1:
+            lines.append(f"{sum(map(is_ready, objects))} of {len(objects)} completed")
+        up = f"\x1b[{self._drawn}F" if self._drawn else ""
+        text = "".join(f"{clean(line)[: columns - 1]}\x1b[K\n" for line in lines)
+        print(f"{up}{text}\x1b[J", end="", file=sys.stderr, flush=True)
+        self._drawn = len(lines)
+
+
+def _rank(raw: Raw) -> tuple[bool, bool]:
+    return is_ready(raw), at(raw, "status.phase") in ("Pending", "Queued")
+
+
+def _percent(raw: Raw) -> int:
+    return 100 if is_ready(raw) else at(raw, "status.progress.percent") or 0
+
+
+def _line(raw: Raw, width: int) -> str:
+    if found := problems(raw):
+        text = f"{found[0].reason}: {found[0].message}"
+    elif summary := at(raw, "status.progress.summary"):
+        text = f"[{'#' * (_percent(raw) * BAR_CHARACTERS // 100):.<{BAR_CHARACTERS}}] {summary}"
+    else:
+        text = condition(raw, "Ready").get("message", "")
+    return f"{title(raw):<{width}}  {at(raw, 'status.phase') or '':<14}  {text}"
+
+
+def report(objects: Sequence[Raw], output: str) -> int:
+    """Prints the results to stdout, and each problem with its advice to stderr. Returns the exit code."""
+    if output == "json":
+        print_json({"items": objects})
+    else:
+        print_table("name phase snapshotAt backupID volumeID", map(_result, objects))
+    sys.stdout.flush()
+    for raw in objects:
+        for problem in problems(raw):
+            say("")
+            print_labeled([("Name:", title(raw)), *problem_lines(problem)], sys.stderr)
+    return OK if all(map(is_ready, objects)) else FAILED
+
+
+def _result(raw: Raw) -> dict[str, object]:
+    volume_id = at(raw, "status.volumeID" if raw["kind"] == VOLUME_RESTORE else "status.source.volumeID")
+    ids = {"backupID": at(raw, "status.backupID"), "volumeID": volume_id}
+    return {
+        "name": title(raw),
+        "phase": at(raw, "status.phase"),
+        "snapshotAt": time_of(at(raw, "status.snapshotTime")),
+        **{name: value if value and is_ready(raw) else "" for name, value in ids.items()},
+    }

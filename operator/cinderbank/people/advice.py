@@ -1,0 +1,106 @@
+"""Says what is wrong with an object, and what to do about it.
+
+The advice for each reason is its row in docs/troubleshooting.md. The file of that name in this folder links to it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import cache
+from importlib.resources import files
+
+from cinderbank.kube.inventory import RECOVERY_POINT, Raw, time_of
+from cinderbank.people.cluster import WORDS, at, condition
+
+UNSEEN_LIMIT = timedelta(seconds=30)
+"""An operator that runs writes the first status of an object well within this time."""
+
+_LINK = re.compile(r"\[([^]]+)\]\(([^)#]*)(#[^)]*)?\)")
+
+
+@dataclass(frozen=True, slots=True)
+class Advice:
+    meaning: str
+    action: str
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """A reason and message from a status, with the advice for that reason. The message is not trusted."""
+
+    reason: str
+    message: str
+    meaning: str
+    action: str
+
+    @property
+    def passes(self) -> bool:
+        """True if waiting is enough."""
+        return re.match("Wait[.,:]", self.action) is not None
+
+
+def advice(reason: str, of: str = "") -> Advice | None:
+    """Returns None for a reason that means that nothing is wrong, or is unknown. `of` is a word such as restore or
+    drill: a few reasons have a separate row for it."""
+    return _rows().get((reason, f"of a {of}")) or _rows().get((reason, ""))
+
+
+@cache
+def _rows() -> dict[tuple[str, str], Advice]:
+    found = {}
+    for line in files(__package__).joinpath("troubleshooting.md").read_text("utf-8").splitlines():
+        cells = _LINK.sub(_link_as_text, line).strip("| ").split(" | ")
+        if line.startswith("| `") and len(cells) == 3:
+            for reason in re.findall(r"`(\w+)`", cells[0]):
+                found[reason, cells[0].rpartition("`")[2].strip()] = Advice(cells[1], cells[2])
+    return found
+
+
+def _link_as_text(link: re.Match[str]) -> str:
+    text, page, anchor = link.groups("")
+    target = f"{page}{anchor}" if "://" in page else f"docs/{page or 'troubleshooting.md'}{anchor}"
+    return target if text == page else f"{text} ({target})"
+
+
+def explained(reason: str, message: str, of: str = "") -> Problem:
+    known = advice(reason, of) or Advice("", "")
+    return Problem(reason, message, known.meaning, known.action)
+
+
+def problems(raw: Raw, now: datetime | None = None) -> list[Problem]:
+    """Returns why this object has failed, waits, or needs attention: each reason once, that of Ready first."""
+    of = "drill" if at(raw, "spec.drill") is True else WORDS[raw["kind"]]
+    stalled = condition(raw, "Stalled")
+    found: dict[str, Problem] = {}
+    for reason, message in _reasons(raw, now or datetime.now(UTC)):
+        is_stalled = (stalled.get("status"), stalled.get("reason")) == ("True", reason)
+        if message and (is_stalled or advice(reason, of)):
+            found.setdefault(reason, explained(reason, message, of))
+    return list(found.values())
+
+
+def _reasons(raw: Raw, now: datetime) -> Iterator[tuple[str, str]]:
+    age = now - (time_of(at(raw, "metadata.creationTimestamp")) or now)
+    if raw["kind"] != RECOVERY_POINT and not at(raw, "status.observedGeneration") and age > UNSEEN_LIMIT:
+        yield "NotSeen", "no operator has written a status for this object"
+    others = (at(raw, "status.outcome"), at(raw, "status.catalog"))
+    for each in (condition(raw, "Ready"), *(at(raw, "status.conditions") or ()), *others):
+        yield at(each, "reason"), at(each, "message")
+    yield at(raw, "status.maintenance.refusedReason"), at(raw, "status.maintenance.refusedMessage")
+    yield "VolumesKept", at(raw, "status.maintenance.keptMessage")
+
+
+def is_ready(raw: Raw) -> bool:
+    return condition(raw, "Ready").get("status") == "True"
+
+
+def is_stalled(raw: Raw) -> bool:
+    return condition(raw, "Stalled").get("status") == "True"
+
+
+def has_failed(raw: Raw) -> bool:
+    """True if the object has ended without a result, and never continues."""
+    return at(raw, "status.phase") in ("Failed", "Canceled")
