@@ -26,10 +26,11 @@ PARTS: dict[str, list[str]] = {
     "memory": ["-m", "pytest", "-q", "--timeout=0", "tests/unit/transfer/test_memory.py"],
     "schedules": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/unit/policy"],
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],
+    "shell": ["-m", "pytest", "-q", "--timeout=0", "tests/e2e/test_without_kubernetes.py"],
     "two-sites": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_two_sites.py"],
     "in-cluster": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_in_cluster.py"],
 }
-NEEDS_RIG = {"two-sites", "in-cluster"}
+NEEDS_RIG = {"shell", "two-sites", "in-cluster"}
 
 
 def main(chosen: list[str]) -> int:

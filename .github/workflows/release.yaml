@@ -1,5 +1,5 @@
 # A tag such as v0.1.0 makes a release of the repository that this runs in: image and chart in its own registry,
-# and the manifests that name this image.
+# the manifests that name this image, and the command as one file.
 name: release
 on:
   push:
@@ -28,6 +28,13 @@ jobs:
           echo "VERSION=$version"
           echo "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}"
         } >>"$GITHUB_ENV"
+    - uses: astral-sh/setup-uv@v6
+    - name: The command as one file, for each Python
+      run: |
+        for python in 3.11 3.12 3.13 3.14; do
+          UV_PYTHON=$python deploy/executable.sh
+        done
+        dist/cinderbank-linux-x86_64-python3.12 version | grep -x "cinderbank $VERSION"
     - uses: docker/setup-qemu-action@v3
     - uses: docker/setup-buildx-action@v3
     - uses: docker/login-action@v3

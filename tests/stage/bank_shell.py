@@ -35,7 +35,7 @@ class BankShell:
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "id").write_text(keys.access_key)
         (folder / "secret").write_text(keys.secret_key)
-        self._file = folder / "bank.yaml"
+        self.file = folder / "bank.yaml"
         rows = {
             "endpoint": endpoint or environment["S3_ENDPOINT"],
             "bucket": environment["S3_BUCKET"],
@@ -44,14 +44,14 @@ class BankShell:
             "accessKeyIDFile": "id",
             "secretAccessKeyFile": "secret",
         }
-        self._file.write_text(json.dumps(rows))  # JSON is YAML
+        self.file.write_text(json.dumps(rows))  # JSON is YAML
 
     def collect(self) -> dict[str, Any]:
         """Run `gc --run` without a limit on deletions, and return its report. `refusal` is set if another collection
         was faster."""
         words = ["gc", "--run", "--max-delete-percent", "100", "-o", "json"]
         done = subprocess.run(
-            [sys.executable, "-m", "cinderbank", "bank", *words, "--bank", str(self._file)],
+            [sys.executable, "-m", "cinderbank", "bank", *words, "--bank", str(self.file)],
             env={**os.environ, "PYTHONPATH": str(ROOT / "operator")},
             capture_output=True,
             text=True,

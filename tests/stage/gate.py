@@ -36,6 +36,10 @@ class Hold:
             key[-len(self.part) + 1 :] if self.part.endswith("$") else key
         )
 
+    @property
+    def has_come(self) -> bool:
+        return self._came.is_set()
+
     def wait(self) -> None:
         """Wait until the first request is blocked."""
         if not self._came.wait(LIMIT_SECONDS):

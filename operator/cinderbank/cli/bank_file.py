@@ -21,6 +21,7 @@ from cinderbank.bank.state import Sealed, site_of, with_ways_out
 from cinderbank.cli.answers import camel
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
+from cinderbank.jobs.job import JobBank
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
 
@@ -111,6 +112,21 @@ class BankFile(BaseModel):
 
     def store(self) -> S3Store:
         """Return the store of the bank. Raises InvalidSpec (CredentialsMissing)."""
+        return S3Store(*self._access())
+
+    def for_job(self, bank: StoredBank) -> JobBank:
+        """Return what a job needs to open `bank`, which is the bank of this file."""
+        return JobBank(
+            *self._access(),
+            site=bank.site,
+            read_only=bank.read_only,
+            bank_id=bank.open().bank_id,
+            keks=tuple(bank.keks),
+            newest_data_key=self.newest_data_key_id,
+            accepts_plain=self.plain_backups,
+        )
+
+    def _access(self) -> tuple[S3Location, S3Credentials]:
         access = self._credential("access_key_id_file", "AWS_ACCESS_KEY_ID")
         secret = self._credential("secret_access_key_file", "AWS_SECRET_ACCESS_KEY")
         token = self._credential("session_token_file", "AWS_SESSION_TOKEN")
@@ -126,12 +142,12 @@ class BankFile(BaseModel):
             self.prefix.strip("/"),
             self.region,
             self.addressing.lower(),
-            str(self._path(self.ca_file)) if self.ca_file else None,
+            str(self._path(self.ca_file).absolute()) if self.ca_file else None,
             self.insecure_skip_verify,
         )
         files = "accessKeyIDFile and secretAccessKeyFile of the bank file"
         source = files if self.access_key_id_file else "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-        return S3Store(location, S3Credentials(access, secret, token or None, source))
+        return location, S3Credentials(access, secret, token or None, source)
 
     def bank(self, store: S3Store, *, writes: bool) -> StoredBank:
         """Return the bank, not yet opened. Raises InvalidSpec (BankKeyInvalid)."""

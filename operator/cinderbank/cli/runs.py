@@ -9,12 +9,13 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import redirect_stdout
 from dataclasses import asdict
 from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
 
 from cinderbank.bank.layout import is_backup_id, is_uuid
 from cinderbank.cli.answers import print_json, print_table
 from cinderbank.cli.bank import INTERRUPTED, OK, OUTPUT, SITE_NAME, TRY_AGAIN, Option, number, options
 from cinderbank.cli.cluster import (
-    BANK_NAME,
     CLUSTER,
     CREDENTIALS,
     FAILED,
@@ -56,7 +57,29 @@ def _names(option: str, text: str, metavar: str = "NAME") -> Option:
 
 WAIT = Option("-w", "--wait", action="store_true", help="show the progress until each has ended or needs you")
 TIMEOUT = Option("--timeout", type=_seconds, metavar="DURATION", help="stop waiting after this time, such as 30m")
-SHARED = (SET, WAIT, TIMEOUT, BANK_NAME, CREDENTIALS, *CLUSTER, OUTPUT)
+BANK = Option(
+    "--bank",
+    metavar="BANK",
+    help="the BackupBank; by default the only one, or main. With a bank file, such as bank.yaml, the command works"
+    " without Kubernetes (docs/bank-cli.md)",
+)
+CLOUD = (
+    Option("--clouds", type=Path, metavar="FILE", help="with a bank file: clouds.yaml, if it is not in a usual place"),
+    Option("--cloud", metavar="NAME", help="with a bank file: the cloud; by default OS_CLOUD, or the only one"),
+)
+LOCAL = (Option("--bank", metavar="FILE", help="the bank file, for work that began without Kubernetes"), *CLOUD)
+SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, CREDENTIALS, *CLUSTER, OUTPUT)
+
+
+def _is_local(arguments: argparse.Namespace) -> bool:
+    bank = arguments.bank or ""
+    return bool(arguments.clouds or arguments.cloud or "/" in bank or bank.endswith((".yaml", ".yml", ".json")))
+
+
+def _locally(name: str, arguments: argparse.Namespace) -> int:
+    from cinderbank.cli import local  # its SDKs take a second to load
+
+    return local.main(name, arguments)
 
 
 @options(
@@ -73,7 +96,10 @@ def backup(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank backup db logs --wait
       cinderbank backup --claim data-postgres-0 --tag before=upgrade
+      cinderbank backup db --bank bank.yaml --cloud paris
     """
+    if _is_local(arguments):
+        return _locally("backup", arguments)
     cluster = cluster_of(arguments)
     bank = cluster.bank(arguments.bank)
     credentials = arguments.credentials or cluster.credentials(bank)
@@ -141,6 +167,8 @@ def restore(arguments: argparse.Namespace) -> int:
       cinderbank restore db --as-of "yesterday 18:00" --name db-old --wait
       cinderbank restore --all --site paris-1 --dry-run
     """
+    if _is_local(arguments):
+        return _locally("restore", arguments)
     cluster = cluster_of(arguments)
     bank = cluster.bank(arguments.bank)
     name, credentials = bank["metadata"]["name"], arguments.credentials or cluster.credentials(bank)
@@ -153,19 +181,27 @@ def restore(arguments: argparse.Namespace) -> int:
             specs[volume_id] = restore_spec(arguments, source, credentials)
     if not specs:
         raise InvalidSpec("name what to restore; `cinderbank get points` lists the backups")
+    plans, code = agreed(specs, partial(plan, cluster), arguments)
+    return (start(cluster, [each.body for each in plans], arguments) if plans else OK) or code
+
+
+def agreed(
+    specs: dict[str, Raw], planner: Callable[[dict[str, Raw]], list[Planned]], arguments: argparse.Namespace
+) -> tuple[list[Planned], int]:
+    """Shows the plan and asks. Returns the restores to begin, and the exit code if all of them succeed."""
     if len(specs) > 1 and (arguments.name or arguments.to_claim):
         raise InvalidSpec(f"--name and --to-claim are for one volume, and this restores {len(specs)}")
-    plans = plan(cluster, specs)
+    plans = planner(specs)
     show_plan(plans, arguments)
     possible = [each for each in plans if each.problem is None]
     complete = OK if len(possible) == len(plans) else FAILED
     if arguments.dry_run:
-        return complete
+        return [], complete
     # After the loss of a site, one volume without a good backup must not hold back the others.
     if not possible or (complete != OK and not arguments.all) or not confirmed(len(possible), arguments):
         say("Nothing was restored.")
-        return FAILED
-    return start(cluster, [each.body for each in possible], arguments) or complete
+        return [], FAILED
+    return possible, complete
 
 
 def restore_specs(arguments: argparse.Namespace, bank: str, credentials: Raw, namespace: str = "") -> dict[str, Raw]:
@@ -243,10 +279,12 @@ def confirmed(count: int, arguments: argparse.Namespace) -> bool:
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
-@options(OBJECTS, TIMEOUT, *CLUSTER, OUTPUT)
+@options(OBJECTS, TIMEOUT, *LOCAL, *CLUSTER, OUTPUT)
 def wait(arguments: argparse.Namespace) -> int:
     """Show the progress of backups and restores until they have ended.
     Unlike --wait, it keeps waiting while you correct a problem."""
+    if _is_local(arguments):
+        return _locally("wait", arguments)
     cluster = cluster_of(arguments)
     return _follow(cluster, _named_runs(cluster, arguments), arguments, has_failed)
 
@@ -268,9 +306,11 @@ def retry(arguments: argparse.Namespace) -> int:
     return start(cluster, bodies, arguments)
 
 
-@options(OBJECTS, *CLUSTER)
+@options(OBJECTS, *LOCAL, *CLUSTER)
 def cancel(arguments: argparse.Namespace) -> int:
     """Stop backups and restores. The operator deletes what they have created in the cloud."""
+    if _is_local(arguments):
+        return _locally("cancel", arguments)
     cluster = cluster_of(arguments)
     for raw in _named_runs(cluster, arguments):
         if phase := at(raw, "status.outcome.phase"):

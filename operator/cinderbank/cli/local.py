@@ -1,0 +1,222 @@
+"""`cinderbank backup`, `restore`, `wait` and `cancel` with a bank file: the command does the operator's work itself.
+
+A command that asks for the same as an unfinished run continues that run. docs/bank-cli.md describes the signals.
+"""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import math
+import os
+import shlex
+import signal
+import sys
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+
+from cinderbank.bank import catalog
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.health import validate
+from cinderbank.cli.bank import FILE_VARIABLE, INTERRUPTED, OK, TRY_AGAIN
+from cinderbank.cli.bank_file import BankFile, open_bank
+from cinderbank.cli.cluster import say
+from cinderbank.cli.progress import Progress, report
+from cinderbank.cli.runs import agreed, backup_specs, restore_spec, restore_specs, selected
+from cinderbank.errors import InvalidSpec, SourceGone, Unsupported
+from cinderbank.jobs.job import JobAccess
+from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.local.records import FileRecords, RunFolder
+from cinderbank.local.runs import Site, work
+from cinderbank.people.clouds import connected, read_cloud
+from cinderbank.people.cluster import new, title
+from cinderbank.people.plan import Planned
+from cinderbank.process import private_folder
+
+# A spec must name a BackupBank and a Secret. Nothing looks these up.
+BANK = "file"
+CREDENTIALS = {"secretName": "file", "cloudName": "file"}
+
+AT_ONCE = 4
+EARLIER_CLEAN_UP_SECONDS = 60.0
+"""A clean-up that an earlier command has not finished delays new work at most so long."""
+
+
+def main(command: str, arguments: argparse.Namespace) -> int:
+    """Runs one of the four commands, and returns its exit code."""
+    for option in ("claim", "to_claim", "server", "credentials", "namespace", "context", "kubeconfig"):
+        if vars(arguments).get(option):
+            raise InvalidSpec(f"--{option.replace('_', '-')} needs a cluster, and cannot be used with a bank file")
+    return {"backup": _backup, "restore": _restore, "wait": _wait, "cancel": _cancel}[command](arguments)
+
+
+def _backup(arguments: argparse.Namespace) -> int:
+    specs = backup_specs(arguments, BANK, CREDENTIALS)
+    if not specs:
+        raise InvalidSpec("name the volumes to back up; `cinderbank backup --help` has examples")
+    with _opened(arguments, creates=True) as (site, folder):
+        _require_fit(site.bank)
+        _clean_up_earlier(site, folder)
+        runs = folder.begin([(spec, new(VOLUME_BACKUP, label, spec)) for label, spec in specs.items()])
+        return _finish(site, folder, runs, arguments)
+
+
+def _restore(arguments: argparse.Namespace) -> int:
+    specs = restore_specs(arguments, BANK, CREDENTIALS)
+    if bool(specs) == arguments.all:
+        raise InvalidSpec("name what to restore, or give --all; `cinderbank bank ls` lists the backups")
+    with _opened(arguments) as (site, folder):
+        if not arguments.dry_run:
+            _clean_up_earlier(site, folder)
+        specs = specs or _all_volumes(site.bank, arguments)
+        # A run that has begun keeps its backup, even if the bank has a newer one by now.
+        begun = {label: run for label, spec in specs.items() if not arguments.dry_run and (run := folder.find(spec))}
+        asked = {label: spec for label, spec in specs.items() if label not in begun}
+        plans, code = agreed(asked, lambda each: _plan(site, each), arguments) if asked else ([], OK)
+        wanted = [(specs[label], run.raw) for label, run in begun.items()]
+        wanted += [(specs[each.label], each.body) for each in plans]
+        return (_finish(site, folder, folder.begin(wanted), arguments) if wanted else OK) or code
+
+
+def _wait(arguments: argparse.Namespace) -> int:
+    with _opened(arguments) as (site, folder):
+        return _finish(site, folder, _named(folder, arguments.objects), arguments)
+
+
+def _cancel(arguments: argparse.Namespace) -> int:
+    with _opened(arguments) as (site, folder):
+        runs = _named(folder, arguments.objects)
+        for run in runs:
+            run.cancel()
+        _show_work(site, runs, math.inf)
+        folder.retire(runs)
+        return OK if all(run.has_ended for run in runs) else TRY_AGAIN
+
+
+@contextmanager
+def _opened(arguments: argparse.Namespace, *, creates: bool = False) -> Iterator[tuple[Site, RunFolder]]:
+    """Opens the cloud, the bank, and the folder with the runs between these two."""
+    if not (path := arguments.bank or os.environ.get(FILE_VARIABLE)):
+        raise InvalidSpec(
+            f"--cloud and --clouds are for work without Kubernetes; add --bank FILE, or set {FILE_VARIABLE}"
+        )
+    for number in (signal.SIGTERM, signal.SIGHUP):  # so that the files with the secrets of jobs are deleted
+        if signal.getsignal(number) is signal.SIG_DFL:
+            signal.signal(number, lambda *_: sys.exit(INTERRUPTED))
+    file, cloud = BankFile.read(Path(path)), read_cloud(arguments.clouds, arguments.cloud)
+    with ExitStack() as opened:
+        connection = opened.enter_context(connected(cloud))
+        bank = opened.enter_context(open_bank(Path(path), writes=True, creates=creates))
+        site = Site(connection, bank, JobAccess(file.for_job(bank), cloud), opened.enter_context(private_folder()))
+        # With other credentials a run would not see its temporary resources, and would take them for deleted.
+        project = (connection.session.get_project_id(), connection.block_storage.get_endpoint())
+        name = hashlib.sha256(repr((project, bank.open().bank_id, bank.site)).encode()).hexdigest()[:16]
+        state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state")
+        yield site, opened.enter_context(closing(RunFolder(state / "cinderbank" / name)))
+
+
+def _require_fit(bank: StoredBank) -> None:
+    """Tests the store, as the operator does before it writes the first backup."""
+    health = validate(bank)
+    if health.capabilities is None:
+        raise InvalidSpec("the bank file has readOnly: true; remove that to back up", reason="BankReadOnly")
+    if not health.capabilities.fit:
+        raise Unsupported("; ".join(health.problems), reason="BankNotConsistent")
+
+
+def _all_volumes(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Raw]:
+    """Returns the spec of a restore for each volume of one site."""
+    volumes: dict[str, set[str]] = {}
+    for key in catalog.sealed_keys(bank.store):
+        if key.volume_id not in volumes.get(key.site, ()) and catalog.entry(bank.store, key):
+            volumes.setdefault(key.site, set()).add(key.volume_id)
+    site = arguments.site or (next(iter(volumes)) if len(volumes) == 1 else "")
+    if site not in volumes:
+        raise InvalidSpec(f"choose a site with --site; the bank has backups of: {', '.join(volumes) or 'none'}")
+    return {
+        each: restore_spec(arguments, selected(arguments, BANK, {"site": site, "volumeID": each}), CREDENTIALS)
+        for each in sorted(volumes[site])
+    }
+
+
+def _plan(site: Site, specs: Mapping[str, Raw]) -> list[Planned]:
+    with closing(RunFolder(site.temporary_folder / "plans")) as folder:
+        runs = folder.begin([(spec, new(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in specs.values()])
+        for _ in work(site, runs, len(runs)):
+            pass
+        return [Planned(label, run.raw) for label, run in zip(specs, runs, strict=True)]
+
+
+def _named(folder: RunFolder, names: Sequence[str]) -> list[FileRecords]:
+    wanted = {name.rpartition("/")[2] for name in names}
+    runs = folder.take(lambda run: run.name in wanted)
+    if missing := wanted - {run.name for run in runs}:
+        raise SourceGone(
+            f"this cloud and bank have no interrupted run {min(missing)!r}: it has ended, or another command works on it"
+        )
+    return runs
+
+
+def _finish(site: Site, folder: RunFolder, runs: Sequence[FileRecords], arguments: argparse.Namespace) -> int:
+    """Works on the runs, prints their results, and returns the exit code."""
+    runs = list(dict.fromkeys(runs))
+    for run in runs:
+        if started := run.memory.started_at:
+            say(f"Continuing {title(run.raw)}, which began at {started:%Y-%m-%d %H:%M:%S}Z.")
+    try:
+        is_interrupted = _show_work(site, runs, arguments.timeout or math.inf)
+        code = report([run.raw for run in runs], arguments.output)
+        # Until all are decided, a repeated command must find the volumes that are restored already.
+        is_decided = all(run.memory.outcome for run in runs)
+        folder.retire([run for run in runs if is_decided or run.is_over])
+    finally:
+        folder.close()
+        _say_what_is_left([run for run in folder.idle() if not (run.is_over and run.has_ended)], arguments)
+    return INTERRUPTED if is_interrupted else code if is_decided else TRY_AGAIN
+
+
+def _clean_up_earlier(site: Site, folder: RunFolder) -> None:
+    if runs := folder.take(lambda run: run.is_over):
+        say("Cleaning up after an earlier command.")
+        if _show_work(site, runs, EARLIER_CLEAN_UP_SECONDS):
+            raise KeyboardInterrupt
+        folder.retire(runs)
+        folder.close()
+
+
+def _show_work(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
+    """Works and shows the progress. Returns True if Ctrl-C has canceled the runs. A second one raises KeyboardInterrupt."""
+    progress, deadline = Progress(), time.monotonic() + seconds
+    is_interrupted = is_canceled = False
+
+    def interrupt(*_: object) -> None:
+        nonlocal is_interrupted
+        is_interrupted = True
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+
+    before = signal.signal(signal.SIGINT, interrupt)
+    try:
+        with closing(work(site, runs, AT_ONCE)) as pauses:
+            for _ in pauses:
+                if is_interrupted and not is_canceled:
+                    for run in runs:
+                        run.cancel()
+                    say("Canceling and cleaning up. Press Ctrl-C again to leave that to the next command.")
+                    progress, is_canceled = Progress(), True
+                progress.show([run.raw for run in runs])
+                if time.monotonic() > deadline:
+                    break
+    finally:
+        signal.signal(signal.SIGINT, before)
+    return is_interrupted
+
+
+def _say_what_is_left(runs: Sequence[FileRecords], arguments: argparse.Namespace) -> None:
+    if runs:
+        options = [f"--{name}={value}" for name in ("bank", "clouds", "cloud") if (value := vars(arguments)[name])]
+        words = shlex.join([*(title(run.raw) for run in runs), *options])
+        say("Some work is not finished, and may have temporary resources in the cloud.")
+        say(f"To continue: cinderbank wait {words}")
+        say(f"To clean up: cinderbank cancel {words}")

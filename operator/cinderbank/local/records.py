@@ -1,0 +1,244 @@
+"""Keeps each unfinished VolumeBackup and VolumeRestore in a file, in the form that an API server would return.
+
+A run is a folder with the file `run.json`, which contains no secret. The process that works on a run holds a lock on its
+folder. The kernel releases the lock when the process dies, so the next command can continue at once.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import shutil
+import uuid
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from cinderbank.backup.api import VOLUME_BACKUP, VolumeBackupSpec, VolumeBackupStatus
+from cinderbank.errors import Conflict, InvalidSpec, Unavailable
+from cinderbank.facts import BackupId
+from cinderbank.restore.api import VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.runs import intents
+from cinderbank.runs.model import FINALIZER
+from cinderbank.runs.record import Identity, Memory, Phase, Record, Report, Request
+from cinderbank.runs.status import RunStatus
+
+Raw = dict[str, Any]
+
+FILE = "run.json"
+NOT_WRITTEN = "RecordNotWritten"
+QUEUED = {"phase": Phase.QUEUED.value}
+NAMESPACE = "shell"
+"""Stands for the namespace in the descriptions of temporary resources."""
+
+
+def request_of(raw: Mapping[str, Any]) -> Request:
+    """Returns what the spec asks for. Raises InvalidSpec, also if it names an object of a cluster."""
+    if raw["kind"] == VOLUME_BACKUP.kind:
+        backup = VolumeBackupSpec.read(raw["spec"], "spec")
+        if backup.source.persistent_volume_claim is None and not raw["spec"].keys() & {"set", "hooks"}:
+            return backup.to_request(raw["metadata"]["name"])
+    else:
+        restore = VolumeRestoreSpec.read(raw["spec"], "spec")
+        if (bank := restore.source.bank) is not None and restore.target.persistent_volume_claim is None:
+            return replace(restore.to_request(BackupId(bank.backup_id or ""), bank.bank_ref.name), site=bank.site)
+    raise InvalidSpec("claims, hooks, sets and names of objects need a cluster; name only volumes or ids of backups")
+
+
+class FileRecords:
+    """Implements `Records` for one run. Only the process that has taken it from its RunFolder may write."""
+
+    def __init__(self, folder: Path, raw: Raw, *, is_busy: bool = False) -> None:
+        """`is_busy` says that a process has taken it already. Raises InvalidSpec."""
+        self.folder = folder
+        self.raw = raw
+        self.is_busy = is_busy
+        self.name: str = raw["metadata"]["name"]
+        self.is_backup = raw["kind"] == VOLUME_BACKUP.kind
+        self._model: type[RunStatus] = VolumeBackupStatus if self.is_backup else VolumeRestoreStatus
+        self.record()
+
+    @property
+    def memory(self) -> Memory:
+        return self._model.remembered(self.raw["status"])
+
+    @property
+    def has_ended(self) -> bool:
+        return (outcome := self.memory.outcome) is not None and outcome.final
+
+    @property
+    def is_canceled(self) -> bool:
+        return bool(self.raw["spec"].get("cancel"))
+
+    @property
+    def is_over(self) -> bool:
+        """True if no command may take this run for its own result. A completed restore counts until it is retired,
+        because repeating it would make a second volume."""
+        outcome = self.memory.outcome
+        is_spent = outcome is not None and (self.is_backup or outcome.phase is not Phase.COMPLETED)
+        return is_spent or self.is_canceled or "retired" in self.raw
+
+    def serves(self, spec: Raw) -> bool:
+        return spec in (self.raw.get("asked"), self.raw["spec"]) and not self.is_over
+
+    def cancel(self) -> None:
+        if self.memory.outcome is None:
+            self.write(spec=self.raw["spec"] | {"cancel": True})
+
+    def record(self) -> Record:
+        metadata = self.raw["metadata"]
+        has_finalizer = bool(metadata.get("finalizers"))
+        identity = Identity(NAMESPACE, metadata["name"], metadata["uid"], 1, has_finalizer=has_finalizer)
+        return Record(identity, request_of(self.raw), self.memory)
+
+    def remember(self, memory: Memory, report: Report) -> None:
+        self.write(status=self._status(memory, report))
+
+    def publish(self, memory: Memory, report: Report) -> None:
+        if memory == self.memory:  # the report is never read back
+            self.raw = self.raw | {"status": self._status(memory, report)}
+        else:
+            self.remember(memory, report)
+
+    def add_finalizer(self) -> None:
+        self.write(metadata=self.raw["metadata"] | {"finalizers": [FINALIZER]})
+
+    def remove_finalizer(self) -> None:
+        self.write(metadata=self.raw["metadata"] | {"finalizers": []})
+
+    def event(self, reason: str, message: str, *, warning: bool = False) -> None:
+        """Does nothing: the command shows the status."""
+
+    def _status(self, memory: Memory, report: Report) -> Raw:
+        return self._model.of(memory, report, self.raw.get("status"), 1, datetime.now(UTC)).dump()
+
+    def write(self, **changes: object) -> None:
+        """Replaces the file, atomically and durably. Raises Unavailable."""
+        raw, new = self.raw | changes, self.folder / "new"
+        try:
+            with new.open("w") as file:
+                json.dump(raw, file, indent=2)
+                file.flush()
+                os.fsync(file.fileno())
+            new.replace(self.folder / FILE)
+            _sync(self.folder)
+        except OSError as error:
+            raise Unavailable(f"{new} cannot be written: {error.strerror}", reason=NOT_WRITTEN) from error
+        self.raw = raw
+
+
+class RunFolder:
+    """The runs between one cloud and one bank. Those that it takes stay locked until `close`.
+
+    Its methods raise InvalidSpec if a record is damaged, Unavailable, OSError.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._locks: dict[Path, int] = {}
+
+    def find(self, spec: Raw) -> FileRecords | None:
+        """Returns the run that `begin` would continue. It is not taken."""
+        with self._all() as runs:
+            return next((run for run in runs if run.serves(spec)), None)
+
+    def idle(self) -> list[FileRecords]:
+        """Returns the runs that no process works on. They are not taken."""
+        with self._all() as runs:
+            return [run for run in runs if not run.is_busy]
+
+    def take(self, is_wanted: Callable[[FileRecords], bool]) -> list[FileRecords]:
+        """Takes the wanted runs, except those that a process works on."""
+        with self._all() as runs:
+            return [self._taken(run) for run in runs if not run.is_busy and is_wanted(run)]
+
+    def begin(self, wanted: Sequence[tuple[Raw, Raw]]) -> list[FileRecords]:
+        """Takes a run for each pair of the spec that the user asked for and the object that does it. The run is new
+        unless an unfinished one serves either.
+
+        Creates none if one is invalid (InvalidSpec), or if another process works on one (Conflict).
+        """
+        with self._all() as runs:
+            chosen = []
+            for asked, body in wanted:
+                run = next((each for each in runs if each.serves(asked) or each.serves(body["spec"])), None)
+                if run is None:
+                    runs.append(run := self._new(asked, body))
+                if run.is_busy:
+                    raise Conflict(f"another command on this machine works on {run.name}", reason="AlreadyRunning")
+                chosen.append(run)
+            for run in chosen:
+                run.folder.mkdir(exist_ok=True)
+                self._taken(run).write()
+            _sync(self._path)
+            return chosen
+
+    def retire(self, runs: Sequence[FileRecords]) -> None:
+        """Deletes the records of taken runs whose results nobody needs any more. A run that may still have something in
+        the cloud stays, for its clean-up only."""
+        with self._all():
+            for run in runs:
+                if run.has_ended and not intents.has_lost(run.memory):
+                    shutil.rmtree(run.folder)
+                else:
+                    run.write(retired=True)
+
+    def close(self) -> None:
+        while self._locks:
+            os.close(self._locks.popitem()[1])
+
+    def _new(self, asked: Raw, body: Raw) -> FileRecords:
+        uid = str(uuid.uuid4())
+        metadata = body["metadata"] | {"name": body["metadata"]["generateName"] + uid[:5], "uid": uid}
+        return FileRecords(self._path / uid, {**body, "metadata": metadata, "asked": asked, "status": QUEUED})
+
+    def _taken(self, run: FileRecords) -> FileRecords:
+        if run.folder not in self._locks:
+            self._locks[run.folder] = os.open(run.folder, os.O_RDONLY)
+            fcntl.flock(self._locks[run.folder], fcntl.LOCK_EX)
+        return run
+
+    @contextmanager
+    def _all(self) -> Iterator[list[FileRecords]]:
+        """Yields all runs. Meanwhile no other process adds, takes or deletes one."""
+        self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with _opened(self._path) as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            yield [_read(path) for path in sorted(self._path.glob(f"*/{FILE}"))]
+
+
+def _read(path: Path) -> FileRecords:
+    is_busy = _is_locked(path.parent)  # first, because its owner may write until it is gone
+    try:
+        return FileRecords(path.parent, json.loads(path.read_bytes()), is_busy=is_busy)
+    except (ValueError, LookupError, TypeError, InvalidSpec) as error:
+        raise InvalidSpec(
+            f"{path} is damaged: {error}. Delete it, and the temporary snapshot, volume and image that it names"
+        ) from error
+
+
+def _is_locked(folder: Path) -> bool:
+    with _opened(folder) as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+    return False
+
+
+def _sync(folder: Path) -> None:
+    with _opened(folder) as descriptor:
+        os.fsync(descriptor)
+
+
+@contextmanager
+def _opened(folder: Path) -> Iterator[int]:
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)

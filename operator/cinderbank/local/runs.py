@@ -1,0 +1,122 @@
+"""Runs the ticks of backups and restores in one thread, until each has ended or cannot go on.
+
+The operator waits for people without a limit. A command must end, and cannot see a corrected file. So an error that needs
+a person has one of two results:
+
+| when | result |
+|---|---|
+| before the first transfer | the run is cleaned up and Failed |
+| later, or during the clean-up | the run stops as it is, and a later command continues it |
+
+Other errors have the same results after PATIENT_TRIES, except in the middle of a run: there they are retried without limit.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Generator, Sequence
+from contextlib import closing
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, cast
+
+from cinderbank.backup.tick import BACKUP
+from cinderbank.bank.bank import StoredBank
+from cinderbank.errors import BrokenInvariant, needs_human
+from cinderbank.jobs.job import TRANSFER, JobAccess
+from cinderbank.jobs.processes import JobProcesses
+from cinderbank.local.records import NOT_WRITTEN, FileRecords
+from cinderbank.openstack.cinder import OpenStackCinder
+from cinderbank.openstack.glance import OpenStackGlance
+from cinderbank.openstack.key_manager import OpenStackKeyManager
+from cinderbank.openstack.session import Connection
+from cinderbank.process import SystemClock, UlidMint
+from cinderbank.restore.tick import RESTORE
+from cinderbank.runs import intents
+from cinderbank.runs.claim import Claims
+from cinderbank.runs.failure import concluded
+from cinderbank.runs.record import Outcome, Phase
+from cinderbank.runs.steps import TickContext
+from cinderbank.runs.tick import Kind, tick
+
+PATIENT_TRIES = 5
+PAUSE_SECONDS = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class Site:
+    """One cloud and one bank, both open."""
+
+    connection: Connection
+    bank: StoredBank
+    access: JobAccess
+    temporary_folder: Path
+
+
+def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[None]:
+    """Works on at most `at_once` runs at a time, and yields between ticks. The caller may then cancel runs.
+
+    Closing the iterator ends the jobs. Raises Unavailable if a record cannot be written, BrokenInvariant.
+    """
+    left = sorted(dict.fromkeys(runs), key=lambda run: not intents.has_created(run.memory))
+    due_at: dict[FileRecords, float] = {}
+    canceled: dict[FileRecords, bool] = {}
+    woken: set[FileRecords] = set()
+    jobs = JobProcesses[FileRecords](TRANSFER, site.temporary_folder, at_once, lambda run: None, woken.add)
+    with closing(jobs):
+        contexts = {run: _context(site, jobs, run) for run in runs}
+        while left:
+            for run in left[:at_once]:
+                is_news = canceled.get(run) != run.is_canceled  # its first tick, or the first one after a cancel
+                if not is_news and run not in woken and time.monotonic() < due_at[run]:
+                    continue
+                canceled[run] = run.is_canceled
+                woken.discard(run)
+                seconds = _tick(run, contexts[run], forgets_failures=is_news)
+                if seconds is None:
+                    jobs.forget(run)
+                    left.remove(run)
+                else:
+                    due_at[run] = time.monotonic() + seconds
+            yield
+            time.sleep(PAUSE_SECONDS)
+
+
+def _context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> TickContext:
+    clock = SystemClock()
+    return TickContext(
+        records=run,
+        clock=clock,
+        cinder=OpenStackCinder(site.connection),
+        glance=OpenStackGlance(site.connection),
+        key_manager=OpenStackKeyManager(site.connection),
+        bank=site.bank,
+        transfers=jobs.of(run, site.access),
+        identities=UlidMint(clock),
+        site=site.bank.site,
+        claims=cast(Claims, None),  # `request_of` refuses claims
+    )
+
+
+def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> float | None:
+    """Returns the seconds until the next tick; None if this command does no more for the run."""
+    kind: Kind[Any] = BACKUP if run.is_backup else RESTORE
+    record = run.record()
+    if forgets_failures:
+        record = replace(record, memory=replace(record.memory, failures=0, next_try_at=None))
+    result = tick(kind, record, context)
+    memory, error = result.memory, result.memory.last_error
+    if result.error is not None and result.error.reason in (NOT_WRITTEN, BrokenInvariant.default_reason):
+        raise result.error
+    if run.has_ended:
+        # The result of an unanswered request may appear for an hour. Later commands look for it.
+        return None if result.error or result.step == "Wait" else result.requeue_after_seconds
+    if error is None or not memory.failures:
+        return result.requeue_after_seconds
+    is_under_way = memory.outcome is None and not run.is_canceled and intents.has_created(memory)
+    if not needs_human(error.reason, retryable=error.retryable) and (is_under_way or memory.failures < PATIENT_TRIES):
+        return result.requeue_after_seconds
+    if memory.outcome is not None or memory.transfer_attempt:
+        return None
+    run.remember(concluded(memory, Outcome(Phase.FAILED, error.reason, error.message, error.at)), result.report)
+    return 0.0

@@ -1,0 +1,88 @@
+"""Which run a command takes. Two RunFolders lock against each other as two processes do."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from cinderbank.errors import Conflict, InvalidSpec, Unavailable
+from cinderbank.local.records import FileRecords, Raw, RunFolder
+from cinderbank.runs.intents import LOST
+from cinderbank.runs.record import Intent, Outcome, Phase, Report
+from tests.stage.site import backup, restore
+
+NOW = datetime(2026, 12, 25, tzinfo=UTC)
+
+
+def wanted(body: Raw) -> tuple[Raw, Raw]:
+    return body["spec"], body | {"metadata": {"generateName": "run-"}}
+
+
+DB, LOGS = (wanted(backup("", source={"volumeName": name})) for name in ("db", "logs"))
+RESTORE = wanted(restore("", backup_id="01KAPZ5J3VQ6Z0C4M8T2R7W9XE"))
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Iterator[RunFolder]:
+    with closing(RunFolder(tmp_path)) as found:
+        yield found
+
+
+def end(run: FileRecords, phase: Phase, *intents: Intent) -> None:
+    run.remember(replace(run.memory, outcome=Outcome(phase, "Why", "", NOW, True), intents=intents), Report(phase, ()))
+
+
+def test_a_run_has_one_owner(folder: RunFolder, tmp_path: Path) -> None:
+    with closing(RunFolder(tmp_path)) as other:
+        [theirs] = other.begin([DB])
+        with pytest.raises(Conflict):
+            folder.begin([LOGS, DB])
+        assert folder.take(lambda run: True) == []
+        folder.begin([LOGS])
+    assert [run.name for run in folder.begin([DB, DB])] == [theirs.name] * 2
+
+
+@pytest.mark.parametrize(
+    ("what", "phase", "is_same"),
+    [(DB, Phase.COMPLETED, False), (RESTORE, Phase.COMPLETED, True), (RESTORE, Phase.FAILED, False)],
+)
+def test_of_ended_runs_only_a_completed_restore_is_not_repeated(folder, what, phase, is_same) -> None:
+    [run] = folder.begin([what])
+    end(run, phase)
+    folder.close()
+    assert (folder.begin([what])[0].folder == run.folder) == is_same
+
+
+def test_a_run_with_an_unanswered_request_stays_only_for_its_clean_up(folder: RunFolder) -> None:
+    clean, unsure = runs = folder.begin([DB, RESTORE])
+    end(clean, Phase.COMPLETED)
+    end(unsure, Phase.COMPLETED, Intent(f"{LOST}image", NOW))
+    folder.retire(runs)
+    folder.close()
+    assert [(run.name, run.is_over) for run in folder.idle()] == [(unsure.name, True)]
+
+
+def test_a_claim_is_refused_before_any_run_is_recorded(folder: RunFolder, tmp_path: Path) -> None:
+    with pytest.raises(InvalidSpec, match="need a cluster"):
+        folder.begin([DB, wanted(backup("", source={"persistentVolumeClaim": {"name": "db"}}))])
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_full_disk_leaves_the_record_as_it_was(folder: RunFolder) -> None:
+    [run] = folder.begin([DB])
+    (run.folder / "new").symlink_to("/dev/full")
+    with pytest.raises(Unavailable, match="No space left"):
+        run.cancel()
+    assert folder.find(DB[0]).raw == run.raw
+
+
+@pytest.mark.parametrize("content", ["", "[]", "{}"])
+def test_a_damaged_record_is_named(folder: RunFolder, content: str) -> None:
+    (folder.begin([DB])[0].folder / "run.json").write_text(content)
+    with pytest.raises(InvalidSpec, match=r"run\.json is damaged"):
+        folder.begin([LOGS])
