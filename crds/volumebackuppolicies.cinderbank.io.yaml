@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4b4f6a8069716738
+    cinderbank.io/schema-hash: eb85240f78ec419c
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -157,8 +157,8 @@ spec:
                 type: string
                 maxLength: 256
               selector:
-                description: Selects volumes of the project. Each volume gets its own snapshot, and they
-                  are not taken at the same time.
+                description: Selects volumes of the project. A run takes their snapshots close together,
+                  before any data moves.
                 type: object
                 properties:
                   volumeIDs:
@@ -367,8 +367,8 @@ spec:
                             && !key.startsWith('kustomize.toolkit.fluxcd.io/') && !key.startsWith('helm.toolkit.fluxcd.io/')
                             && !key.startsWith('cinderbank.io/') && key != 'app.kubernetes.io/instance')
                   spec:
-                    description: Spec of the VolumeBackups, without source, server, cancel and hold. A
-                      change applies to new VolumeBackups.
+                    description: Spec of the VolumeBackups, without source, server, set, cancel and hold.
+                      A change applies to new VolumeBackups.
                     type: object
                     required:
                     - cloudCredentialsRef
@@ -532,6 +532,109 @@ spec:
                         x-kubernetes-validations:
                         - message: a tag's name must have 1 to 63 characters
                           rule: self.all(key, key.size() >= 1 && key.size() <= 63)
+                      hooks:
+                        description: 'Commands that run in Pods of this namespace: in this order before
+                          the snapshots, and in reverse order after them. They run once for a set. The
+                          namespace and the Pods must allow it; see docs/servers.md.'
+                        type: array
+                        items:
+                          description: Commands that run in Pods before and after the snapshots.
+                          type: object
+                          required:
+                          - name
+                          - podSelector
+                          properties:
+                            name:
+                              description: Name of the hook, for messages.
+                              type: string
+                              maxLength: 63
+                              x-kubernetes-validations:
+                              - message: must be a name of lower-case letters, digits and -, such as shop-1
+                                rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
+                            podSelector:
+                              description: The hook runs in all running Pods with these labels at once.
+                                There must be 1 to 16.
+                              type: object
+                              required:
+                              - matchLabels
+                              properties:
+                                matchLabels:
+                                  description: Labels that a Pod must have, all of them.
+                                  type: object
+                                  additionalProperties:
+                                    type: string
+                                    maxLength: 63
+                                  maxProperties: 32
+                                  x-kubernetes-validations:
+                                  - message: set at least one label; an empty map would match all Pods
+                                    rule: self.size() > 0
+                            container:
+                              description: The container. The Pod's annotation cinderbank.io/hook-containers
+                                must list it. Defaults to the first one there.
+                              type: string
+                              maxLength: 63
+                              x-kubernetes-validations:
+                              - message: must be a name of lower-case letters, digits and -, such as shop-1
+                                rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
+                            before:
+                              description: Runs with `sh -ec` before the snapshots. Take passwords from
+                                the container's environment or files.
+                              type: string
+                              maxLength: 2048
+                              minLength: 1
+                            readyLine:
+                              description: For a lock that ends with its session. The snapshots begin
+                                when `before` prints this line. It must keep running until its standard
+                                input is closed after the snapshots, and then exit with 0.
+                              type: string
+                              maxLength: 255
+                              x-kubernetes-validations:
+                              - message: must be one line of ASCII
+                                rule: self.matches(r'^[ -~]+$')
+                            after:
+                              description: Runs with `sh -ec` after the snapshots, also if `before` failed.
+                                It is tried three times.
+                              type: string
+                              maxLength: 2048
+                              minLength: 1
+                            timeout:
+                              description: Time limit for each command.
+                              type: string
+                              default: 30s
+                              maxLength: 24
+                              x-kubernetes-validations:
+                              - message: must be a duration from 1s to 720h in hours, minutes and seconds,
+                                  such as 15m or 1h30m
+                                rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
+                                  && duration(self) <= duration('720h')
+                            maxFreeze:
+                              description: This long after `before` the container thaws by itself, also
+                                without the operator. That counts as an error.
+                              type: string
+                              default: 2m
+                              maxLength: 24
+                              x-kubernetes-validations:
+                              - message: must be a duration from 1s to 720h in hours, minutes and seconds,
+                                  such as 15m or 1h30m
+                                rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
+                                  && duration(self) <= duration('720h')
+                            onError:
+                              description: 'Fail: the backups of the set fail. Continue: they are made,
+                                and their condition Consistent is False.'
+                              type: string
+                              default: Fail
+                              enum:
+                              - Fail
+                              - Continue
+                          x-kubernetes-validations:
+                          - message: set before, after or both
+                            rule: has(self.before) || has(self.after)
+                          - message: readyLine needs before, which prints it
+                            rule: has(self.before) || !has(self.readyLine)
+                        maxItems: 8
+                        x-kubernetes-validations:
+                        - message: each hook needs a name of its own
+                          rule: self.all(a, self.exists_one(b, a.name == b.name))
               retention:
                 description: 'Which backups are kept. Unset: all good ones, and the newest 3 failed ones
                   of each volume.'

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: e751af2db80d1123
+    cinderbank.io/schema-hash: 1e0d9afe5b0d1a39
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -437,6 +437,131 @@ spec:
                 x-kubernetes-validations:
                 - message: a tag's name must have 1 to 63 characters
                   rule: self.all(key, key.size() >= 1 && key.size() <= 63)
+              set:
+                description: VolumeBackups with the same set, cloudCredentialsRef and hooks take their
+                  snapshots together, before they wait in the queue.
+                type: object
+                required:
+                - name
+                - size
+                properties:
+                  name:
+                    description: Name of the set. Use a new name each time.
+                    type: string
+                    maxLength: 63
+                    x-kubernetes-validations:
+                    - message: must be a name of lower-case letters, digits and -, such as shop-1
+                      rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
+                  size:
+                    description: Number of VolumeBackups in the set. They wait two minutes for one that
+                      does not exist.
+                    type: integer
+                    format: int64
+                    maximum: 64
+                    minimum: 1
+              hooks:
+                description: 'Commands that run in Pods of this namespace: in this order before the snapshots,
+                  and in reverse order after them. They run once for a set. The namespace and the Pods
+                  must allow it; see docs/servers.md.'
+                type: array
+                items:
+                  description: Commands that run in Pods before and after the snapshots.
+                  type: object
+                  required:
+                  - name
+                  - podSelector
+                  properties:
+                    name:
+                      description: Name of the hook, for messages.
+                      type: string
+                      maxLength: 63
+                      x-kubernetes-validations:
+                      - message: must be a name of lower-case letters, digits and -, such as shop-1
+                        rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
+                    podSelector:
+                      description: The hook runs in all running Pods with these labels at once. There
+                        must be 1 to 16.
+                      type: object
+                      required:
+                      - matchLabels
+                      properties:
+                        matchLabels:
+                          description: Labels that a Pod must have, all of them.
+                          type: object
+                          additionalProperties:
+                            type: string
+                            maxLength: 63
+                          maxProperties: 32
+                          x-kubernetes-validations:
+                          - message: set at least one label; an empty map would match all Pods
+                            rule: self.size() > 0
+                    container:
+                      description: The container. The Pod's annotation cinderbank.io/hook-containers must
+                        list it. Defaults to the first one there.
+                      type: string
+                      maxLength: 63
+                      x-kubernetes-validations:
+                      - message: must be a name of lower-case letters, digits and -, such as shop-1
+                        rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
+                    before:
+                      description: Runs with `sh -ec` before the snapshots. Take passwords from the container's
+                        environment or files.
+                      type: string
+                      maxLength: 2048
+                      minLength: 1
+                    readyLine:
+                      description: For a lock that ends with its session. The snapshots begin when `before`
+                        prints this line. It must keep running until its standard input is closed after
+                        the snapshots, and then exit with 0.
+                      type: string
+                      maxLength: 255
+                      x-kubernetes-validations:
+                      - message: must be one line of ASCII
+                        rule: self.matches(r'^[ -~]+$')
+                    after:
+                      description: Runs with `sh -ec` after the snapshots, also if `before` failed. It
+                        is tried three times.
+                      type: string
+                      maxLength: 2048
+                      minLength: 1
+                    timeout:
+                      description: Time limit for each command.
+                      type: string
+                      default: 30s
+                      maxLength: 24
+                      x-kubernetes-validations:
+                      - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
+                          as 15m or 1h30m
+                        rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
+                          && duration(self) <= duration('720h')
+                    maxFreeze:
+                      description: This long after `before` the container thaws by itself, also without
+                        the operator. That counts as an error.
+                      type: string
+                      default: 2m
+                      maxLength: 24
+                      x-kubernetes-validations:
+                      - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
+                          as 15m or 1h30m
+                        rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
+                          && duration(self) <= duration('720h')
+                    onError:
+                      description: 'Fail: the backups of the set fail. Continue: they are made, and their
+                        condition Consistent is False.'
+                      type: string
+                      default: Fail
+                      enum:
+                      - Fail
+                      - Continue
+                  x-kubernetes-validations:
+                  - message: set before, after or both
+                    rule: has(self.before) || has(self.after)
+                  - message: readyLine needs before, which prints it
+                    rule: has(self.before) || !has(self.readyLine)
+                maxItems: 8
+                x-kubernetes-validations:
+                - message: each hook needs a name of its own
+                  rule: self.all(a, self.exists_one(b, a.name == b.name))
             x-kubernetes-validations:
             - fieldPath: .source
               message: source cannot be changed; create a new VolumeBackup instead
@@ -481,6 +606,14 @@ spec:
               message: encryptedVolumes cannot be changed; create a new VolumeBackup instead
               rule: has(self.encryptedVolumes) == has(oldSelf.encryptedVolumes) && (!has(self.encryptedVolumes)
                 || self.encryptedVolumes == oldSelf.encryptedVolumes)
+            - fieldPath: .set
+              message: set cannot be changed; create a new VolumeBackup instead
+              rule: has(self.set) == has(oldSelf.set) && (!has(self.set) || self.set == oldSelf.set)
+            - fieldPath: .hooks
+              message: hooks cannot be changed; create a new VolumeBackup instead
+              rule: has(self.hooks) == has(oldSelf.hooks) && (!has(self.hooks) || self.hooks == oldSelf.hooks)
+            - message: source.snapshotID takes no snapshot; remove set and hooks
+              rule: '!has(self.source.snapshotID) || !(has(self.set) || has(self.hooks))'
             - fieldPath: .cancel
               message: cancel cannot be set back to false; create a new VolumeBackup instead
               rule: '!(has(oldSelf.cancel) && oldSelf.cancel) || (has(self.cancel) && self.cancel)'
@@ -982,6 +1115,100 @@ spec:
                 - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+              set:
+                description: How far the snapshots of the set and the hooks are. The conditions Together
+                  and Consistent show the result.
+                type: object
+                required:
+                - stage
+                - deadline
+                properties:
+                  stage:
+                    description: The leader goes through Freezing, Snapshotting and Thawing. The other
+                      members are Following. All end in Done.
+                    type: string
+                    enum:
+                    - WaitingForQuota
+                    - Freezing
+                    - Snapshotting
+                    - Thawing
+                    - WaitingForRun
+                    - Following
+                    - Done
+                  deadline:
+                    description: When the leader stops waiting in this stage.
+                    type: string
+                    format: date-time
+                  leader:
+                    description: Backup id of the member that runs the hooks and decides for the set.
+                    type: string
+                    maxLength: 26
+                    pattern: ^[0-9A-Z]*$
+                  members:
+                    description: 'Only for the leader: the backup ids of the members.'
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 26
+                    maxItems: 64
+                  taken:
+                    description: The members whose snapshots were available before the thaw was requested.
+                      Only the leader lists others.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 26
+                    maxItems: 64
+                  targets:
+                    description: 'Only for the leader: the containers that may be frozen.'
+                    type: array
+                    items:
+                      description: A container in which a hook runs.
+                      type: object
+                      required:
+                      - hook
+                      - pod
+                      - container
+                      properties:
+                        hook:
+                          description: Name of the hook.
+                          type: string
+                          maxLength: 1024
+                        pod:
+                          description: Name of the Pod.
+                          type: string
+                          maxLength: 1024
+                        container:
+                          description: Name of the container.
+                          type: string
+                          maxLength: 1024
+                    maxItems: 128
+                  hooksDone:
+                    description: 'Only for the leader: the number of hooks whose command `before` is done.'
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  together:
+                    description: True if all members took their snapshots together.
+                    type: boolean
+                  problem:
+                    description: Why the snapshot was not taken as requested.
+                    type: object
+                    required:
+                    - reason
+                    - message
+                    properties:
+                      reason:
+                        description: One stable CamelCase word, for example HookFailed.
+                        type: string
+                        maxLength: 1024
+                      message:
+                        description: What happened, and what to do about it.
+                        type: string
+                        maxLength: 1024
+                      fatal:
+                        description: True if the backup fails because of it.
+                        type: boolean
             x-kubernetes-validations:
             - message: the phases Completed, Failed and Canceled are final
               rule: '!has(oldSelf.phase) || !(oldSelf.phase in [''Canceled'', ''Completed'', ''Failed''])

@@ -40,7 +40,8 @@ from cinderbank.kube.lease import REQUEST_SECONDS, Lease
 from cinderbank.kube.left import LeftInCloud
 from cinderbank.kube.queue import Turns, Work, Workers, WorkQueue, reconcile
 from cinderbank.kube.records import KubeEvents, StatusWriter
-from cinderbank.kube.runs import BackupReconciler, RestoreReconciler
+from cinderbank.kube.runs import BackupReconciler, RestoreReconciler, is_in_set
+from cinderbank.kube.sets import SetIndex
 from cinderbank.kube.watch import Informer, Resync
 from cinderbank.metrics import Gauges, Metrics
 from cinderbank.network import LOOPBACK, deny
@@ -58,6 +59,8 @@ CHECKS_AT_ONCE = 1
 COLLECTIONS_AT_ONCE = 1
 JOB_WAKE_SECONDS = 2.0
 """A job reports its progress twice a second; its object is processed at this interval, and when the job ends."""
+SET_WAKE_SECONDS = 0.2
+"""Short, because an application may be frozen while the members of a set wait for each other."""
 POLICY_WAKE_SECONDS = 20.0
 """Each backup that starts or ends concerns its policy; a policy is processed at most at this interval."""
 
@@ -217,6 +220,8 @@ class Operator:
 
     def _see(self, raw: Raw) -> Key:
         seen = self._context.inventory.see(raw)
+        if is_in_set(raw):
+            self._context.sets.see(seen.key, raw)
         if seen.must_run:
             if seen.key.kind in self._runs:
                 self._runs[seen.key.kind].see(seen.key, raw)
@@ -267,6 +272,7 @@ class Operator:
         self._context.writer.forget(key.uid)
         for work in self._runs.values():
             work.forget(key)
+        self._context.sets.forget(key)
         self._banks.forget(key)
         self._copies.forget(key)
         for jobs in self._jobs:
@@ -310,6 +316,7 @@ class Operator:
             retry_seconds=settings.blocked_retry_seconds,
             left=LeftInCloud(api, own_namespace(), events, clock, clouds.projects, metrics.left_in_cloud.set),
             turns=Turns(transfer_slots, self._queue.wake),
+            sets=SetIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
             csi_auth_urls=settings.csi_auth_urls,
         )
 

@@ -80,6 +80,7 @@ class QuotaLeft:
 
     volumes: int | None
     gib: int | None
+    snapshots: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import AfterValidator, Field
 
+from cinderbank.backup import sets
 from cinderbank.backup.server import Server
 from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy, EncryptedVolumes, Incremental
 from cinderbank.errors import InvalidSpec
@@ -20,20 +21,77 @@ from cinderbank.runs.model import (
     BackupULID,
     CloudCredentialsRef,
     Column,
+    Count,
     Duration,
     Matching,
     ObjectName,
     ObjectRef,
     Resource,
+    Ruled,
     Tags,
+    Time,
     VolumeUUID,
+    Word,
     camel_case,
     exactly_one,
     immutable,
     one_way,
     parse_duration,
+    rule,
 )
 from cinderbank.runs.status import UNSEEN, RunStatus
+
+ShortName = Annotated[
+    str,
+    Field(max_length=63),
+    Matching("^[a-z0-9]([a-z0-9-]*[a-z0-9])?$", "must be a name of lower-case letters, digits and -, such as shop-1"),
+]
+BackupIDs = Annotated[tuple[Annotated[str, Field(max_length=26)], ...], Field(max_length=sets.MOST_MEMBERS)]
+
+
+class HookTarget(ApiModel):
+    """A container in which a hook runs."""
+
+    hook: Word
+    """Name of the hook."""
+    pod: Word
+    """Name of the Pod."""
+    container: Word
+    """Name of the container."""
+
+
+class SetProblem(ApiModel):
+    """Why the snapshot was not taken as requested."""
+
+    reason: Word
+    """One stable CamelCase word, for example HookFailed."""
+    message: Word
+    """What happened, and what to do about it."""
+    fatal: bool = False
+    """True if the backup fails because of it."""
+
+
+class SetStatus(ApiModel):
+    """How far the snapshots of the set are."""
+
+    stage: sets.Stage
+    """The leader goes through Freezing, Snapshotting and Thawing. The other members are Following. All end in Done."""
+    deadline: Time
+    """When the leader stops waiting in this stage."""
+    leader: Annotated[str, Field(max_length=26, pattern="^[0-9A-Z]*$")] = ""
+    """Backup id of the member that runs the hooks and decides for the set."""
+    members: BackupIDs = ()
+    """Only for the leader: the backup ids of the members."""
+    taken: BackupIDs = ()
+    """The members whose snapshots were available before the thaw was requested. Only the leader lists others."""
+    targets: Annotated[tuple[HookTarget, ...], Field(max_length=sets.MOST_HOOKS * sets.MOST_PODS)] = ()
+    """Only for the leader: the containers that may be frozen."""
+    hooks_done: Count = 0
+    """Only for the leader: the number of hooks whose command `before` is done."""
+    together: bool = False
+    """True if all members took their snapshots together."""
+    problem: SetProblem | None = None
+    """Why the snapshot was not taken as requested."""
 
 
 class VolumeBackupStatus(RunStatus):
@@ -46,6 +104,8 @@ class VolumeBackupStatus(RunStatus):
     base_id: BackupULID | None = Field(alias="baseBackupID", default=None)
     """Id of the earlier backup of this volume whose unchanged data is shared; progress.bytesReused says how much. That
     backup can be deleted at any time without affecting this one."""
+    set: SetStatus | None = None
+    """How far the snapshots of the set and the hooks are. The conditions Together and Consistent show the result."""
 
 
 CancelSwitch = Annotated[
@@ -116,6 +176,78 @@ class BackupSource(ApiModel):
     It must be available, and must exist until the phase Imaging has ended."""
 
 
+class BackupSet(ApiModel):
+    """VolumeBackups that take their snapshots together."""
+
+    name: ShortName
+    """Name of the set. Use a new name each time."""
+    size: Annotated[int, Field(ge=1, le=sets.MOST_MEMBERS)]
+    """Number of VolumeBackups in the set. They wait two minutes for one that does not exist."""
+
+
+class PodSelector(ApiModel):
+    """Selects Pods of this namespace."""
+
+    match_labels: Annotated[
+        dict[str, Annotated[str, Field(max_length=63)]],
+        Field(max_length=32),
+        Ruled("self.size() > 0", "set at least one label; an empty map would match all Pods"),
+    ]
+    """Labels that a Pod must have, all of them."""
+
+
+Script = Annotated[str, Field(min_length=1, max_length=2048)]
+
+
+class Hook(ApiModel):
+    """Commands that run in Pods before and after the snapshots."""
+
+    rules = (
+        rule("has(self.before) || has(self.after)", "set before, after or both"),
+        rule("has(self.before) || !has(self.readyLine)", "readyLine needs before, which prints it"),
+    )
+
+    name: ShortName
+    """Name of the hook, for messages."""
+    pod_selector: PodSelector
+    """The hook runs in all running Pods with these labels at once. There must be 1 to 16."""
+    container: ShortName | None = None
+    """The container. The Pod's annotation cinderbank.io/hook-containers must list it. Defaults to the first one there."""
+    before: Script | None = None
+    """Runs with `sh -ec` before the snapshots. Take passwords from the container's environment or files."""
+    ready_line: Annotated[str, Field(max_length=255), Matching("^[ -~]+$", "must be one line of ASCII")] | None = None
+    """For a lock that ends with its session. The snapshots begin when `before` prints this line. It must keep running
+    until its standard input is closed after the snapshots, and then exit with 0."""
+    after: Script | None = None
+    """Runs with `sh -ec` after the snapshots, also if `before` failed. It is tried three times."""
+    timeout: Duration = "30s"
+    """Time limit for each command."""
+    max_freeze: Duration = "2m"
+    """This long after `before` the container thaws by itself, also without the operator. That counts as an error."""
+    on_error: sets.OnError = sets.OnError.FAIL
+    """Fail: the backups of the set fail. Continue: they are made, and their condition Consistent is False."""
+
+    def to_domain(self) -> sets.Hook:
+        """Raises InvalidSpec."""
+        return sets.Hook(
+            name=self.name,
+            labels=self.pod_selector.match_labels,
+            container=self.container or "",
+            before=self.before or "",
+            after=self.after or "",
+            ready_line=self.ready_line or "",
+            timeout=parse_duration(self.timeout, "spec.hooks.timeout"),
+            max_freeze=parse_duration(self.max_freeze, "spec.hooks.maxFreeze"),
+            on_error=self.on_error,
+        )
+
+
+Hooks = Annotated[
+    tuple[Hook, ...],
+    Field(max_length=sets.MOST_HOOKS),
+    Ruled("self.all(a, self.exists_one(b, a.name == b.name))", "each hook needs a name of its own"),
+]
+
 _ANEW = "create a new VolumeBackup instead"
 
 
@@ -138,7 +270,13 @@ class VolumeBackupSpec(ApiModel):
                 "incremental",
                 "transport",
                 "encryptedVolumes",
+                "set",
+                "hooks",
             )
+        ),
+        rule(
+            "!has(self.source.snapshotID) || !(has(self.set) || has(self.hooks))",
+            "source.snapshotID takes no snapshot; remove set and hooks",
         ),
         one_way("cancel", "cancel cannot be set back to false; " + _ANEW),
     )
@@ -181,6 +319,12 @@ class VolumeBackupSpec(ApiModel):
     encryption."""
     tags: Annotated[Tags, Field(max_length=32)] = Field(default_factory=dict)
     """Labels that are stored with the backup, for example app: db. A restore can select by them."""
+    set: BackupSet | None = None
+    """VolumeBackups with the same set, cloudCredentialsRef and hooks take their snapshots together, before they wait
+    in the queue."""
+    hooks: Hooks | None = None
+    """Commands that run in Pods of this namespace: in this order before the snapshots, and in reverse order after them.
+    They run once for a set. The namespace and the Pods must allow it; see docs/servers.md."""
 
     def to_request(self, name: str) -> BackupRequest:
         """Convert to the request that the rules work with. `name` is metadata.name. Raises InvalidSpec."""
@@ -190,6 +334,8 @@ class VolumeBackupSpec(ApiModel):
             raise InvalidSpec(
                 "spec.source: set exactly one of volumeID, volumeName, persistentVolumeClaim and snapshotID"
             )
+        hooks = tuple(each.to_domain() for each in self.hooks or ())
+        set_name, size = ("", 1) if self.set is None else (self.set.name, self.set.size)
         return BackupRequest(
             volume_id=None if source.volume_id is None else VolumeId(source.volume_id),
             volume_name=source.volume_name,
@@ -207,6 +353,7 @@ class VolumeBackupSpec(ApiModel):
             server=None if self.server is None else self.server.to_text(),
             claim_name=None if claim is None else claim.name,
             snapshot_id=None if source.snapshot_id is None else SnapshotId(source.snapshot_id),
+            set=sets.SetRequest(set_name, size, hooks) if set_name or hooks else None,
         )
 
 

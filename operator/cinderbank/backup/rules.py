@@ -10,6 +10,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 |---|---|---|
 | ended | the outcome is final | late clean-up; add or remove the finalizer; DeleteFromBank if deleted with policy Delete; Idle |
 | untouched | the object was deleted before it got our finalizer | Idle |
+| in_set | spec.set or spec.hooks, until the snapshots of the set are taken | see set_rules.py |
 | committed | the bank has the seal of this backup | Conclude(Completed), clean-up, Finish; Failed if the manifest is not ours |
 | ending | the backup has failed or was canceled | clean-up in the cloud, then in the bank, then Finish |
 | canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
@@ -31,6 +32,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.backup.encryption import key_first, own_image_ids, refuse_source, refuse_upload, with_image_size
+from cinderbank.backup.set_rules import set_step
 from cinderbank.backup.steps import (
     BackupMemory,
     BackupObserved,
@@ -176,6 +178,10 @@ def _delete_from_bank(o: BackupObserved) -> Step | None:
     if o.memory.backup_id is None or intents.is_done(o.memory, intents.FREE):
         return None
     return DeleteFromBank()
+
+
+def in_set(o: BackupObserved) -> Step | None:
+    return None if o.set is None else set_step(o, _snapshot_to_copy)
 
 
 def committed(o: BackupObserved) -> Step | None:
@@ -483,6 +489,7 @@ def _snapshot_lost(o: BackupObserved) -> SourceGone:
 RULES = (
     ended,
     untouched,
+    in_set,
     committed,
     ending,
     canceled,

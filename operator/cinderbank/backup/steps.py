@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
+from cinderbank.backup.sets import SetFacts, SetMemory, SetRequest, tags_of
 from cinderbank.errors import CinderbankError, OverQuota
 from cinderbank.facts import BackupId, BankFacts, ImageFacts, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
 from cinderbank.ports import BackupDescription, BackupTransfer
@@ -56,12 +57,14 @@ class BackupRequest(Request):
     encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REFUSE
     snapshot_id: SnapshotId | None = None
     """Id of an existing snapshot that does not belong to cinderbank."""
+    set: SetRequest | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class BackupMemory(Memory):
     manifest_digest: str | None = None
     base_id: BackupId | None = None
+    set: SetMemory | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +88,8 @@ class BackupObserved(Observed):
     bank_error: CinderbankError | None = None
     previous: BackupDescription | None = None
     """The last backup of this volume. Observed only until a transport is chosen."""
+    set: SetFacts | None = None
+    """Observed only while the backup has a part in the snapshots of its set."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,6 +170,7 @@ class StartTransfer(Effect):
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         claimed = {} if memory.claim is None else to_tags(memory.claim, o.identity.namespace)
+        of_set = {} if o.request.set is None else tags_of(o.request.set, known(memory.set), known(memory.backup_id))
         context.transfers.start(
             BackupTransfer(
                 site=known(memory.site),
@@ -176,7 +182,7 @@ class StartTransfer(Effect):
                 backup_name=o.request.backup_name,
                 description=o.request.description,
                 snapshot_at=known(memory.snapshot_taken_at),
-                tags={**o.request.tags, **claimed},
+                tags={**o.request.tags, **claimed, **of_set},
                 server=o.request.server,
             )
         )

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cinderbank.backup.rules import next_step, with_updated_memory
+from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, EncryptedVolumes
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import (
@@ -46,7 +47,35 @@ def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
     backup_id = memory.backup_id
     memory = replace(memory, site=memory.site or context.site)
     seen = replace(seen, memory=memory)
-    if not cleaning and not intents.has_created(memory):
+    if request.set is not None:
+        seen = observe_set(seen, context)
+    if seen.set is not None and not cleaning:
+        return _with_own_snapshot(seen, context, backup_id)
+    return _with_resources(seen, context, backup_id, cleaning=cleaning)
+
+
+def has_turn(memory: BackupMemory) -> bool:
+    """True if the backup has left the queue for good. The member of a set waits there with its snapshot."""
+    return intents.has_created(memory) and (memory.set is None or intents.find(memory, intents.SESSION) is not None)
+
+
+def _with_own_snapshot(seen: BackupObserved, context: TickContext, backup_id: BackupId) -> BackupObserved:
+    """Adds what the member of a set needs to take its snapshot. In other stages nothing is read: a cloud that is down
+    must not delay a thaw."""
+    if seen.memory.snapshot_taken_at is not None or not is_snapshotting(seen):
+        return seen
+    if intents.find(seen.memory, intents.SNAPSHOT):
+        seen = replace(seen, snapshots=context.cinder.snapshots_tagged(intents.BACKUP_TAG, backup_id))
+    if not seen.snapshots:
+        seen = _with_source(seen, context)
+    return replace(seen, messages=messages_about(_suspects(seen), seen.memory, context.cinder))
+
+
+def _with_resources(
+    seen: BackupObserved, context: TickContext, backup_id: BackupId, *, cleaning: bool
+) -> BackupObserved:
+    request, memory = seen.request, seen.memory
+    if not cleaning and not has_turn(memory):
         seen = replace(seen, no_room=context.take_turn())
     if seen.no_room is not None and memory.source is not None and not intents.find(memory, intents.SESSION):
         return seen  # thousands may wait, so that must cost no request
@@ -151,6 +180,10 @@ def _suspects(seen: BackupObserved) -> Sequence[tuple[SnapshotFacts | VolumeFact
 
 
 def temporaries(o: BackupObserved) -> tuple[Temporary, ...]:
+    taken = intents.find(o.memory, intents.SNAPSHOT)
+    if taken and taken.resource_id and o.memory.outcome is None and (o.set or o.no_room) and not o.snapshots:
+        # The member of a set waits without a request to the cloud.
+        return (Temporary("snapshot", taken.resource_id, intents.snapshot_name(known(o.memory.backup_id))),)
     return (
         *(Temporary("snapshot", each.id, each.name) for each in o.snapshots),
         *(Temporary("volume", each.id, each.name) for each in o.volumes),
@@ -176,7 +209,8 @@ def progress(o: BackupObserved, memory: BackupMemory) -> TransferProgress | None
 
 
 def backup_conditions(s: Situation, request: BackupRequest) -> tuple[Condition, ...]:
-    return (*kstatus(s), accepted(s), _banked(s), cleaned_up(s))
+    of_set = () if request.set is None else set_conditions(request, s.memory)
+    return (*kstatus(s), accepted(s), _banked(s), cleaned_up(s), *of_set)
 
 
 def _banked(s: Situation) -> Condition:
@@ -198,6 +232,7 @@ BACKUP = Kind(
         (intents.IMAGE, Phase.IMAGING),
         (intents.VOLUME, Phase.CLONING),
         (intents.SESSION, Phase.SNAPSHOTTING),
+        (intents.SNAPSHOT, Phase.SNAPSHOTTING),
     ),
     conditions=backup_conditions,
     temporaries=temporaries,

@@ -11,17 +11,21 @@ import binascii
 import json
 import os
 import re
+import ssl
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlencode
 
 import urllib3
+import websocket
 from kubernetes import config as kube_config
 from kubernetes.client import ApiClient, ApiException, Configuration
+from kubernetes.stream.ws_client import websocket_proxycare
 
 from cinderbank.errors import (
     AuthRefused,
@@ -41,6 +45,9 @@ JSON_PATCH = "application/json-patch+json"
 MERGE_PATCH = "application/merge-patch+json"
 
 LIST_CHUNK = 500
+EXEC_LIMIT_BYTES = 4096
+_STDOUT, _STATUS = 1, 3
+"""The first byte of each message of an exec names its channel."""
 _NOT_IN_YAML = re.compile(r"[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 """JSON allows these characters without an escape. YAML refuses them, or takes them for line breaks."""
 
@@ -124,6 +131,48 @@ class KubeApi:
         is no log yet."""
         query = [("container", container), ("tailLines", str(lines))]
         return self._send("GET", f"{pod}/log", query=query, accept="*/*")
+
+    def execute(self, pod: str, container: str, command: Sequence[str]) -> str:
+        """Runs a short command in a container of the Pod at this path, and returns the start of its standard output.
+        Raises Unavailable also if the command cannot start or does not exit with 0, and SourceGone."""
+        query = urlencode([("container", container), ("stdout", "true"), *(("command", each) for each in command)])
+        _, url, headers, *_ = self._client.param_serialize("GET", f"{pod}/exec", auth_settings=["BearerToken"])
+        channels, deadline = {_STDOUT: b"", _STATUS: b""}, time.monotonic() + sum(self._timeout)
+        self.before_write()
+        try:
+            with closing(self._websocket(f"ws{url.removeprefix('http')}?{query}", headers)) as connection:
+                while not channels[_STATUS] and time.monotonic() < deadline and (data := connection.recv()):
+                    if isinstance(data, bytes) and data[0] in channels:
+                        channels[data[0]] = (channels[data[0]] + data[1:])[:EXEC_LIMIT_BYTES]
+            status = json.loads(channels[_STATUS])
+        except websocket.WebSocketBadStatusException as error:
+            raise error_of(error.status_code, error.resp_body or b"", "GET", f"{pod}/exec") from error
+        except (websocket.WebSocketException, OSError, ValueError) as error:
+            raise Unavailable(f"Kubernetes API: GET {pod}/exec: no answer ({type(error).__name__})") from error
+        if status.get("status") != "Success":
+            raise Unavailable(f"{command[0]} failed in the container: {str(status.get('message'))[-300:]}")
+        return channels[_STDOUT].decode(errors="replace")
+
+    def _websocket(self, url: str, headers: Mapping[str, str]) -> websocket.WebSocket:
+        """The client's own `stream` connects without a timeout, and changes the ApiClient that all threads share."""
+        settings = self._client.configuration
+        tls = {
+            "cert_reqs": ssl.CERT_REQUIRED if settings.verify_ssl else ssl.CERT_NONE,
+            "ca_certs": settings.ssl_ca_cert,
+            "certfile": settings.cert_file,
+            "keyfile": settings.key_file,
+            "server_hostname": settings.tls_server_name,
+        }
+        proxy = websocket_proxycare({}, settings, url, headers)  # type: ignore[no-untyped-call]
+        return websocket.create_connection(
+            url,
+            self._timeout[1],
+            header=dict(headers),
+            subprotocols=["v4.channel.k8s.io"],
+            sslopt={name: value for name, value in tls.items() if value is not None},
+            redirect_limit=0,
+            **(proxy if settings.proxy else {"http_no_proxy": ["*"]}),
+        )
 
     def delete(self, path: str, uid: str, resource_version: str | None = None, **options: Any) -> None:
         """Requests the deletion of the object with this uid; does nothing if there is no object at `path`. Raises

@@ -40,6 +40,7 @@ from cinderbank.kube.kinds import namespace_path, object_path
 from cinderbank.kube.left import LeftInCloud
 from cinderbank.kube.queue import Turns
 from cinderbank.kube.records import KubeEvents, StatusWriter
+from cinderbank.kube.sets import SetIndex
 from cinderbank.metrics import Metrics
 from cinderbank.network import denied
 from cinderbank.openstack.budget import Budget, ProjectLists
@@ -531,6 +532,7 @@ class Context:
     """The longest delay before an object is processed again that waits for something whose changes are not watched."""
     left: LeftInCloud
     turns: Turns
+    sets: SetIndex
     csi_auth_urls: tuple[str, ...] = ()
 
     def open_bank(self, namespace: str, name: str) -> OpenBank:

@@ -9,11 +9,14 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, ClassVar
 
 from cinderbank.backup.api import VolumeBackupSpec, VolumeBackupStatus
+from cinderbank.backup.set_rules import SetContext
+from cinderbank.backup.sets import Stage
 from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy
-from cinderbank.backup.tick import BACKUP
+from cinderbank.backup.tick import BACKUP, has_turn
 from cinderbank.bank.layout import is_backup_id, is_site, is_uuid
 from cinderbank.errors import (
     AuthRefused,
@@ -30,11 +33,13 @@ from cinderbank.facts import BackupId, Named, VolumeId
 from cinderbank.kube.claims import KubeClaims
 from cinderbank.kube.client import is_torn_down
 from cinderbank.kube.context import Cloud, Context, OpenBank, claims_refusal, sharing_transfers
+from cinderbank.kube.hooks import PodHooks
 from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, Key, Raw
 from cinderbank.kube.kinds import object_path
 from cinderbank.kube.left import PATIENCE
 from cinderbank.kube.queue import LONGEST_RETRY_SECONDS
 from cinderbank.kube.records import KubeRecords
+from cinderbank.kube.sets import SetOf
 from cinderbank.restore.api import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreRequest
 from cinderbank.restore.tick import RESTORE
@@ -84,14 +89,17 @@ class Reconciler(ABC):
     def _line_up(self, key: Key, raw: Raw, memory: Memory, raised: CinderbankError | None = None) -> None:
         """A backup keeps its turn while it has resources in the cloud, a restore until Cinder creates its volume. Any
         other object lets the next one pass while it has an error. A Conflict of a status write does not count."""
-        outcome, has_created = memory.outcome, intents.has_created(memory)
+        outcome = memory.outcome
+        has_created = has_turn(memory) if isinstance(memory, BackupMemory) else intents.has_created(memory)
         recorded = memory.last_error if memory.failures else None
         error = recorded if raised is None or isinstance(raised, Conflict) else raised
         stays = error is None or error.reason == NO_TRANSFER_SLOT
-        if key.kind != VOLUME_BACKUP:
+        if not isinstance(memory, BackupMemory):
             stays = stays and outcome is None and not intents.made_something(memory, intents.VOLUME)
         elif outcome is not None:
             stays = has_created and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEAN_UP_TURN
+        elif is_in_set(raw) and (memory.set is None or memory.set.stage is not Stage.DONE):
+            stays = False  # it may wait for the quota of those behind it
         else:
             stays = stays or has_created
         if stays:
@@ -208,7 +216,12 @@ class Reconciler(ABC):
                 raise
             cloud, bank = self._opened[key.uid]
         refusal = claims_refusal(cloud, context.csi_auth_urls)
-        return TickContext(
+        build: Callable[..., TickContext] = TickContext
+        if is_in_set(raw):
+            context.sets.see(key, raw)  # the watch may not have brought its last status yet
+            sets = SetOf(context.sets, key, sharing_transfers(bank.spec.limits, context.transfer_slots))
+            build = partial(SetContext, sets=sets, hooks=PodHooks(context.api, key.namespace))
+        return build(
             cinder=cloud.cinder,
             glance=cloud.glance,
             bank=bank.bank,
@@ -332,6 +345,12 @@ class RestoreReconciler(Reconciler):
             log.warning("the namespace or the CRD is being deleted: the restored volume is kept")
             return replace(request, on_delete=OnDelete.DETACH)
         return request
+
+
+def is_in_set(raw: Raw) -> bool:
+    """True for a VolumeBackup with spec.set or spec.hooks."""
+    spec = raw.get("spec") or {}
+    return bool(spec.get("set") or spec.get("hooks"))
 
 
 def identity_of(raw: Mapping[str, Any]) -> Identity:

@@ -417,6 +417,7 @@ def read_quota_left(content: object, call: Call) -> QuotaLeft:
     return QuotaLeft(
         volumes=absolute.left("maxTotalVolumes", "totalVolumesUsed"),
         gib=absolute.left("maxTotalVolumeGigabytes", "totalGigabytesUsed"),
+        snapshots=absolute.left("maxTotalSnapshots", "totalSnapshotsUsed"),
     )
 
 

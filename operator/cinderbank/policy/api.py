@@ -157,7 +157,7 @@ ServerUUID = Annotated[
     AfterValidator(str.lower),
 ]
 
-OF_EACH_BACKUP = ("source", "server", "cancel", "hold")
+OF_EACH_BACKUP = ("source", "server", "set", "cancel", "hold")
 """Fields of a VolumeBackup that a template cannot set, as they concern a single backup."""
 
 
@@ -246,7 +246,7 @@ else:
     TemplateSpec = create_model(
         "TemplateSpec",
         __base__=ApiModel,
-        __doc__="The spec of a VolumeBackup, without source, server, cancel and hold.",
+        __doc__="The spec of a VolumeBackup, without source, server, set, cancel and hold.",
         **{
             name: (field.annotation, field)
             for name, field in VolumeBackupSpec.model_fields.items()
@@ -261,7 +261,7 @@ class Template(ApiModel):
     metadata: TemplateMetadata = TemplateMetadata()
     """Labels for the VolumeBackups."""
     spec: TemplateSpec
-    """Spec of the VolumeBackups, without source, server, cancel and hold. A change applies to new VolumeBackups."""
+    """Spec of the VolumeBackups, without source, server, set, cancel and hold. A change applies to new VolumeBackups."""
 
     def to_labels(self) -> dict[str, str]:
         """Returns the labels of the template. Drops labels that are not allowed, in case the policy was stored without
@@ -349,7 +349,7 @@ class VolumeBackupPolicySpec(ApiModel):
     has the same text (condition BackupsMade reports any that were rejected). If no volume is selected, the trigger
     waits."""
     selector: VolumeSelector
-    """Selects volumes of the project. Each volume gets its own snapshot, and they are not taken at the same time."""
+    """Selects volumes of the project. A run takes their snapshots close together, before any data moves."""
     max_volumes: Annotated[int, Field(ge=1, le=10_000)] = 1000
     """Maximum number of volumes to back up, as a protection against a selector that matches far too many. Volumes that
     already have backups of this policy come first, then the others by id. Condition Ready says how many are left out.

@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, Generic, TypeVar
 
+from cinderbank.backup.api import BackupSet
 from cinderbank.backup.server import Server
 from cinderbank.bank.bank import StoredBank
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone
@@ -229,7 +230,13 @@ class PolicyObjects:
         return "deletionTimestamp" not in now and all(now.get(each) == then.get(each) for each in ("uid", "generation"))
 
     def create_child(
-        self, key: Key, spec: VolumeBackupPolicySpec, volume_id: VolumeId, run: Run, server: Server | None = None
+        self,
+        key: Key,
+        spec: VolumeBackupPolicySpec,
+        volume_id: VolumeId,
+        run: Run,
+        server: Server | None = None,
+        in_set: BackupSet | None = None,
     ) -> None:
         """Creates the VolumeBackup of one volume for a run. Idempotent. Raises InvalidSpec if another object has its
         name (ChildNameTaken) or the API server rejects the template.
@@ -244,6 +251,8 @@ class PolicyObjects:
         body = {"source": {"volumeID": volume_id}, **spec.template.spec.dump()}
         if server is not None:
             body["server"] = server.dump()
+        if in_set is not None:
+            body["set"] = in_set.dump()
         self._create(VOLUME_BACKUP, key, name, others, labels, body)
 
     def _create(

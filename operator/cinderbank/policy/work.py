@@ -28,6 +28,7 @@ from cinderbank.policy.retention import (
 )
 from cinderbank.policy.schedule import Judged, Run, RunMemory, RunRules, ended, judge_runs, plan_run
 from cinderbank.policy.selection import Child, ChildState, Claimed, Pattern, Selection, protectable, select, within
+from cinderbank.policy.sets import divide, sets_of
 from cinderbank.policy.status import (
     Outcome,
     PolicyState,
@@ -186,12 +187,15 @@ class PolicyReconciler:
             return Outcome(memory, next_at)
         plan = plan_run(memory.run, chosen, tick.children)
         made, refused = 0, list[CinderbankError]()
-        for volume_id in plan.create:
+        divided = divide(chosen, selection.servers, has_hooks=bool(tick.spec.template.spec.hooks))
+        sets = sets_of(tick.key.name, memory.run.at, divided, frozenset(plan.left_out))
+        missing = frozenset(plan.create)
+        for volume_id in (each for each in sets if each in missing):
             if made == BATCH:
                 break
             try:
                 server = self._server_of(tick, selection, volume_id, memory.run)
-                self.objects.create_child(tick.key, tick.spec, volume_id, memory.run, server)
+                self.objects.create_child(tick.key, tick.spec, volume_id, memory.run, server, sets[volume_id])
                 made += 1
             except (InvalidSpec, Forbidden) as error:
                 refused.append(error)

@@ -1,0 +1,387 @@
+"""Decides how the members of a set take their snapshots together, between the hooks. Plain backups never come here.
+
+Each member creates and deletes its own snapshot, and writes only its own status. The first member by name is the
+leader: its `status.set.stage` tells the others what to do.
+
+| stage of the leader | the leader | the others |
+|---|---|---|
+| none, WaitingForQuota | waits until all have found their volumes, and until the quota is enough for all | wait |
+| Freezing | runs `before` of each hook | record who leads them |
+| Snapshotting | takes its snapshot, waits for the others, and records whose snapshots are available (`taken`) | take theirs |
+| Thawing | runs `after` of each hook; each container says whether it was still frozen | wait |
+| WaitingForRun | waits for the snapshots of the other sets of the policy's run | wait |
+| Done | continues like any backup, at the queue | copy the result, and continue |
+
+So a snapshot is consistent only by the order of events, never by a clock: it was requested after the freeze, it was
+available before the thaw was requested, and that request found every container frozen. A leader that fails or is
+deleted leads to the end before it cleans up. A member that comes too late begins again with a new leader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from typing import Any
+
+from cinderbank.backup.sets import (
+    Answer,
+    Hook,
+    Hooks,
+    Member,
+    OnError,
+    Problem,
+    SetFacts,
+    SetMemory,
+    Sets,
+    Stage,
+    Target,
+)
+from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
+from cinderbank.errors import Permanent, ResourceFailed
+from cinderbank.facts import Condition
+from cinderbank.runs.failure import poll_seconds
+from cinderbank.runs.record import known
+from cinderbank.runs.rules import guarded
+from cinderbank.runs.steps import Effect, Step, TickContext, Wait
+
+MISSING_MEMBER = timedelta(minutes=2)
+"""How long a set waits for a member that does not exist, or that cannot begin."""
+SILENT_LEADER = timedelta(minutes=10)
+"""How long after the leader's deadline the others give it up."""
+SLOW_ANSWER = timedelta(seconds=30)
+"""Added to the time limits of a hook, which the container itself enforces."""
+SHARE_OF_FREEZE = 0.8
+"""The leader thaws after this share of maxFreeze, so that one slow snapshot does not spoil the others."""
+ASK_SECONDS = 0.25
+WOKEN_SECONDS = 30.0
+"""The wait of a member that is woken when another one moves on."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SetContext(TickContext):
+    """What the tick of a member works with."""
+
+    sets: Sets
+    hooks: Hooks
+
+
+def observe_set(o: BackupObserved, context: TickContext) -> BackupObserved:
+    """Adds the facts of the set, unless this member's part in it is over."""
+    assert isinstance(context, SetContext)
+    state = o.memory.set
+    if state is not None and state.stage is Stage.DONE and not _is_ending(o):
+        problem = problem_of(o.request, o.memory)
+        if problem is None or not problem.fatal:
+            return o
+    facts = SetFacts(context.sets.members(), at_once=context.sets.at_once)
+    o = replace(o, set=facts)
+    if state is not None and state.stage is Stage.WAITING_FOR_RUN:
+        facts = replace(facts, run_is_snapshotting=context.sets.run_is_snapshotting())
+    if (state is None or not state.leader) and not _is_ending(o) and _gather(o) is None:
+        facts = replace(facts, ahead=context.sets.ahead())
+        if not _is_behind(facts):
+            # The quota is read last, so a snapshot that another set takes just now counts at least once.
+            facts = replace(facts, quota=context.cinder.quota_left())
+    return replace(o, set=facts)
+
+
+def is_snapshotting(o: BackupObserved) -> bool:
+    """True while the leader of this member waits for snapshots."""
+    leader = _leader(o)
+    return leader is not None and leader.stage is Stage.SNAPSHOTTING and o.now <= known(leader.set).deadline
+
+
+def _leader(o: BackupObserved) -> Member | None:
+    leader = None if o.memory.set is None else o.memory.set.leader
+    return next((each for each in known(o.set).members if each.leads and each.backup_id == leader), None)
+
+
+def set_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved], Step]) -> Step | None:
+    """The next step of a member. None only if it is ending. Raises why it fails."""
+    state = o.memory.set
+
+    def snapshot() -> Step | None:
+        if _is_ending(o) or o.memory.snapshot_taken_at is not None or not is_snapshotting(o):
+            return None
+        step = snapshot_step(o)
+        return None if isinstance(step, CreateVolume) else step
+
+    if state is not None and state.leader == o.memory.backup_id and (step := guarded(o) or _lead(o, state, snapshot)):
+        return step
+    if _is_ending(o):
+        return None
+    if state is None or not state.leader:
+        return _gather(o) or _begin(o)
+    if state.stage is Stage.DONE:
+        problem = known(problem_of(o.request, o.memory))
+        raise ResourceFailed(problem.message, reason=problem.reason)
+    return guarded(o) or _follow(o, state, snapshot)
+
+
+# Before there is a leader.
+
+
+def _gather(o: BackupObserved) -> Step | None:
+    """None if this member leads, and need not wait for others."""
+    members, size = known(o.set).members, known(o.request.set).size
+    for each in members:
+        if each.set is not None and o.memory.backup_id in each.set.members:
+            return MoveOn(SetMemory(Stage.FOLLOWING, each.set.deadline, each.backup_id))
+    new = _without_leader(o)
+    waited, limit = o.now - known(o.memory.started_at), o.request.timeouts.snapshot
+    is_slow = any(not each.backup_id and each.is_active for each in new)
+    is_missing = len(members) < size or any(not each.backup_id for each in new)
+    if (is_slow and waited < limit) or (is_missing and waited < MISSING_MEMBER):
+        return _wait(f"waiting until all {size} VolumeBackups of the set exist and have found their volumes")
+    first = min((each for each in new if each.backup_id), key=lambda each: (each.is_stuck, each.name))
+    return None if first.name == o.identity.name else _wait_for(first)
+
+
+def _without_leader(o: BackupObserved) -> list[Member]:
+    members = known(o.set).members
+    led = {backup_id for each in members if each.set is not None for backup_id in each.set.members}
+    return [
+        each
+        for each in members
+        if each.name == o.identity.name or not (each.is_ending or each.leader or each.backup_id in led)
+    ]
+
+
+def _begin(o: BackupObserved) -> Step:
+    facts, limit = known(o.set), o.request.timeouts.snapshot
+    members = [each for each in _without_leader(o) if each.backup_id]
+    state = SetMemory(Stage.FREEZING, o.now, known(o.memory.backup_id), tuple(each.backup_id for each in members))
+    lack = "an older set waits for quota" if _is_behind(facts) else _lack_of_quota(facts, members)
+    if lack is None:
+        return FindPods(state)
+    deadline = known(o.memory.started_at) + limit
+    will_be_freed = any(not each.is_stuck for each in facts.ahead)
+    if not will_be_freed and (not _must_hold(o.request) or o.now > deadline):
+        problem = Problem("SetExceedsQuota", f"{lack}. Free some quota or ask for more", _must_hold(o.request))
+        return MoveOn(replace(state, stage=Stage.DONE, problem=problem))
+    if o.memory.set is None:
+        return MoveOn(SetMemory(Stage.WAITING_FOR_QUOTA, deadline))
+    return Wait(WOKEN_SECONDS * (10 if _is_behind(facts) else 1), "WaitingForQuota", lack)
+
+
+def _is_behind(facts: SetFacts) -> bool:
+    return any(each.stage is Stage.WAITING_FOR_QUOTA and each.is_active for each in facts.ahead)
+
+
+def _lack_of_quota(facts: SetFacts, members: Sequence[Member]) -> str | None:
+    """Snapshots must leave room for the temporary volumes. Otherwise no backup could end and free its snapshot."""
+    if facts.quota is None:
+        return None
+    everyone = [*members, *(each for each in facts.ahead if each.is_active)]
+    wanted = [each.size_gib for each in everyone if not each.has_snapshot]
+    gib = sum(wanted) + sum(sorted(each.size_gib for each in everyone)[-facts.at_once :])
+    for unit, needed, left in (("snapshots", len(wanted), facts.quota.snapshots), ("GiB", gib, facts.quota.gib)):
+        if left is not None and needed > left:
+            return f"taking the snapshots together needs quota for {needed} {unit}, and the project has {left} left"
+    return None
+
+
+# The leader.
+
+
+def _lead(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step | None:
+    members = [each for each in known(o.set).members if each.backup_id in state.members]
+    members = [each for each in members if each.leader in ("", state.leader)]
+    has_own = o.memory.snapshot_taken_at is not None  # since this tick, perhaps
+    members = [replace(each, has_snapshot=has_own) if each.backup_id == state.leader else each for each in members]
+    is_late, is_unwanted = o.now > state.deadline, all(each.is_ending for each in members)
+    match state.stage:
+        case Stage.FREEZING:
+            return (
+                MoveOn(_thawing(o, state))
+                if is_unwanted
+                else Freeze(ASK_SECONDS, "Freezing", "running `before` of the hooks")
+            )
+        case Stage.SNAPSHOTTING:
+            awaited = [each.name for each in members if each.is_active and not each.has_snapshot]
+            if awaited and not is_late:
+                step = snapshot() or _wait(f"waiting for the snapshot of VolumeBackup {awaited[0]}")
+                seconds = (state.deadline - o.now).total_seconds()
+                return replace(step, seconds=min(step.seconds, seconds)) if isinstance(step, Wait) else step
+            taken = tuple(each.backup_id for each in members if each.has_snapshot)
+            together = len(taken) >= max(known(o.request.set).size, len(state.members))
+            return MoveOn(_thawing(o, replace(state, taken=taken, together=together)))
+        case Stage.THAWING:
+            return Thaw(ASK_SECONDS, "Thawing", "running `after` of the hooks")
+        case Stage.WAITING_FOR_RUN:
+            if known(o.set).run_is_snapshotting and not is_late and not _is_ending(o):
+                seconds = poll_seconds((o.now - known(o.memory.started_at)).total_seconds())
+                return _wait("waiting for the other snapshots of the policy's run", max(1.0, seconds))
+            return MoveOn(replace(state, stage=Stage.DONE, deadline=o.now))
+    is_needed = any(each.is_active and each.stage is not Stage.DONE for each in members)
+    if o.identity.deleting and is_needed and o.now < state.deadline + MISSING_MEMBER:
+        return _wait("waiting until the other members of the set have read its result")
+    return None
+
+
+def _freezing(o: BackupObserved, state: SetMemory) -> SetMemory:
+    """The state in which the next hook runs, or what follows the last one."""
+    hooks = known(o.request.set).hooks
+    if state.problem is not None and state.problem.fatal:
+        begun = {each.name for each in hooks[: state.hooks_done]}
+        return _thawing(o, replace(state, targets=tuple(each for each in state.targets if each.hook in begun)))
+    if state.hooks_done < len(hooks):
+        hook = hooks[state.hooks_done]  # it may have to wait for the freeze of another set
+        return replace(state, deadline=o.now + hook.timeout + hook.max_freeze + SLOW_ANSWER)
+    limit = min([o.request.timeouts.snapshot, *(each.max_freeze * SHARE_OF_FREEZE for each in hooks)])
+    return replace(state, stage=Stage.SNAPSHOTTING, deadline=o.now + limit)
+
+
+def _thawing(o: BackupObserved, state: SetMemory) -> SetMemory:
+    if not state.targets:
+        return replace(state, stage=Stage.WAITING_FOR_RUN, deadline=o.now + o.request.timeouts.snapshot)
+    # `before` may have to end, and `after` is tried three times.
+    limit = sum((4 * each.timeout for each in known(o.request.set).hooks), SLOW_ANSWER)
+    return replace(state, stage=Stage.THAWING, deadline=o.now + limit)
+
+
+# The other members.
+
+
+def _follow(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step:
+    leader = _leader(o)
+    led = None if leader is None else leader.set
+    if led is not None and led.stage is Stage.DONE:
+        taken = tuple(each for each in led.taken if each == o.memory.backup_id)
+        return MoveOn(replace(state, stage=Stage.DONE, taken=taken, together=led.together, problem=led.problem))
+    if leader is None or led is None or leader.is_finished or o.now > led.deadline + SILENT_LEADER:
+        problem = Problem(
+            "SetInterrupted", "the VolumeBackup that led the set is gone or cannot work", _must_hold(o.request)
+        )
+        return MoveOn(replace(state, stage=Stage.DONE, problem=problem))
+    return snapshot() or _wait_for(leader)
+
+
+def _wait_for(leader: Member) -> Wait:
+    if leader.stage is Stage.WAITING_FOR_QUOTA:  # thousands may wait
+        return Wait(10 * WOKEN_SECONDS, "WaitingForQuota", f"the set waits for quota; see VolumeBackup {leader.name}")
+    return _wait(f"waiting for VolumeBackup {leader.name}, which leads the set")
+
+
+def _wait(message: str, seconds: float = WOKEN_SECONDS) -> Wait:
+    return Wait(seconds, "WaitingForSet", message)
+
+
+def _is_ending(o: BackupObserved) -> bool:
+    return o.memory.outcome is not None or o.request.cancel or o.identity.deleting
+
+
+def _must_hold(request: BackupRequest) -> bool:
+    """True if a backup that is not consistent has to fail."""
+    return any(each.on_error is OnError.FAIL for each in known(request.set).hooks)
+
+
+# The steps. A back-off of the leader's own backup must not delay a thaw, so only FindPods is an Effect.
+
+
+@dataclass(frozen=True, slots=True)
+class MoveOn(Step):
+    """Remember the next stage."""
+
+    state: SetMemory
+
+    def perform(self, o: BackupObserved, context: SetContext, memory: BackupMemory) -> BackupMemory:
+        memory = replace(memory, set=self.state)
+        if self.state.stage is Stage.DONE and (problem := problem_of(o.request, memory)):
+            context.records.event(problem.reason, problem.message, warning=True)
+        return memory
+
+
+@dataclass(frozen=True, slots=True)
+class FindPods(Effect):
+    """Become the leader. The containers are in the status before anything runs in them."""
+
+    state: SetMemory
+
+    def perform(self, o: BackupObserved, context: SetContext, memory: BackupMemory) -> BackupMemory:
+        state = self.state
+        for hook in known(o.request.set).hooks:
+            try:
+                state = replace(state, targets=(*state.targets, *context.hooks.targets(hook)))
+            except Permanent as error:
+                state = _with_problem(state, hook, Problem(error.reason, error.message))
+        return replace(memory, set=_freezing(o, state))
+
+
+@dataclass(frozen=True, slots=True)
+class Freeze(Wait):
+    """Ask the containers of the next hook to freeze, until all have answered."""
+
+    def perform(self, o: Any, context: Any, memory: Any) -> Any:
+        state = memory.set
+        hook = o.request.set.hooks[state.hooks_done]
+        state, pending = _ask(o, state, hook, context.hooks.freeze)
+        if not pending or (state.problem is not None and state.problem.fatal):
+            state = _freezing(o, replace(state, hooks_done=state.hooks_done + 1))
+        return replace(memory, set=state)
+
+
+@dataclass(frozen=True, slots=True)
+class Thaw(Wait):
+    """Ask the containers to thaw, the last hook first. One that cannot be reached does not delay the others."""
+
+    def perform(self, o: Any, context: Any, memory: Any) -> Any:
+        state = memory.set
+        for hook in reversed(o.request.set.hooks):
+            state, pending = _ask(o, state, hook, context.hooks.thaw)
+            state = replace(state, targets=tuple(t for t in state.targets if t.hook != hook.name or t in pending))
+            if any(each.problem is None for each in pending.values()):
+                break
+        return replace(memory, set=state if state.targets else _thawing(o, state))
+
+
+def _ask(
+    o: BackupObserved, state: SetMemory, hook: Hook, request: Callable[[str, Hook, Sequence[Target]], Sequence[Answer]]
+) -> tuple[SetMemory, dict[Target, Answer]]:
+    """Returns the state with the problems of the answers, and the containers that have to be asked again."""
+    targets, pending = [each for each in state.targets if each.hook == hook.name], {}
+    for target, answer in zip(targets, request(state.leader, hook, targets), strict=True):
+        if not answer.is_over and o.now <= state.deadline:
+            pending[target] = answer
+        elif answer.problem is not None or not answer.is_over:
+            problem = answer.problem or Problem("HookTimeout", "its command did not end; check the application now")
+            state = _with_problem(state, hook, problem, f" in Pod {target.pod}, container {target.container}")
+    return state, pending
+
+
+def _with_problem(state: SetMemory, hook: Hook, problem: Problem, where: str = "") -> SetMemory:
+    """The first problem gives the reason. Later ones are added, because one may say that something is still frozen."""
+    new = Problem(problem.reason, f'hook "{hook.name}"{where}: {problem.message}', hook.on_error is OnError.FAIL)
+    if (old := state.problem) is not None:
+        message = old.message if new.message in old.message else f"{old.message}. Also {new.message}"
+        new = Problem(old.reason, message, old.fatal or new.fatal)
+    return replace(state, problem=new)
+
+
+def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condition, ...]:
+    """Together for a backup with spec.set, and Consistent for one with hooks."""
+    asked, state = known(request.set), memory.set
+    if state is None or state.stage is not Stage.DONE:
+        together = consistent = Condition("", "Unknown", "Pending", "the snapshots of the set are not complete")
+    else:
+        problem = problem_of(request, memory)
+        consistent = Condition("", "True", "HooksHeld", "the snapshot was taken between `before` and `after`")
+        together = Condition("", "False", "SetIncomplete", "another member of the set was missing, failed or too late")
+        if problem is not None:
+            together = consistent = Condition("", "False", problem.reason, problem.message)
+        if state.together:
+            together = Condition("", "True", "TakenTogether", "all snapshots were taken before any data moved")
+    wanted = (("Together", together, asked.name), ("Consistent", consistent, asked.hooks))
+    return tuple(replace(condition, type=name) for name, condition, applies in wanted if applies)
+
+
+def problem_of(request: BackupRequest, memory: BackupMemory) -> Problem | None:
+    """Why this member's snapshot is not as requested. Only for the stage Done."""
+    state = known(memory.set)
+    if memory.backup_id in state.taken or (
+        state.problem is not None and (state.problem.fatal or not _must_hold(request))
+    ):
+        return state.problem
+    message = "the snapshot was not available within spec.timeouts.snapshot, or within 80 % of a hook's maxFreeze"
+    return Problem("SnapshotTooLate", message, _must_hold(request))

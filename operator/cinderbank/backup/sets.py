@@ -1,0 +1,187 @@
+"""The data of sets and hooks: what a backup asks for, what it remembers, and what it sees of the other members.
+
+A set is several backups that take their snapshots together. A backup with hooks and without spec.set is a set of one.
+`set_rules.py` decides on the steps.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import StrEnum
+from typing import Protocol
+
+from cinderbank.facts import QuotaLeft
+
+MOST_MEMBERS = 64
+"""Each member needs three requests or more to Cinder while the application is frozen."""
+MOST_HOOKS = 8
+MOST_PODS = 16
+"""For each hook."""
+
+SET_TAG = "cinderbank.io/set"
+TOGETHER_TAG = "cinderbank.io/together"
+CONSISTENT_TAG = "cinderbank.io/consistent"
+
+
+class OnError(StrEnum):
+    FAIL = "Fail"
+    CONTINUE = "Continue"
+
+
+@dataclass(frozen=True, slots=True)
+class Hook:
+    name: str
+    labels: Mapping[str, str]
+    container: str
+    """Empty for the first container that the Pod allows."""
+    before: str
+    after: str
+    ready_line: str
+    timeout: timedelta
+    max_freeze: timedelta
+    on_error: OnError
+
+
+@dataclass(frozen=True, slots=True)
+class SetRequest:
+    name: str
+    """Empty without spec.set."""
+    size: int
+    hooks: tuple[Hook, ...]
+
+
+class Stage(StrEnum):
+    WAITING_FOR_QUOTA = "WaitingForQuota"
+    FREEZING = "Freezing"
+    SNAPSHOTTING = "Snapshotting"
+    THAWING = "Thawing"
+    WAITING_FOR_RUN = "WaitingForRun"
+    FOLLOWING = "Following"
+    DONE = "Done"
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """A container in which a hook runs."""
+
+    hook: str
+    pod: str
+    container: str
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    reason: str
+    message: str
+    fatal: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class SetMemory:
+    """status.set. `SetStatus` in api.py describes the fields."""
+
+    stage: Stage
+    deadline: datetime
+    leader: str = ""
+    members: tuple[str, ...] = ()
+    taken: tuple[str, ...] = ()
+    targets: tuple[Target, ...] = ()
+    hooks_done: int = 0
+    together: bool = False
+    problem: Problem | None = None
+
+
+def tags_of(request: SetRequest, state: SetMemory, backup_id: str) -> dict[str, str]:
+    """What the bank stores about the snapshot of a member."""
+    tags = {SET_TAG: request.name, TOGETHER_TAG: str(state.together).lower()} if request.name else {}
+    if request.hooks:
+        tags[CONSISTENT_TAG] = str(backup_id in state.taken and state.problem is None).lower()
+    return tags
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """A backup of a set, as its status shows it. It may be out of date."""
+
+    name: str
+    backup_id: str = ""
+    """Empty until its volume is found."""
+    size_gib: int = 0
+    has_snapshot: bool = False
+    """True once its snapshot was seen `available`."""
+    is_ending: bool = False
+    is_finished: bool = False
+    is_stuck: bool = False
+    """True if it has an error that will not pass soon."""
+    set: SetMemory | None = None
+
+    @property
+    def is_active(self) -> bool:
+        """True if it is worth waiting for."""
+        return not self.is_ending and not self.is_stuck
+
+    @property
+    def stage(self) -> Stage | None:
+        return None if self.set is None else self.set.stage
+
+    @property
+    def leader(self) -> str:
+        return "" if self.set is None else self.set.leader
+
+    @property
+    def leads(self) -> bool:
+        return bool(self.backup_id) and self.leader == self.backup_id
+
+
+@dataclass(frozen=True, slots=True)
+class SetFacts:
+    """What a member observes of its set. Only the leader observes more than `members`, and only when it needs it."""
+
+    members: Sequence[Member]
+    """Sorted by name."""
+    ahead: Sequence[Member] = ()
+    quota: QuotaLeft | None = None
+    at_once: int = 1
+    run_is_snapshotting: bool = False
+
+
+class Sets(Protocol):
+    """The set of ONE backup, and the other sets of its namespace and credentials. No method sends a request."""
+
+    @property
+    def at_once(self) -> int:
+        """How many backups have a temporary volume at the same time."""
+
+    def members(self) -> Sequence[Member]:
+        """The members of this set, including this backup, sorted by name."""
+
+    def ahead(self) -> Sequence[Member]:
+        """The unfinished members of other sets that get quota first: those sets have begun, or are older."""
+
+    def run_is_snapshotting(self) -> bool:
+        """True if another set of the same run of a policy is about to take snapshots."""
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """The state of a hook in one container."""
+
+    is_over: bool
+    """False if the request has to be repeated. `problem` then says why the container did not answer."""
+    problem: Problem | None = None
+
+
+class Hooks(Protocol):
+    """Runs hooks in the Pods of one namespace. `token` identifies one freeze. A command runs once for each token,
+    however often it is requested."""
+
+    def targets(self, hook: Hook) -> Sequence[Target]:
+        """Where the hook has to run. Raises Permanent if it cannot or may not run, and Retryable."""
+
+    def freeze(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
+        """Starts `before`. From then on the container MUST run `after` by itself, at the latest after `max_freeze`."""
+
+    def thaw(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
+        """Starts `after`. An answer that is over MUST have a problem unless the freeze lasted until this request."""

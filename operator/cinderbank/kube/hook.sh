@@ -1,0 +1,166 @@
+# Runs one hook in a container of the application. kube/hooks.py starts it as
+#
+#     sh -c 'eval "$0"' THIS_TEXT freeze|thaw FOLDER TOKEN HOOK TIMEOUT MAX_FREEZE BEFORE AFTER READY_LINE
+#
+# `freeze` starts a watchdog process, which runs BEFORE, waits for `thaw` or for MAX_FREEZE seconds, and runs AFTER.
+# Requests can be repeated. Each prints the state within two seconds: busy, running, frozen, or "ended [PROBLEM]".
+request=$1
+shift
+all=$1/cinderbank-hook token=$2 timeout=$4 max_freeze=$5 before=$6 after=$7 ready_line=$8
+here=$all.$token.$3
+
+# Uptime, because the date may be changed.
+clock() { read -r now _ </proc/uptime; now=${now%.*}; }
+pause() { sleep 0.1 2>/dev/null || sleep 1; }
+has() { [ -e "$here/$1" ]; }
+problem() { echo "$*" >"$here/problem"; }
+
+# within SECONDS COMMAND...: true as soon as the command is.
+within() {
+    clock
+    limit=$((now + $1))
+    shift
+    until "$@"; do
+        clock
+        [ "$now" -le "$limit" ] || return 1
+        pause
+    done
+}
+
+# alive PID: also sets $parent and $started.
+alive() {
+    read -r stat 2>/dev/null <"/proc/$1/stat" || return 1
+    set -- ${stat##*) }
+    parent=$2 started=${20}
+    [ "$1" != Z ]
+}
+
+# stop PID: children first, so that their parent reaps them. PostgreSQL as PID 1 restarts if it reaps a killed process.
+stop() {
+    for _ in 1 2 3; do
+        for path in /proc/[0-9]*; do
+            if alive "${path#/proc/}" && [ "$parent" = "$1" ]; then stop "${path#/proc/}"; fi
+        done
+        alive "$1" || return 0
+    done
+    # A killed fsfreeze still finishes its system call. AFTER must come later.
+    if kill -9 "$1"; then while alive "$1"; do pause; done; fi
+    pause
+}
+
+has_exited() { ! alive "$child"; }
+is_ready() { grep -qxF -e "$ready_line" "$here/output"; }
+is_ready_or_has_exited() { is_ready || has_exited; }
+
+# finish before|after SECONDS: waits for the command. If it fails, $failure says how.
+finish() {
+    if within "$2" has_exited; then
+        wait "$child" && return
+        failure="$1-exit $?"
+    else
+        stop "$child"
+        failure=$1-timeout
+    fi
+    return 1
+}
+
+hold() {
+    true >"$here/frozen"
+    within "$max_freeze" has thaw || problem expired
+}
+
+run_before() {
+    sh -ec "$before" &
+    child=$!
+    if finish before "$timeout"; then hold; else problem "$failure"; fi
+}
+
+# Only the watchdog writes to the command's input, so the session also ends if the watchdog is killed.
+run_session() {
+    mkfifo "$here/input"
+    sh -ec "$before" >"$here/output" <"$here/input" &
+    child=$!
+    exec 3>"$here/input"
+    within "$timeout" is_ready_or_has_exited
+    if is_ready; then hold; else problem not-ready; fi
+    if has frozen && has_exited; then problem released; fi
+    exec 3>&-
+    if has frozen; then seconds=$timeout; else seconds=1; fi
+    finish before "$seconds" || problem "$failure"
+}
+
+run_after() {
+    for _ in 1 2 3; do
+        sh -ec "$after" &
+        child=$!
+        finish after "$timeout" && return
+        sleep 1
+    done
+    problem "$failure"
+}
+
+detach() {
+    $(command -v setsid) sh -c 'eval "$0"' "$0" "$@" </dev/null >/dev/null 2>>"$here/log" &
+    alive $! && echo "$! $started" >"$here/watchdog"
+}
+
+is_watched() {
+    read -r pid since 2>/dev/null <"$here/watchdog" && alive "$pid" && [ "$started" = "$since" ]
+}
+
+# The AFTER of another set would end our freeze. This also deletes the folders of an hour ago.
+is_busy() {
+    for other in "$all".*; do
+        case $other in "$all.$token".*) continue ;; esac
+        read -r over 2>/dev/null <"$other/over" || continue
+        if [ "$now" -gt $((over + 3600)) ]; then rm -rf "$other"; fi
+        if [ "$now" -le "$over" ] && [ ! -e "$other/ended" ]; then return 0; fi
+    done
+    return 1
+}
+
+is_frozen() { has frozen && ! has thaw && ! has problem; }
+is_settled() { has ended || is_frozen; }
+
+case $request in
+watch | recover)
+    if [ "$request" = recover ]; then problem lost; elif [ "$ready_line" ]; then run_session; else run_before; fi
+    run_after
+    true >"$here/ended"
+    exit 0
+    ;;
+esac
+
+if mkdir -m 755 "$here" 2>/dev/null; then
+    clock
+    echo $((now + max_freeze + 5 * timeout + 15)) >"$here/over" || { rm -r "$here"; echo ended no-folder; exit 0; }
+    (umask 077; true >"$here/log"; true >"$here/output")
+    if [ "$request" = thaw ]; then
+        # A freeze request that arrives later finds the folder, and does nothing.
+        problem lost
+        true >"$here/ended"
+    elif is_busy; then
+        rm -r "$here"
+        echo busy
+        exit 0
+    else
+        detach watch "$@"
+    fi
+elif [ ! -d "$here" ]; then
+    echo ended no-folder
+    exit 0
+elif ! is_watched && ! has ended; then
+    true >"$here/thaw"
+    detach recover "$@"
+fi
+if [ "$request" = thaw ]; then true >"$here/thaw"; fi
+within 1 is_settled
+if has ended; then
+    found=
+    if has problem; then read -r found <"$here/problem" || found=no-folder; fi
+    echo ended $found
+elif is_frozen; then
+    echo frozen
+else
+    echo running
+fi

@@ -1,0 +1,121 @@
+"""Runs hooks in Pods (`Hooks` in backup/sets.py). `hook.sh` is the part that runs in the container.
+
+Whoever may create a VolumeBackup chooses the commands. So two others must agree: the namespace gives the operator the
+right pods/exec, and the Pod names its containers in an annotation. The output of a command may contain secrets, and
+stays in the container.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import cache
+from importlib.resources import files
+from itertools import islice
+from urllib.parse import quote
+
+from cinderbank.backup.sets import MOST_PODS, Answer, Hook, Problem, Target
+from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, SourceGone
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.inventory import Raw
+from cinderbank.kube.kinds import namespace_path
+
+ANNOTATION = "cinderbank.io/hook-containers"
+FOLDER = "/dev/shm"  # noqa: S108
+"""It is writable also with a read-only root file system, cannot be frozen, and outlives a restart of the container."""
+NO_RIGHT = "the operator may not run hooks in this namespace. To allow it: kubectl apply -n {} -f deploy/hooks.yaml"
+
+_LOG = "; its errors are in {log} in the container"
+_FROZEN = ". The application may still be frozen: check it now"
+PROBLEMS = {
+    "before-exit": Problem("HookFailed", "`before` exited with {code}" + _LOG),
+    "before-timeout": Problem("HookTimeout", "`before` took longer than its timeout ({timeout})" + _LOG),
+    "not-ready": Problem("HookFailed", "`before` did not print its readyLine within {timeout}" + _LOG),
+    "released": Problem("HookFailed", "`before` ended too early. With readyLine it must run until its input is closed"),
+    "after-exit": Problem("ThawFailed", "`after` exited with {code}" + _LOG + _FROZEN),
+    "after-timeout": Problem("ThawFailed", "`after` took longer than its timeout ({timeout})" + _LOG + _FROZEN),
+    "expired": Problem(
+        "FreezeExpired", "it thawed by itself after maxFreeze ({max_freeze}), before the operator asked"
+    ),
+    "lost": Problem("HookInterrupted", "the Pod, the container or the hook's process ended during the freeze"),
+    "no-folder": Problem("HookFailed", f"{FOLDER} is full or not writable in the container"),
+}
+"""By the word that hook.sh prints."""
+_ENDED = re.compile(f"ended ({'|'.join(PROBLEMS)}) ?([0-9]{{0,3}})")
+
+
+@dataclass(frozen=True, slots=True)
+class PodHooks:
+    api: KubeApi
+    namespace: str
+
+    def targets(self, hook: Hook) -> Sequence[Target]:
+        labels = ",".join(f"{key}={value}" for key, value in sorted(hook.labels.items()))
+        listed = self.api.list_all(f"{namespace_path(self.namespace)}/pods", labels)
+        try:
+            pods = list(islice((pod for pod in listed if pod["status"].get("phase") == "Running"), MOST_PODS + 1))
+        except Forbidden as error:
+            raise Forbidden(NO_RIGHT.format(self.namespace), reason="HookNotAllowed") from error
+        if not 1 <= len(pods) <= MOST_PODS:
+            count = f"more than {MOST_PODS} running Pods have" if pods else "no running Pod has"
+            raise InvalidSpec(f"{count} the labels {labels}; check podSelector", reason="HookPodsMismatch")
+        return [Target(hook.name, pod["metadata"]["name"], _container(pod, hook.container)) for pod in pods]
+
+    def freeze(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
+        return self._ask_all("freeze", token, hook, targets)
+
+    def thaw(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
+        return self._ask_all("thaw", token, hook, targets)
+
+    def _ask_all(self, request: str, token: str, hook: Hook, targets: Sequence[Target]) -> list[Answer]:
+        with ThreadPoolExecutor(MOST_PODS, "hook") as pool:
+            return list(pool.map(lambda target: self._ask(request, token, hook, target), targets))
+
+    def _ask(self, request: str, token: str, hook: Hook, target: Target) -> Answer:
+        path = f"{namespace_path(self.namespace)}/pods/{quote(target.pod, safe='')}"
+        limits = (f"{each.total_seconds():.0f}" for each in (hook.timeout, hook.max_freeze))
+        arguments = request, FOLDER, token, hook.name, *limits, hook.before, hook.after, hook.ready_line
+        try:
+            pod = self.api.get(path)
+            if pod is None:
+                return Answer(True, PROBLEMS["lost"])
+            _container(pod, target.container)  # the target comes from a status, and the Pod may be another one by now
+            state = self.api.execute(path, target.container, ["sh", "-c", 'eval "$0"', _script(), *arguments]).strip()
+        except InvalidSpec as error:
+            return Answer(True, Problem(error.reason, error.message))
+        except Forbidden:
+            return Answer(True, Problem("HookNotAllowed", NO_RIGHT.format(self.namespace)))
+        except SourceGone:
+            return Answer(True, PROBLEMS["lost"])
+        except CinderbankError as error:
+            return Answer(False, Problem("HookUnreachable", error.message))
+        if found := _ENDED.fullmatch(state):
+            problem, log = PROBLEMS[found[1]], f"{FOLDER}/cinderbank-hook.{token}.{hook.name}/log"
+            message = problem.message.format(code=found[2], log=log, timeout=hook.timeout, max_freeze=hook.max_freeze)
+            return Answer(True, Problem(problem.reason, message))
+        if state == "busy":
+            return Answer(False, Problem("HookTimeout", "the hooks of another backup are running in this Pod"))
+        return Answer(state == ("frozen" if request == "freeze" else "ended"))
+
+
+def _container(pod: Raw, wanted: str) -> str:
+    """The container to use. Raises InvalidSpec (HookNotAllowed) unless the Pod allows hooks in it."""
+    metadata = pod["metadata"]
+    allowed: list[str] = (metadata.get("annotations") or {}).get(ANNOTATION, "").replace(",", " ").split()
+    name = wanted or next(iter(allowed), pod["spec"]["containers"][0]["name"])
+    if name not in allowed:
+        raise InvalidSpec(
+            f'Pod {metadata["name"]} does not allow hooks in its container "{name}". To allow them, add'
+            f' "{name}" to the Pod\'s annotation {ANNOTATION}',
+            reason="HookNotAllowed",
+        )
+    return name
+
+
+@cache
+def _script() -> str:
+    """hook.sh without comments and indentation. It is sent in a URL, whose length proxies limit."""
+    lines = (line.strip() for line in files("cinderbank.kube").joinpath("hook.sh").read_text().splitlines())
+    return "\n".join(line for line in lines if line and not line.startswith("#"))

@@ -1,0 +1,130 @@
+"""Which containers a hook may use, and the real kube/hook.sh with real processes on this machine."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cinderbank.backup.api import Hook
+from cinderbank.backup.sets import Answer, Problem, Target
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.hooks import FOLDER, PodHooks
+from tests.fakes.kube import FakeKube
+from tests.fakes.pods import add_pod
+from tests.stage.cloud import until
+
+SESSION = {"before": "echo before >>ran; echo locked; cat; echo released >>ran", "readyLine": "locked"}
+
+
+class Container(FakeKube):
+    def __init__(self, folder: Path) -> None:
+        super().__init__()
+        self.folder, self.pod, self.hooks = folder, add_pod(self, "db-0", "db"), PodHooks(self, "team")
+        (folder / "ran").touch()
+        self.define()
+
+    def define(self, **changes: Any) -> None:
+        usual = {"name": "db", "before": "echo before >>ran", "after": "echo after >>ran", "timeout": "2m"}
+        self.hook = Hook.read({**usual, "podSelector": {"matchLabels": {"app": "db"}}, **changes}, "hook").to_domain()
+
+    def execute(self, pod: str, container: str, command: Sequence[str]) -> str:
+        words = [str(self.folder) if each == FOLDER else each for each in command]
+        return subprocess.run(words, cwd=self.folder, capture_output=True, text=True, check=True).stdout
+
+    def ask(self, request: str, token: str = "A") -> Answer:
+        return getattr(self.hooks, request)(token, self.hook, [Target("db", "db-0", "db")])[0]
+
+    def result(self, request: str, token: str = "A") -> Problem | None:
+        until(lambda: self.ask(request, token).is_over, 120, request)
+        return self.ask(request, token).problem
+
+    def ran(self) -> list[str]:
+        return (self.folder / "ran").read_text().split()
+
+
+@pytest.fixture
+def container(tmp_path: Path) -> Iterator[Container]:
+    yield Container(tmp_path)
+    for each in tmp_path.glob("cinderbank-hook.*"):
+        (each / "thaw").touch()
+
+
+@pytest.mark.parametrize(("changes", "ran"), [({}, ["before", "after"]), (SESSION, ["before", "released", "after"])])
+def test_each_command_runs_once(container: Container, changes: Any, ran: list[str]) -> None:
+    container.define(**changes)
+    assert (container.result("freeze"), container.ran()) == (None, ["before"])
+    assert (container.result("thaw"), container.ran()) == (None, ran)
+
+
+def test_the_container_thaws_by_itself_and_says_so(container: Container) -> None:
+    container.define(maxFreeze="1s")
+    container.ask("freeze")
+    until(lambda: "after" in container.ran(), 120, "the thaw")
+    assert container.result("thaw").reason == "FreezeExpired"
+
+
+@pytest.mark.parametrize("changes", [{}, {"readyLine": "locked"}])
+def test_after_follows_a_failed_command_whose_output_stays_in_the_container(container: Container, changes: Any) -> None:
+    container.define(before="echo s3cret; echo s3cret >&2; (exit 7); echo not reached >>ran", **changes)
+    message = container.result("freeze").message
+    assert "exited with 7" in message and "s3cret" not in message
+    assert container.ran() == ["after"]
+
+
+@pytest.mark.nightly
+def test_a_slow_command_is_killed_with_its_children(container: Container) -> None:
+    container.define(before="sh -c 'echo $$ >pid; exec sleep 600' | cat; sleep 600", timeout="3s")
+    assert container.result("freeze").reason == "HookTimeout"
+    assert not Path("/proc", (container.folder / "pid").read_text().strip()).exists()
+    assert container.ran() == ["after"]
+
+
+@pytest.mark.nightly
+def test_after_is_tried_three_times(container: Container) -> None:
+    container.define(after="echo after >>ran; false")
+    container.result("freeze")
+    assert (container.result("thaw").reason, container.ran().count("after")) == ("ThawFailed", 3)
+
+
+def test_a_session_that_ends_early_held_nothing(container: Container) -> None:
+    container.define(before="echo $$ >pid; echo locked", readyLine="locked")
+    container.result("freeze")
+    until(lambda: not Path("/proc", (container.folder / "pid").read_text().strip()).exists(), 120, "its end")
+    assert "too early" in container.result("thaw").message
+
+
+def test_the_watchdog_is_killed(container: Container) -> None:
+    container.define(**SESSION)
+    container.result("freeze")
+    os.kill(int((container.folder / "cinderbank-hook.A.db/watchdog").read_text().split()[0]), signal.SIGKILL)
+    until(lambda: "released" in container.ran(), 120, "the end of the session")
+    assert (container.result("thaw").reason, container.ran()[-1]) == ("HookInterrupted", "after")
+
+
+def test_a_freeze_that_arrives_after_the_thaw_does_nothing(container: Container) -> None:
+    assert container.result("thaw").reason == container.result("freeze").reason == "HookInterrupted"
+    assert container.ran() == []
+
+
+def test_two_sets_never_freeze_a_pod_at_once(container: Container) -> None:
+    container.result("freeze")
+    assert not container.ask("freeze", "B").is_over
+    container.result("thaw")
+    assert (container.result("freeze", "B"), container.ran()) == (None, ["before", "after", "before"])
+
+
+def test_only_containers_that_the_pod_names_are_used(container: Container) -> None:
+    add_pod(container, "db-1", "db")["status"]["phase"] = "Pending"
+    add_pod(container, "web-0", "web")
+    assert container.hooks.targets(container.hook) == [Target("db", "db-0", "db")]
+    container.define(container="proxy")
+    with pytest.raises(InvalidSpec, match='does not allow hooks in its container "proxy"'):
+        container.hooks.targets(container.hook)
+    del container.pod["metadata"]["annotations"]
+    assert (container.result("freeze").reason, container.ran()) == ("HookNotAllowed", [])
