@@ -28,6 +28,8 @@ PARTS: dict[str, list[str]] = {
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],
     "shell": ["-m", "pytest", "-q", "--timeout=0", "tests/e2e/test_without_kubernetes.py"],
     "two-sites": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_two_sites.py"],
+    "sets": ["-m", "pytest", "-q", "--timeout=0", "tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"],
+    "hooks": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_hooks.py"],
     "in-cluster": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_in_cluster.py"],
 }
 NEEDS_RIG = {"shell", "two-sites", "in-cluster"}

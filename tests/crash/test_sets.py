@@ -136,7 +136,7 @@ class Shop(House):
                 self.clock.advance(0.5)
                 continue
             self._tick(key)
-            if not self.raw(key) or "completionTime" in self.raw(key).get("status", {}):
+            if not self.raw(key) or self.raw(key)["status"]["phase"] in ("Completed", "Failed"):
                 working.discard(key)
         return self
 
@@ -155,7 +155,7 @@ class Shop(House):
             self.watch.append((self.clock.now() + timedelta(seconds=self.watch_lag()), raw))
 
     def reasons(self, kind: str) -> list[str]:
-        return [condition(raw, kind).get("reason") for key in self.keys if (raw := self.raw(key))]
+        return [condition(raw, kind).get("reason", "") for key in self.keys if (raw := self.raw(key))]
 
     def creates(self) -> str:
         """s for each snapshot and v for each temporary volume, in their order."""

@@ -3,7 +3,7 @@
 #     sh -c 'eval "$0"' THIS_TEXT freeze|thaw FOLDER TOKEN HOOK TIMEOUT MAX_FREEZE BEFORE AFTER READY_LINE
 #
 # `freeze` starts a watchdog process, which runs BEFORE, waits for `thaw` or for MAX_FREEZE seconds, and runs AFTER.
-# Requests can be repeated. Each prints the state within two seconds: busy, running, frozen, or "ended [PROBLEM]".
+# Requests can be repeated. Each prints the state within two seconds: busy, running, frozen, or "ended [PROBLEM...]".
 request=$1
 shift
 all=$1/cinderbank-hook token=$2 timeout=$4 max_freeze=$5 before=$6 after=$7 ready_line=$8
@@ -96,7 +96,7 @@ run_after() {
         finish after "$timeout" && return
         sleep 1
     done
-    problem "$failure"
+    echo "$failure" >>"$here/problem"
 }
 
 detach() {
@@ -157,7 +157,7 @@ if [ "$request" = thaw ]; then true >"$here/thaw"; fi
 within 1 is_settled
 if has ended; then
     found=
-    if has problem; then read -r found <"$here/problem" || found=no-folder; fi
+    if has problem; then found=$(grep . "$here/problem") || found=no-folder; fi
     echo ended $found
 elif is_frozen; then
     echo frozen

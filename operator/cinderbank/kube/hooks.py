@@ -43,7 +43,7 @@ PROBLEMS = {
     "no-folder": Problem("HookFailed", f"{FOLDER} is full or not writable in the container"),
 }
 """By the word that hook.sh prints."""
-_ENDED = re.compile(f"ended ({'|'.join(PROBLEMS)}) ?([0-9]{{0,3}})")
+_PROBLEM = re.compile(f"({'|'.join(PROBLEMS)}) ?([0-9]{{0,3}})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,10 +91,11 @@ class PodHooks:
             return Answer(True, PROBLEMS["lost"])
         except CinderbankError as error:
             return Answer(False, Problem("HookUnreachable", error.message))
-        if found := _ENDED.fullmatch(state):
-            problem, log = PROBLEMS[found[1]], f"{FOLDER}/cinderbank-hook.{token}.{hook.name}/log"
-            message = problem.message.format(code=found[2], log=log, timeout=hook.timeout, max_freeze=hook.max_freeze)
-            return Answer(True, Problem(problem.reason, message))
+        if found := _PROBLEM.findall(state)[:2]:  # `after` may fail because `before` has
+            log = f"{FOLDER}/cinderbank-hook.{token}.{hook.name}/log"
+            values = {"log": log, "timeout": hook.timeout, "max_freeze": hook.max_freeze}
+            message = ". Then ".join(PROBLEMS[word].message.format(code=code, **values) for word, code in found)
+            return Answer(True, Problem(PROBLEMS[found[0][0]].reason, message))
         if state == "busy":
             return Answer(False, Problem("HookTimeout", "the hooks of another backup are running in this Pod"))
         return Answer(state == ("frozen" if request == "freeze" else "ended"))

@@ -92,6 +92,13 @@ def test_after_is_tried_three_times(container: Container) -> None:
     assert (container.result("thaw").reason, container.ran().count("after")) == ("ThawFailed", 3)
 
 
+@pytest.mark.nightly
+def test_a_failed_after_does_not_hide_why_before_failed(container: Container) -> None:
+    container.define(before="exit 7", after="exit 8")
+    problem = container.result("freeze")
+    assert problem.reason == "HookFailed" and "with 7" in problem.message and "with 8" in problem.message
+
+
 def test_a_session_that_ends_early_held_nothing(container: Container) -> None:
     container.define(before="echo $$ >pid; echo locked", readyLine="locked")
     container.result("freeze")

@@ -6,10 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from cinderbank.facts import VolumeId
 from cinderbank.policy.sets import divide, sets_of
 from tests.fakes.clock import START
 
-VOLUMES = [f"{number:08}-2222-4333-8444-555555555555" for number in range(10_000)]
+VOLUMES = [VolumeId(f"{number:08}-2222-4333-8444-555555555555") for number in range(10_000)]
 
 
 @pytest.mark.parametrize(
