@@ -124,6 +124,7 @@ def test_from_a_policy_to_backups_to_retention(api: KubeApi, namespace: Namespac
     assert condition(found, "Ready")["reason"] == "OnSchedule"
     first = operator.children()
     assert len(first) == 2
+    assert [each["spec"]["set"] for each in first] == [{"name": first[0]["metadata"]["name"], "size": 2}] * 2
     assert not any(each["metadata"].get("ownerReferences") for each in first)
     operator.end()
     operator.clock.advance(DAY_SECONDS)
