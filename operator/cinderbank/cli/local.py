@@ -25,6 +25,7 @@ from cinderbank.cli.bank_file import BankFile, open_bank
 from cinderbank.cli.cluster import say
 from cinderbank.cli.progress import Progress, report
 from cinderbank.cli.runs import agreed, backup_specs, restore_spec, restore_specs, selected
+from cinderbank.cli.servers import ServerRestore
 from cinderbank.errors import InvalidSpec, SourceGone, Unsupported
 from cinderbank.jobs.job import JobAccess
 from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE, Raw
@@ -33,6 +34,7 @@ from cinderbank.local.runs import Site, work
 from cinderbank.people.clouds import connected, read_cloud
 from cinderbank.people.cluster import new, title
 from cinderbank.people.plan import Planned
+from cinderbank.people.servers import members_in_bank
 from cinderbank.process import private_folder
 
 # A spec must name a BackupBank and a Secret. Nothing looks these up.
@@ -46,13 +48,15 @@ EARLIER_CLEAN_UP_SECONDS = 60.0
 
 def main(command: str, arguments: argparse.Namespace) -> int:
     """Runs one of the four commands, and returns its exit code."""
-    for option in ("claim", "to_claim", "server", "credentials", "namespace", "context", "kubeconfig"):
+    for option in ("claim", "to_claim", "credentials", "namespace", "context", "kubeconfig"):
         if vars(arguments).get(option):
             raise InvalidSpec(f"--{option.replace('_', '-')} needs a cluster, and cannot be used with a bank file")
     return {"backup": _backup, "restore": _restore, "wait": _wait, "cancel": _cancel}[command](arguments)
 
 
 def _backup(arguments: argparse.Namespace) -> int:
+    if arguments.server:
+        raise InvalidSpec("backup --server needs a cluster, which takes the snapshots together; or name the volumes")
     specs = backup_specs(arguments, BANK, CREDENTIALS)
     if not specs:
         raise InvalidSpec("name the volumes to back up; `cinderbank backup --help` has examples")
@@ -65,11 +69,17 @@ def _backup(arguments: argparse.Namespace) -> int:
 
 def _restore(arguments: argparse.Namespace) -> int:
     specs = restore_specs(arguments, BANK, CREDENTIALS)
-    if bool(specs) == arguments.all:
+    if bool(specs) == arguments.all and not arguments.server:
         raise InvalidSpec("name what to restore, or give --all; `cinderbank bank ls` lists the backups")
     with _opened(arguments) as (site, folder):
         if not arguments.dry_run:
             _clean_up_earlier(site, folder)
+        servers = None
+        if arguments.server:
+            servers = ServerRestore(
+                arguments, members_in_bank(site.bank), lambda: read_cloud(arguments.clouds, arguments.cloud)
+            )
+            specs = {label: restore_spec(arguments, each, CREDENTIALS) for label, each in servers.sources(BANK).items()}
         specs = specs or _all_volumes(site.bank, arguments)
         # A run that has begun keeps its backup, even if the bank has a newer one by now.
         begun = {label: run for label, spec in specs.items() if not arguments.dry_run and (run := folder.find(spec))}
@@ -77,7 +87,11 @@ def _restore(arguments: argparse.Namespace) -> int:
         plans, code = agreed(asked, lambda each: _plan(site, each), arguments) if asked else ([], OK)
         wanted = [(specs[label], run.raw) for label, run in begun.items()]
         wanted += [(specs[each.label], each.body) for each in plans]
-        return (_finish(site, folder, folder.begin(wanted), arguments) if wanted else OK) or code
+        if not wanted:
+            return code
+        runs = folder.begin(wanted)
+        code = _finish(site, folder, runs, arguments) or code
+        return code or (servers.finish([run.raw for run in runs]) if servers else OK)
 
 
 def _wait(arguments: argparse.Namespace) -> int:

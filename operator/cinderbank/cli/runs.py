@@ -69,6 +69,22 @@ CLOUD = (
 )
 LOCAL = (Option("--bank", metavar="FILE", help="the bank file, for work that began without Kubernetes"), *CLOUD)
 SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, CREDENTIALS, *CLUSTER, OUTPUT)
+_INSTEAD = "with --server: use this instead of what the server had"
+OF_SERVER = (
+    Option(
+        "--allow-incomplete", action="store_true", help="with --server: take the newest set, even if it lacks volumes"
+    ),
+    Option("--create-server", action="store_true", help="with --server: create the server, too"),
+    Option("--flavor", metavar="NAME", help=_INSTEAD),
+    Option("--image", metavar="NAME", help=_INSTEAD),
+    Option("--key-name", metavar="NAME", help=f"{_INSTEAD}; '' for none"),
+    Option("--network", action="append", metavar="NAME", help=f"{_INSTEAD}; '' for none; can be repeated"),
+    Option("--security-group", action="append", metavar="NAME", help=f"{_INSTEAD}; can be repeated"),
+)
+
+
+Finish = Callable[[Sequence[Raw]], int]
+"""Gets the objects when the command stops waiting for them. Returns an exit code."""
 
 
 def _is_local(arguments: argparse.Namespace) -> bool:
@@ -85,6 +101,7 @@ def _locally(name: str, arguments: argparse.Namespace) -> int:
 @options(
     Option("volumes", nargs="*", metavar="VOLUME", help="name or id of a Cinder volume"),
     _names("--claim", "back up the volume of this PersistentVolumeClaim"),
+    _names("--server", "back up all volumes of the Nova server with this name or id together"),
     pairs("--tag", "NAME=VALUE", "store this tag with the backups"),
     Option("--description", metavar="TEXT", help="store this text with the backups"),
     Option("--full", action="store_true", help="store all data again, not only what has changed"),
@@ -104,6 +121,11 @@ def backup(arguments: argparse.Namespace) -> int:
     bank = cluster.bank(arguments.bank)
     credentials = arguments.credentials or cluster.credentials(bank)
     specs = backup_specs(arguments, bank["metadata"]["name"], credentials)
+    if arguments.server:
+        from cinderbank.cli.servers import server_backups  # its SDK takes a second to load
+
+        for label, own in server_backups(arguments.server, cluster.cloud(credentials)).items():
+            specs[label] = own | backup_spec(arguments, own["source"], bank["metadata"]["name"], credentials)
     if not specs:
         raise InvalidSpec("name what to back up; `cinderbank backup --help` has examples")
     return start(cluster, [new(VOLUME_BACKUP, label, spec) for label, spec in specs.items()], arguments)
@@ -138,6 +160,7 @@ def _volume(name: str) -> Raw:
         help="name or id that the volume had; or one backup: its id, backup/NAME or point/NAME",
     ),
     _names("--claim", "restore this PersistentVolumeClaim, as a claim of the same name", "[NAMESPACE/]NAME"),
+    _names("--server", "restore all volumes of the server with this name or id, and wait (docs/servers.md)"),
     Option("--all", action="store_true", help="restore every volume of one site in the catalogue of the bank"),
     Option(
         "--as-of",
@@ -153,6 +176,7 @@ def _volume(name: str) -> Raw:
     Option("--type", help="volume type of the new volumes"),
     Option("--zone", help="availability zone of the new volumes"),
     Option("--size-gib", type=number(1, 1 << 24), metavar="GIB", help="size of the new volumes"),
+    *OF_SERVER,
     [
         Option("--dry-run", action="store_true", help="only show the plan"),
         Option("-y", "--yes", action="store_true", help="begin without asking"),
@@ -167,11 +191,14 @@ def restore(arguments: argparse.Namespace) -> int:
       cinderbank restore db --as-of "yesterday 18:00" --name db-old --wait
       cinderbank restore --all --site paris-1 --dry-run
     """
+    _check_server_options(arguments)
     if _is_local(arguments):
         return _locally("restore", arguments)
     cluster = cluster_of(arguments)
     bank = cluster.bank(arguments.bank)
     name, credentials = bank["metadata"]["name"], arguments.credentials or cluster.credentials(bank)
+    if arguments.server:
+        return _restore_servers(cluster, bank, credentials, arguments)
     specs = restore_specs(arguments, name, credentials, cluster.namespace)
     if arguments.all:
         if specs:
@@ -183,6 +210,34 @@ def restore(arguments: argparse.Namespace) -> int:
         raise InvalidSpec("name what to restore; `cinderbank get points` lists the backups")
     plans, code = agreed(specs, partial(plan, cluster), arguments)
     return (start(cluster, [each.body for each in plans], arguments) if plans else OK) or code
+
+
+def _check_server_options(arguments: argparse.Namespace) -> None:
+    """Raises InvalidSpec for options of `restore` that do not go together."""
+
+    def given(*options: str) -> list[str]:
+        return [each for each in options if vars(arguments)[each[2:].replace("-", "_")]]
+
+    if arguments.server:
+        if arguments.volumes or given("--claim", "--all", "--to-claim"):
+            raise InvalidSpec("--server cannot be combined with volumes, --claim, --to-claim or --all")
+        if any(field.endswith("drill") for field, _ in arguments.set):
+            raise InvalidSpec("--server cannot be combined with a drill; name the volumes instead")
+    elif useless := given(*(each.names[0] for each in OF_SERVER)):
+        raise InvalidSpec(f"{useless[0]} needs --server")
+
+
+def _restore_servers(cluster: Cluster, bank: Raw, credentials: Raw, arguments: argparse.Namespace) -> int:
+    from cinderbank.cli.servers import ServerRestore  # its SDK takes a second to load
+    from cinderbank.people.servers import members_in_cluster
+
+    name, catalog = bank["metadata"]["name"], at(bank, "status.catalog") or {}
+    if not catalog.get("lastSyncTime") or any(map(catalog.get, ("pending", "leftOut", "unreadable", "reason"))):
+        say(f"Warning: the catalogue lacks some backups; {command(arguments, 'describe', title(bank))} shows why.")
+    servers = ServerRestore(arguments, members_in_cluster(cluster, name), partial(cluster.cloud, credentials))
+    specs = {label: restore_spec(arguments, source, credentials) for label, source in servers.sources(name).items()}
+    plans, code = agreed(specs, partial(plan, cluster), arguments)
+    return start(cluster, [each.body for each in plans], arguments, servers.finish) if plans else code
 
 
 def agreed(
@@ -301,7 +356,10 @@ def retry(arguments: argparse.Namespace) -> int:
         if not has_failed(raw):
             phase = at(raw, "status.phase")
             raise InvalidSpec(f"{title(raw)} is {phase}; only a Failed or Canceled object can be repeated")
-        spec = with_fields(raw["kind"], merged(raw["spec"], {"cancel": None}), arguments.set)
+        # A later snapshot must not complete the set of a server.
+        spec = with_fields(
+            raw["kind"], merged(raw["spec"], {"cancel": None, "server": None, "set": None}), arguments.set
+        )
         bodies.append(new(raw["kind"], at(raw, "metadata.generateName") or at(raw, "metadata.name"), spec))
     return start(cluster, bodies, arguments)
 
@@ -329,8 +387,8 @@ def _named_runs(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
     return found
 
 
-def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace) -> int:
-    """Creates the objects, and follows them with --wait. Returns the exit code."""
+def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace, finish: Finish | None = None) -> int:
+    """Creates the objects, and follows them with --wait or `finish`. Returns the exit code."""
     created: list[Raw] = []
     try:
         created.extend(map(cluster.create, bodies))
@@ -338,8 +396,8 @@ def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace
         if created:
             say(f"Only these were created, and they continue: {' '.join(map(title, created))}")
         raise
-    if arguments.wait or arguments.timeout:
-        return _follow(cluster, created, arguments, is_stalled)
+    if arguments.wait or arguments.timeout or finish:
+        return _follow(cluster, created, arguments, is_stalled, finish)
     if arguments.output == "json":
         print_json({"items": created})
     else:
@@ -349,7 +407,11 @@ def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace
 
 
 def _follow(
-    cluster: Cluster, objects: list[Raw], arguments: argparse.Namespace, gives_up: Callable[[Raw], bool]
+    cluster: Cluster,
+    objects: list[Raw],
+    arguments: argparse.Namespace,
+    gives_up: Callable[[Raw], bool],
+    finish: Finish | None = None,
 ) -> int:
     progress, states = Progress(), cluster.follow(objects)
     deadline = time.monotonic() + (arguments.timeout or float("inf"))
@@ -363,11 +425,15 @@ def _follow(
     except KeyboardInterrupt:
         say("")
         _say_how_to_follow(objects, arguments)
+        if finish:
+            finish(objects)
         return INTERRUPTED
     code = report(objects, arguments.output)
     print_labeled((("Next:", next_step(raw, arguments)) for raw in objects if gives_up(raw)), sys.stderr)
     if running:
         _say_how_to_follow(running, arguments)
+    if finish:
+        code = finish(objects) or code
     return TRY_AGAIN if running else code
 
 

@@ -95,6 +95,9 @@ class Cloud:
     def nova(self, method: str, path: str, *answers: Answer | Reset | Silence) -> None:
         self._scripts[method, f"/compute/v2.1{path}"].extend(answers)
 
+    def neutron(self, method: str, path: str, *answers: Answer | Reset | Silence) -> None:
+        self._scripts[method, f"/network/v2.0{path}"].extend(answers)
+
     def asked(self, method: str, ending: str) -> list[Request]:
         return [it for it in self.requests if it.method == method and it.path.endswith(ending)]
 
@@ -145,6 +148,7 @@ class Cloud:
             "image": "/image",
             "key-manager": "/key-manager",
             "compute": "/compute/v2.1",
+            "network": "/network",
         }
         token: dict[str, Any] = {
             "methods": ["password"],

@@ -1,0 +1,157 @@
+"""What `--server` adds to `cinderbank backup` and `cinderbank restore`."""
+
+from __future__ import annotations
+
+import argparse
+import secrets
+import sys
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+
+from cinderbank.backup.sets import MOST_MEMBERS
+from cinderbank.cli.bank import OK
+from cinderbank.cli.cluster import FAILED, print_labeled, say
+from cinderbank.errors import CinderbankError, InvalidSpec, OutcomeUnknown, SourceGone, Unavailable
+from cinderbank.facts import BackupSelector, ServerFacts
+from cinderbank.jobs.job import JobCloud
+from cinderbank.kube.inventory import Raw
+from cinderbank.openstack.new_server import NewServer, ServerCreator
+from cinderbank.openstack.nova import OpenStackNova
+from cinderbank.people.advice import is_ready
+from cinderbank.people.clouds import connected
+from cinderbank.people.cluster import POLL_SECONDS, at, title
+from cinderbank.people.servers import Member, ServerSet, choose
+from cinderbank.policy.selection import run_label
+
+BUILD_SECONDS = 1800.0
+
+
+def server_backups(names: Sequence[str], cloud: JobCloud) -> dict[str, Raw]:
+    """Returns source, server and set of a VolumeBackup for each volume of these servers. They form one set.
+
+    Raises SourceGone, InvalidSpec, and what Nova raises.
+    """
+    set_id = f"{run_label(datetime.now(UTC))}-{secrets.token_hex(4)}"
+    with connected(cloud) as connection:
+        nova = OpenStackNova(connection)
+        known = nova.servers()
+        servers = [nova.describe(_named(known, name), set_id) for name in names]
+    for server in servers:
+        if not server.volumes:
+            raise InvalidSpec(f"server {server.name!r} has no Cinder volume, and only those can be backed up")
+        if server.image:
+            say(f"Warning: the root disk of {server.name} is not a volume, and is not backed up.")
+    volumes = {each.volume_id: server for server in servers for each in server.volumes}
+    if len(volumes) > MOST_MEMBERS:
+        raise InvalidSpec(f"--server: these are {len(volumes)} volumes, and a set has at most {MOST_MEMBERS}")
+    together = {"name": set_id, "size": len(volumes)}
+    return {
+        f"{server.name} {number}": {"source": {"volumeID": volume_id}, "server": server.dump(), "set": together}
+        for number, (volume_id, server) in enumerate(volumes.items(), 1)
+    }
+
+
+def _named(servers: Sequence[ServerFacts], name: str) -> ServerFacts:
+    found = [each for each in servers if name == each.name or name.lower() == each.id]
+    if not found:
+        raise SourceGone(f"the project has no server {name!r}; `openstack server list` shows its servers")
+    if len(found) > 1:
+        raise InvalidSpec(f"several servers are called {name!r}; give an id: {', '.join(each.id for each in found)}")
+    return found[0]
+
+
+class ServerRestore:
+    """The servers of one `restore` command. Only --create-server calls `cloud`."""
+
+    def __init__(self, arguments: argparse.Namespace, members: Sequence[Member], cloud: Callable[[], JobCloud]) -> None:
+        """Chooses and shows the sets. Raises SourceGone, InvalidSpec, also if a server could not be created."""
+        self._arguments, self._cloud = arguments, cloud
+        wanted = BackupSelector(site=arguments.site, tags=dict(arguments.tag), as_of=arguments.as_of)
+        self._sets: list[ServerSet] = []
+        for name in arguments.server:
+            found, warnings = choose(members, name, wanted, incomplete=arguments.allow_incomplete)
+            if found not in self._sets:
+                self._sets.append(found)
+                _show(found, warnings)
+        if arguments.create_server:
+            with connected(cloud()) as connection:
+                for found in self._sets:
+                    ServerCreator(connection).resolve(self._new(found))
+
+    def sources(self, bank: str) -> dict[str, Raw]:
+        """Returns the spec.source of each VolumeRestore."""
+        return {
+            each.backup_id: {"bank": {"bankRef": {"name": bank}, "backupID": each.backup_id, "site": each.site}}
+            for found in self._sets
+            for each in found.members
+        }
+
+    def finish(self, restores: Sequence[Raw]) -> int:
+        """Creates each server whose volumes are restored, or prints the command for it. Returns the exit code."""
+        by_backup, code = {at(raw, "spec.source.bank.backupID"): raw for raw in restores}, OK
+        for found in self._sets:
+            own, server = [by_backup[each.backup_id] for each in found.members], self._new(found)
+            volume_ids = [at(raw, "status.volumeID") if is_ready(raw) else f"VOLUME-OF-{title(raw)}" for raw in own]
+            if not all(map(is_ready, own)):
+                say(f"Once all its volumes are restored, this creates server {server.name}:")
+                code = FAILED
+            elif not self._arguments.create_server:
+                say(f"This creates server {server.name}:")
+            elif self._create(server, volume_ids):
+                continue
+            else:
+                say(
+                    "The volumes are restored. When they are available and the problem is solved, this creates the server:"
+                )
+                code = FAILED
+            say(f"  {server.command(volume_ids)}")
+        return code
+
+    def _new(self, found: ServerSet) -> NewServer:
+        """FLAVOR and IMAGE stand for what is not known."""
+        given, old = self._arguments, found.server
+        networks = [name for name in given.network or [each.network for each in old.ports] if name]
+        return NewServer(
+            name=old.name,
+            flavor=given.flavor or (old.flavor.name if old.flavor else "FLAVOR"),
+            image=given.image or old.image or ("" if found.has_boot_volume else "IMAGE"),
+            networks=networks,
+            security_groups=[name for name in given.security_group or old.security_groups if name and networks],
+            key_name=(old.key_name or "") if given.key_name is None else given.key_name,
+        )
+
+    def _create(self, server: NewServer, volume_ids: Sequence[str]) -> bool:
+        """Returns True once the server is active."""
+        try:
+            with connected(self._cloud()) as connection:
+                creator = ServerCreator(connection)
+                server_id, status = creator.create(server, volume_ids), "BUILD"
+                say(f"Nova is building server {server.name} with the id {server_id}.")
+                deadline = time.monotonic() + BUILD_SECONDS
+                while status == "BUILD" and time.monotonic() < deadline:
+                    time.sleep(POLL_SECONDS)
+                    with suppress(Unavailable):
+                        status = creator.status(server_id)
+        except CinderbankError as error:
+            say(error.message + "; `openstack server list` shows whether it exists" * isinstance(error, OutcomeUnknown))
+            return False
+        say(f"Server {server.name} is {status}.")
+        return status == "ACTIVE"
+
+
+def _show(found: ServerSet, warnings: Sequence[str]) -> None:
+    server = found.server
+    say(f"Server {server.name} ({server.id}) as it was at {found.site}, {found.snapshot_at:%Y-%m-%d %H:%M:%S}Z:")
+    flavor = server.flavor and f"{server.flavor.name} ({server.flavor.vcpus} vCPUs, {server.flavor.ram_mib} MiB)"
+    lines = [
+        ("Flavor:", flavor),
+        ("Zone:", server.availability_zone),
+        ("Key pair:", server.key_name),
+        ("Groups:", ", ".join(server.security_groups)),
+        *(("Port:", " ".join((each.network, each.mac_address, *each.addresses))) for each in server.ports),
+        *(("Boot volume:" if each.boot else "Volume:", f"{each.volume_id} {each.device}") for each in server.volumes),
+        *(("Warning:", text) for text in warnings),
+    ]
+    print_labeled(lines, sys.stderr)

@@ -1,0 +1,98 @@
+"""Tests which set `restore --server` chooses, and what it says about the server."""
+
+from __future__ import annotations
+
+import shlex
+from argparse import Namespace
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from cinderbank.backup.server import AttachedVolume, Flavor, Port, Server
+from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
+from cinderbank.cli.servers import ServerRestore
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.facts import BackupSelector
+from cinderbank.people.servers import Member, choose
+from tests.fakes.clock import START
+
+ROOT, DATA = AttachedVolume(volume_id="root", boot=True), AttachedVolume(volume_id="data", device="/dev/vdb")
+
+
+def run(day: int, backed_up: str = "data root", **changes: Any) -> list[Member]:
+    """The backups of one day. Their snapshots are a second apart."""
+    server = Server(**{"id": "s1", "name": "db", "set_id": f"day-{day}", "volumes": (ROOT, DATA)} | changes)
+    return [
+        Member("a", f"{each}-{day}", each, START + timedelta(day, second), {TOGETHER_TAG: "true"}, server)
+        for second, each in enumerate(backed_up.split())
+    ]
+
+
+def chosen(members: list[Member], name: str = "db", *, incomplete: bool = False, **wanted: Any) -> tuple[str, str]:
+    found, warnings = choose(members, name, BackupSelector(**wanted), incomplete=incomplete)
+    return " ".join(each.backup_id for each in found.members), " ".join(warnings)
+
+
+def test_the_newest_set_in_the_order_of_its_devices() -> None:
+    assert chosen(run(2) + run(1)) == ("root-2 data-2", "")
+
+
+def test_a_time_between_two_snapshots_does_not_mix_sets() -> None:
+    assert chosen(run(1) + run(2), as_of=START + timedelta(2)) == ("root-1 data-1", "")
+
+
+@pytest.mark.parametrize("data", [[], [replace(run(2)[0], damaged=True)], [replace(run(2)[0], site="b")]])
+def test_an_incomplete_set_is_only_taken_on_request(data: list[Member]) -> None:
+    newest = run(2, "root") + data
+    with pytest.raises(InvalidSpec, match="no good backup of data /dev/vdb; --allow-incomplete"):
+        chosen(newest, site="a")
+    backups, warning = chosen(run(1) + newest, site="a")
+    assert backups == "root-1 data-1" and "not its newest set" in warning
+    backups, warning = chosen(run(1) + newest, site="a", incomplete=True)
+    assert backups == "root-2" and "INCOMPLETE" in warning
+
+
+def test_a_set_is_complete_without_an_excluded_volume() -> None:
+    [root] = run(1, "root")
+    assert chosen([replace(root, server=root.server.excluding({"data"}))]) == ("root-1", "its policy excluded /dev/vdb")
+
+
+def test_a_multi_attach_volume_completes_both_servers() -> None:
+    assert chosen(run(1, "root") + run(1, "data", id="s2", name="other", volumes=(DATA,)))[0] == "root-1 data-1"
+
+
+def test_a_name_must_mean_one_server() -> None:
+    members = run(1) + run(2, id="s2")
+    with pytest.raises(InvalidSpec, match="s1 at a, s2 at a"):
+        chosen(members)
+    with pytest.raises(SourceGone, match="that does: db"):
+        chosen(members, "web")
+    assert chosen(members, "s1")[0] == "root-1 data-1"
+
+
+def test_doubts_about_consistency_are_warnings() -> None:
+    _, warning = chosen([replace(each, tags={CONSISTENT_TAG: "false"}) for each in run(1)])
+    assert "not taken together" in warning and "a hook failed" in warning
+
+
+def test_the_command_is_printed_while_volumes_are_missing(capsys: pytest.CaptureFixture[str]) -> None:
+    name = "--x'; $(reboot)"
+    members = run(1, name=name, flavor=Flavor(name="a b"), ports=(Port(network="old"),), key_name="ops")
+    unset = dict.fromkeys(("site", "as_of", "allow_incomplete", "create_server", "flavor", "image", "security_group"))
+    arguments = Namespace(server=["s1"], tag=[], network=["new"], key_name="", **unset)
+    servers = ServerRestore(arguments, members, lambda: pytest.fail("it needs no cloud"))
+    restores = [
+        {"kind": "VolumeRestore", "metadata": {"name": label}, "spec": {"source": source}}
+        for label, source in servers.sources("main").items()
+    ]
+    assert servers.finish(restores) == 1
+    assert shlex.split(capsys.readouterr().err.splitlines()[-1])[4:] == [
+        "--flavor=a b",
+        "--volume=VOLUME-OF-restore/root-1",
+        "--block-device=uuid=VOLUME-OF-restore/data-1,source_type=volume,destination_type=volume",
+        "--network=new",
+        "--",
+        name,
+    ]

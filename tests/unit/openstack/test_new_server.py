@@ -1,0 +1,54 @@
+"""Tests the request that creates a server. The rig has no Neutron, so networks are tested only here."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from openstack.connection import Connection
+
+from cinderbank.errors import InvalidSpec
+from cinderbank.openstack.new_server import NewServer, ServerCreator
+from tests.unit.openstack.cloud import Answer, Cloud
+
+ID = "aaaaaaaa-1111-4222-8333-444444444444"
+SERVER = NewServer("db", "small", "", ["inner"], ["default"], "ops")
+
+
+@pytest.fixture
+def creator(cloud: Cloud, connect_to: Callable[..., Connection]) -> ServerCreator:
+    cloud.regions |= {"compute": ["One"], "network": ["One"]}
+    networks = [{"id": "n1", "name": "inner"}, {"id": "n2", "name": "twice"}, {"id": "n3", "name": "twice"}]
+    cloud.neutron("GET", "/networks", Answer(body={"networks": networks}))
+    cloud.neutron("GET", "/security-groups", Answer(body={"security_groups": [{"id": "g", "name": "default"}]}))
+    cloud.nova("GET", "/flavors", Answer(body={"flavors": [{"id": "2", "name": "small"}]}))
+    cloud.nova("GET", "/os-keypairs/ops", Answer(body={}))
+    cloud.nova("POST", "/servers", Answer(202, {"server": {"id": ID}}))
+    return ServerCreator(connect_to())
+
+
+def test_names_become_the_ids_of_this_cloud(cloud: Cloud, creator: ServerCreator) -> None:
+    assert creator.create(SERVER, ["root", "data"]) == ID
+    asked = cloud.asked("POST", "/servers")[0].json["server"]
+    assert [(it["uuid"], it["boot_index"]) for it in asked.pop("block_device_mapping_v2")] == [
+        ("root", 0),
+        ("data", -1),
+    ]
+    assert asked == {
+        "name": "db",
+        "flavorRef": "2",
+        "networks": [{"uuid": "n1"}],
+        "security_groups": [{"name": "g"}],
+        "key_name": "ops",
+    }
+
+
+@pytest.mark.parametrize(
+    ("change", "option"),
+    [({"flavor": "huge"}, "--flavor"), ({"networks": ["twice"]}, "--network"), ({"key_name": "x"}, "--key-name")],
+)
+def test_a_missing_or_ambiguous_part_names_its_option(creator: ServerCreator, change: Any, option: str) -> None:
+    with pytest.raises(InvalidSpec, match=option):
+        creator.resolve(replace(SERVER, **change))
