@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: eb85240f78ec419c
+    cinderbank.io/schema-hash: 8b8d99d8dd78d090
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -399,6 +399,16 @@ spec:
                             x-kubernetes-validations:
                             - message: must be the name of an entry below `clouds:` in clouds.yaml
                               rule: self.matches(r'^[^ ]+$')
+                          nodesCloudName:
+                            description: Name of a second entry in the same clouds.yaml, for the project
+                              of the cluster's nodes. Set it if the volumes are in another project and
+                              should be used as devices. The temporary or new volume is then moved there
+                              while it is attached.
+                            type: string
+                            maxLength: 253
+                            x-kubernetes-validations:
+                            - message: must be the name of an entry below `clouds:` in clouds.yaml
+                              rule: self.matches(r'^[^ ]+$')
                       bankRef:
                         description: The BackupBank that stores the backup.
                         type: object
@@ -439,6 +449,7 @@ spec:
                           clone: 1h
                           image: 6h
                           noProgress: 15m
+                          attach: 5m
                         properties:
                           snapshot:
                             description: For Cinder to take the snapshot.
@@ -481,6 +492,17 @@ spec:
                                 such as 15m or 1h30m
                               rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
                                 && duration(self) <= duration('720h')
+                          attach:
+                            description: For a Job with a device to start. After that, transport Auto
+                              continues through Glance.
+                            type: string
+                            default: 5m
+                            maxLength: 24
+                            x-kubernetes-validations:
+                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
+                                such as 15m or 1h30m
+                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
+                                && duration(self) <= duration('720h')
                       retryLimit:
                         description: How often a failed step is repeated before the phase becomes Failed.
                           Outages do not count.
@@ -500,25 +522,29 @@ spec:
                         - Auto
                         - Full
                       transport:
-                        description: Image format in which the volume goes through Glance. Vdi transfers
-                          only used data, Raw transfers everything. Auto uses Vdi, except for a volume
-                          that was nearly full or looked like a disk image in its last backup. It falls
-                          back to Raw if the cloud does not support Vdi.
+                        description: How the volume is read. Device attaches a copy of it to a Job. Raw
+                          and Vdi copy it into a Glance image of that format; Vdi has only used data.
+                          Glance chooses between these two. Auto uses Device where it can, else Glance;
+                          status.noDevice then says why.
                         type: string
                         default: Auto
                         enum:
                         - Auto
+                        - Device
+                        - Glance
                         - Raw
                         - Vdi
                       encryptedVolumes:
-                        description: What to do with a volume that Cinder encrypts. Refuse fails before
-                          anything is created. EscrowKey reads the volume's key from the key manager (Barbican)
-                          and stores it in the bank with the ciphertext, encrypted with the bank's own
-                          key. Anyone who has the bank's key can then restore the volume at any site.
-                          It needs a bank with encryption.
+                        description: What to do with a volume that Cinder encrypts. Reencrypt reads its
+                          plain text from a device, and encrypts it with the bank's key. EscrowKey copies
+                          the ciphertext through Glance, and stores the volume's key from the key manager
+                          (Barbican) with it, encrypted with the bank's key. Both need a bank with encryption,
+                          and anyone who has the bank's key can restore the volume at any site. Refuse
+                          fails before anything is created.
                         type: string
-                        default: Refuse
+                        default: Reencrypt
                         enum:
+                        - Reencrypt
                         - Refuse
                         - EscrowKey
                       tags:
@@ -737,8 +763,8 @@ spec:
                     maximum: 100
                     minimum: 1
                   volumeType:
-                    description: Volume type of the scratch volumes; must not be encrypted. Defaults to
-                      the type of the volume.
+                    description: Volume type of the scratch volumes; an encrypted one needs devices. Defaults
+                      to the type of the volume.
                     type: string
                     maxLength: 255
                     minLength: 1

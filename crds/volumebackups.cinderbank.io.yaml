@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 1e0d9afe5b0d1a39
+    cinderbank.io/schema-hash: b418ffd28b82214f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -65,7 +65,7 @@ spec:
       jsonPath: .metadata.creationTimestamp
     - name: Transport
       type: string
-      description: Raw or Vdi
+      description: Device, Raw or Vdi
       jsonPath: .status.transport
       priority: 1
     - name: Volume-ID
@@ -172,6 +172,15 @@ spec:
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   cloudName:
                     description: Name of the entry under `clouds:` in clouds.yaml, for example openstack.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of an entry below `clouds:` in clouds.yaml
+                      rule: self.matches(r'^[^ ]+$')
+                  nodesCloudName:
+                    description: Name of a second entry in the same clouds.yaml, for the project of the
+                      cluster's nodes. Set it if the volumes are in another project and should be used
+                      as devices. The temporary or new volume is then moved there while it is attached.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
@@ -346,6 +355,7 @@ spec:
                   clone: 1h
                   image: 6h
                   noProgress: 15m
+                  attach: 5m
                 properties:
                   snapshot:
                     description: For Cinder to take the snapshot.
@@ -388,6 +398,17 @@ spec:
                         as 15m or 1h30m
                       rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
                         duration(self) <= duration('720h')
+                  attach:
+                    description: For a Job with a device to start. After that, transport Auto continues
+                      through Glance.
+                    type: string
+                    default: 5m
+                    maxLength: 24
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
+                        as 15m or 1h30m
+                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
+                        duration(self) <= duration('720h')
               retryLimit:
                 description: How often a failed step is repeated before the phase becomes Failed. Outages
                   do not count.
@@ -406,24 +427,27 @@ spec:
                 - Auto
                 - Full
               transport:
-                description: Image format in which the volume goes through Glance. Vdi transfers only
-                  used data, Raw transfers everything. Auto uses Vdi, except for a volume that was nearly
-                  full or looked like a disk image in its last backup. It falls back to Raw if the cloud
-                  does not support Vdi.
+                description: How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi
+                  copy it into a Glance image of that format; Vdi has only used data. Glance chooses between
+                  these two. Auto uses Device where it can, else Glance; status.noDevice then says why.
                 type: string
                 default: Auto
                 enum:
                 - Auto
+                - Device
+                - Glance
                 - Raw
                 - Vdi
               encryptedVolumes:
-                description: What to do with a volume that Cinder encrypts. Refuse fails before anything
-                  is created. EscrowKey reads the volume's key from the key manager (Barbican) and stores
-                  it in the bank with the ciphertext, encrypted with the bank's own key. Anyone who has
-                  the bank's key can then restore the volume at any site. It needs a bank with encryption.
+                description: What to do with a volume that Cinder encrypts. Reencrypt reads its plain
+                  text from a device, and encrypts it with the bank's key. EscrowKey copies the ciphertext
+                  through Glance, and stores the volume's key from the key manager (Barbican) with it,
+                  encrypted with the bank's key. Both need a bank with encryption, and anyone who has
+                  the bank's key can restore the volume at any site. Refuse fails before anything is created.
                 type: string
-                default: Refuse
+                default: Reencrypt
                 enum:
+                - Reencrypt
                 - Refuse
                 - EscrowKey
               tags:
@@ -629,8 +653,9 @@ spec:
               phase:
                 description: Phase of the run. A backup goes through Pending, Snapshotting, Cloning, Imaging,
                   Transferring, Committing and CleaningUp. A restore goes through Pending, Transferring,
-                  CreatingVolume and CleaningUp; a drill also through Imaging and Comparing. Queued means
-                  that it waits for a free transfer slot. Both end in Completed, Failed or Canceled. After
+                  CreatingVolume and CleaningUp; a drill also through Imaging and Comparing. With a device
+                  there is no Imaging, and CreatingVolume comes before Transferring. Queued means that
+                  it waits for a free transfer slot. Both end in Completed, Failed or Canceled. After
                   that the phase only changes to Deleting.
                 type: string
                 enum:
@@ -818,8 +843,8 @@ spec:
                     description: True if Cinder encrypts the volume.
                     type: boolean
                   encryption:
-                    description: How the volume is encrypted. Set only if its key is stored in the bank
-                      with the backup.
+                    description: How the volume is encrypted. For a restore it is set only if the key
+                      is stored in the bank with the backup.
                     type: object
                     required:
                     - provider
@@ -946,13 +971,29 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'Image format in which the data goes through Glance: the one in spec.transport,
-                  or the one that Auto chose.'
+                description: 'Device, or the image format in which the data goes through Glance: as in
+                  spec.transport, or as Auto chose.'
                 type: string
                 enum:
+                - Device
                 - Raw
                 - Qcow2
                 - Vdi
+              noDevice:
+                description: Why the volume is not used as a device, although spec.transport allows that.
+                type: object
+                required:
+                - reason
+                - message
+                properties:
+                  reason:
+                    description: One stable CamelCase word, for example DriverMissing.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: What is missing, and what to do about it.
+                    type: string
+                    maxLength: 32768
               transportReason:
                 description: Why this transport was chosen, in one stable CamelCase word, for example
                   MostlyEmpty.

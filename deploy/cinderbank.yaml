@@ -2065,7 +2065,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: eb85240f78ec419c
+    cinderbank.io/schema-hash: 8b8d99d8dd78d090
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2456,6 +2456,16 @@ spec:
                             x-kubernetes-validations:
                             - message: must be the name of an entry below `clouds:` in clouds.yaml
                               rule: self.matches(r'^[^ ]+$')
+                          nodesCloudName:
+                            description: Name of a second entry in the same clouds.yaml, for the project
+                              of the cluster's nodes. Set it if the volumes are in another project and
+                              should be used as devices. The temporary or new volume is then moved there
+                              while it is attached.
+                            type: string
+                            maxLength: 253
+                            x-kubernetes-validations:
+                            - message: must be the name of an entry below `clouds:` in clouds.yaml
+                              rule: self.matches(r'^[^ ]+$')
                       bankRef:
                         description: The BackupBank that stores the backup.
                         type: object
@@ -2496,6 +2506,7 @@ spec:
                           clone: 1h
                           image: 6h
                           noProgress: 15m
+                          attach: 5m
                         properties:
                           snapshot:
                             description: For Cinder to take the snapshot.
@@ -2538,6 +2549,17 @@ spec:
                                 such as 15m or 1h30m
                               rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
                                 && duration(self) <= duration('720h')
+                          attach:
+                            description: For a Job with a device to start. After that, transport Auto
+                              continues through Glance.
+                            type: string
+                            default: 5m
+                            maxLength: 24
+                            x-kubernetes-validations:
+                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
+                                such as 15m or 1h30m
+                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
+                                && duration(self) <= duration('720h')
                       retryLimit:
                         description: How often a failed step is repeated before the phase becomes Failed.
                           Outages do not count.
@@ -2557,25 +2579,29 @@ spec:
                         - Auto
                         - Full
                       transport:
-                        description: Image format in which the volume goes through Glance. Vdi transfers
-                          only used data, Raw transfers everything. Auto uses Vdi, except for a volume
-                          that was nearly full or looked like a disk image in its last backup. It falls
-                          back to Raw if the cloud does not support Vdi.
+                        description: How the volume is read. Device attaches a copy of it to a Job. Raw
+                          and Vdi copy it into a Glance image of that format; Vdi has only used data.
+                          Glance chooses between these two. Auto uses Device where it can, else Glance;
+                          status.noDevice then says why.
                         type: string
                         default: Auto
                         enum:
                         - Auto
+                        - Device
+                        - Glance
                         - Raw
                         - Vdi
                       encryptedVolumes:
-                        description: What to do with a volume that Cinder encrypts. Refuse fails before
-                          anything is created. EscrowKey reads the volume's key from the key manager (Barbican)
-                          and stores it in the bank with the ciphertext, encrypted with the bank's own
-                          key. Anyone who has the bank's key can then restore the volume at any site.
-                          It needs a bank with encryption.
+                        description: What to do with a volume that Cinder encrypts. Reencrypt reads its
+                          plain text from a device, and encrypts it with the bank's key. EscrowKey copies
+                          the ciphertext through Glance, and stores the volume's key from the key manager
+                          (Barbican) with it, encrypted with the bank's key. Both need a bank with encryption,
+                          and anyone who has the bank's key can restore the volume at any site. Refuse
+                          fails before anything is created.
                         type: string
-                        default: Refuse
+                        default: Reencrypt
                         enum:
+                        - Reencrypt
                         - Refuse
                         - EscrowKey
                       tags:
@@ -2794,8 +2820,8 @@ spec:
                     maximum: 100
                     minimum: 1
                   volumeType:
-                    description: Volume type of the scratch volumes; must not be encrypted. Defaults to
-                      the type of the volume.
+                    description: Volume type of the scratch volumes; an encrypted one needs devices. Defaults
+                      to the type of the volume.
                     type: string
                     maxLength: 255
                     minLength: 1
@@ -3077,7 +3103,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 1e0d9afe5b0d1a39
+    cinderbank.io/schema-hash: b418ffd28b82214f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3134,7 +3160,7 @@ spec:
       jsonPath: .metadata.creationTimestamp
     - name: Transport
       type: string
-      description: Raw or Vdi
+      description: Device, Raw or Vdi
       jsonPath: .status.transport
       priority: 1
     - name: Volume-ID
@@ -3241,6 +3267,15 @@ spec:
                       rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                   cloudName:
                     description: Name of the entry under `clouds:` in clouds.yaml, for example openstack.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of an entry below `clouds:` in clouds.yaml
+                      rule: self.matches(r'^[^ ]+$')
+                  nodesCloudName:
+                    description: Name of a second entry in the same clouds.yaml, for the project of the
+                      cluster's nodes. Set it if the volumes are in another project and should be used
+                      as devices. The temporary or new volume is then moved there while it is attached.
                     type: string
                     maxLength: 253
                     x-kubernetes-validations:
@@ -3415,6 +3450,7 @@ spec:
                   clone: 1h
                   image: 6h
                   noProgress: 15m
+                  attach: 5m
                 properties:
                   snapshot:
                     description: For Cinder to take the snapshot.
@@ -3457,6 +3493,17 @@ spec:
                         as 15m or 1h30m
                       rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
                         duration(self) <= duration('720h')
+                  attach:
+                    description: For a Job with a device to start. After that, transport Auto continues
+                      through Glance.
+                    type: string
+                    default: 5m
+                    maxLength: 24
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
+                        as 15m or 1h30m
+                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
+                        duration(self) <= duration('720h')
               retryLimit:
                 description: How often a failed step is repeated before the phase becomes Failed. Outages
                   do not count.
@@ -3475,24 +3522,27 @@ spec:
                 - Auto
                 - Full
               transport:
-                description: Image format in which the volume goes through Glance. Vdi transfers only
-                  used data, Raw transfers everything. Auto uses Vdi, except for a volume that was nearly
-                  full or looked like a disk image in its last backup. It falls back to Raw if the cloud
-                  does not support Vdi.
+                description: How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi
+                  copy it into a Glance image of that format; Vdi has only used data. Glance chooses between
+                  these two. Auto uses Device where it can, else Glance; status.noDevice then says why.
                 type: string
                 default: Auto
                 enum:
                 - Auto
+                - Device
+                - Glance
                 - Raw
                 - Vdi
               encryptedVolumes:
-                description: What to do with a volume that Cinder encrypts. Refuse fails before anything
-                  is created. EscrowKey reads the volume's key from the key manager (Barbican) and stores
-                  it in the bank with the ciphertext, encrypted with the bank's own key. Anyone who has
-                  the bank's key can then restore the volume at any site. It needs a bank with encryption.
+                description: What to do with a volume that Cinder encrypts. Reencrypt reads its plain
+                  text from a device, and encrypts it with the bank's key. EscrowKey copies the ciphertext
+                  through Glance, and stores the volume's key from the key manager (Barbican) with it,
+                  encrypted with the bank's key. Both need a bank with encryption, and anyone who has
+                  the bank's key can restore the volume at any site. Refuse fails before anything is created.
                 type: string
-                default: Refuse
+                default: Reencrypt
                 enum:
+                - Reencrypt
                 - Refuse
                 - EscrowKey
               tags:
@@ -3698,8 +3748,9 @@ spec:
               phase:
                 description: Phase of the run. A backup goes through Pending, Snapshotting, Cloning, Imaging,
                   Transferring, Committing and CleaningUp. A restore goes through Pending, Transferring,
-                  CreatingVolume and CleaningUp; a drill also through Imaging and Comparing. Queued means
-                  that it waits for a free transfer slot. Both end in Completed, Failed or Canceled. After
+                  CreatingVolume and CleaningUp; a drill also through Imaging and Comparing. With a device
+                  there is no Imaging, and CreatingVolume comes before Transferring. Queued means that
+                  it waits for a free transfer slot. Both end in Completed, Failed or Canceled. After
                   that the phase only changes to Deleting.
                 type: string
                 enum:
@@ -3887,8 +3938,8 @@ spec:
                     description: True if Cinder encrypts the volume.
                     type: boolean
                   encryption:
-                    description: How the volume is encrypted. Set only if its key is stored in the bank
-                      with the backup.
+                    description: How the volume is encrypted. For a restore it is set only if the key
+                      is stored in the bank with the backup.
                     type: object
                     required:
                     - provider
@@ -4015,13 +4066,29 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'Image format in which the data goes through Glance: the one in spec.transport,
-                  or the one that Auto chose.'
+                description: 'Device, or the image format in which the data goes through Glance: as in
+                  spec.transport, or as Auto chose.'
                 type: string
                 enum:
+                - Device
                 - Raw
                 - Qcow2
                 - Vdi
+              noDevice:
+                description: Why the volume is not used as a device, although spec.transport allows that.
+                type: object
+                required:
+                - reason
+                - message
+                properties:
+                  reason:
+                    description: One stable CamelCase word, for example DriverMissing.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: What is missing, and what to do about it.
+                    type: string
+                    maxLength: 32768
               transportReason:
                 description: Why this transport was chosen, in one stable CamelCase word, for example
                   MostlyEmpty.
@@ -4306,7 +4373,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: fc28b19072d120e9
+    cinderbank.io/schema-hash: dab969bf1df264e5
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4368,7 +4435,7 @@ spec:
       jsonPath: .metadata.creationTimestamp
     - name: Transport
       type: string
-      description: Raw or Qcow2
+      description: Device, Raw or Qcow2
       jsonPath: .status.transport
       priority: 1
     - name: Backup-ID
@@ -4571,6 +4638,15 @@ spec:
                     x-kubernetes-validations:
                     - message: must be the name of an entry below `clouds:` in clouds.yaml
                       rule: self.matches(r'^[^ ]+$')
+                  nodesCloudName:
+                    description: Name of a second entry in the same clouds.yaml, for the project of the
+                      cluster's nodes. Set it if the volumes are in another project and should be used
+                      as devices. The temporary or new volume is then moved there while it is attached.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of an entry below `clouds:` in clouds.yaml
+                      rule: self.matches(r'^[^ ]+$')
               target:
                 description: Properties of the new volume.
                 type: object
@@ -4728,16 +4804,17 @@ spec:
                 - Detach
                 - Delete
               transport:
-                description: Image format in which the backup goes through Glance. Qcow2 transfers only
-                  used data, Raw transfers everything. Auto uses Qcow2, except for a nearly full backup,
-                  whose qcow2 image Cinder would refuse because of its size. It falls back to Raw if the
-                  cloud does not support qcow2. A backup whose content looks like a disk image (other
-                  than LUKS) is restored only with Qcow2. On back ends with block devices, such as Ceph,
-                  the result is exact; where volumes are files (NFS), it fails or has other bytes.
+                description: 'How the volume is written. Device attaches it to a Job. Raw and Qcow2 create
+                  it from a Glance image of that format; Qcow2 has only used data. Glance chooses between
+                  these two. Auto uses Device where it can, else Glance; status.noDevice then says why.
+                  A backup whose content looks like a disk image (other than LUKS) needs Device, or Qcow2
+                  and a back end such as Ceph: docs/transport.md.'
                 type: string
                 default: Auto
                 enum:
                 - Auto
+                - Device
+                - Glance
                 - Raw
                 - Qcow2
               salvage:
@@ -4757,6 +4834,7 @@ spec:
                   clone: 1h
                   image: 6h
                   noProgress: 15m
+                  attach: 5m
                 properties:
                   snapshot:
                     description: For Cinder to take the snapshot.
@@ -4793,6 +4871,17 @@ spec:
                     description: A transfer that makes no progress for this long is started again.
                     type: string
                     default: 15m
+                    maxLength: 24
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
+                        as 15m or 1h30m
+                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
+                        duration(self) <= duration('720h')
+                  attach:
+                    description: For a Job with a device to start. After that, transport Auto continues
+                      through Glance.
+                    type: string
+                    default: 5m
                     maxLength: 24
                     x-kubernetes-validations:
                     - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
@@ -4867,8 +4956,9 @@ spec:
               phase:
                 description: Phase of the run. A backup goes through Pending, Snapshotting, Cloning, Imaging,
                   Transferring, Committing and CleaningUp. A restore goes through Pending, Transferring,
-                  CreatingVolume and CleaningUp; a drill also through Imaging and Comparing. Queued means
-                  that it waits for a free transfer slot. Both end in Completed, Failed or Canceled. After
+                  CreatingVolume and CleaningUp; a drill also through Imaging and Comparing. With a device
+                  there is no Imaging, and CreatingVolume comes before Transferring. Queued means that
+                  it waits for a free transfer slot. Both end in Completed, Failed or Canceled. After
                   that the phase only changes to Deleting.
                 type: string
                 enum:
@@ -5056,8 +5146,8 @@ spec:
                     description: True if Cinder encrypts the volume.
                     type: boolean
                   encryption:
-                    description: How the volume is encrypted. Set only if its key is stored in the bank
-                      with the backup.
+                    description: How the volume is encrypted. For a restore it is set only if the key
+                      is stored in the bank with the backup.
                     type: object
                     required:
                     - provider
@@ -5184,13 +5274,29 @@ spec:
                 type: string
                 maxLength: 64
               transport:
-                description: 'Image format in which the data goes through Glance: the one in spec.transport,
-                  or the one that Auto chose.'
+                description: 'Device, or the image format in which the data goes through Glance: as in
+                  spec.transport, or as Auto chose.'
                 type: string
                 enum:
+                - Device
                 - Raw
                 - Qcow2
                 - Vdi
+              noDevice:
+                description: Why the volume is not used as a device, although spec.transport allows that.
+                type: object
+                required:
+                - reason
+                - message
+                properties:
+                  reason:
+                    description: One stable CamelCase word, for example DriverMissing.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: What is missing, and what to do about it.
+                    type: string
+                    maxLength: 32768
               transportReason:
                 description: Why this transport was chosen, in one stable CamelCase word, for example
                   MostlyEmpty.
@@ -5348,6 +5454,11 @@ spec:
                 type: string
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+              requiredEncryption:
+                description: How the new volume must be encrypted, if the backup has the plain text of
+                  an encrypted volume.
+                type: string
+                maxLength: 1024
               lost:
                 description: Data that is missing in the bank and was replaced by zeros. Only with spec.salvage.
                 type: object
@@ -5485,8 +5596,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesToMove:
-                    description: 'Bytes to transfer from the bank through Glance: only used data, or everything
-                      with Raw.'
+                    description: 'Bytes to transfer from the bank: only used data, or everything with
+                      Raw.'
                     type: integer
                     format: int64
                     minimum: 0

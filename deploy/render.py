@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Renders the chart into the files for `kubectl apply -f`: cinderbank.yaml and persistent-volumes.yaml.
+"""Renders the chart into the files for `kubectl apply -f`: cinderbank.yaml, and the optional rights beside it.
 
 `make manifest` runs it. Needs `helm`: the one that the variable HELM names, else the one on PATH.
 With --check nothing is written, and it exits with 1 when a file is not what the chart makes.
@@ -32,6 +32,10 @@ metadata:
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/warn: restricted
 """,
+    "devices.yaml": """\
+# Beside cinderbank.yaml, so that Jobs can read and write volumes as block devices (docs/transport.md).
+# Rendered from deploy/chart by `make manifest`. Do not edit.
+""",
     "persistent-volumes.yaml": """\
 # Beside cinderbank.yaml, for backups and restores of PersistentVolumeClaims (docs/kubernetes-volumes.md).
 # Rendered from deploy/chart by `make manifest`. Do not edit.
@@ -55,7 +59,7 @@ def objects(helm: str, name: str) -> str:
     """The CRDs come last, and as they are in crds/, so that `make crds` can write them without Helm."""
     only = f"templates/{name}"
     if (CHART / only).exists():
-        return rendered(helm, "--set", "persistentVolumes=true", "--show-only", only)
+        return rendered(helm, "--set", "persistentVolumes=true,devices.enabled=true", "--show-only", only)
     found = [OBJECT + each for each in rendered(helm).split(OBJECT)[1:] if not each.startswith("templates/crds.yaml")]
     return "".join([*found, *(path.read_text("utf-8") for path in sorted((DEPLOY.parent / "crds").iterdir()))])
 

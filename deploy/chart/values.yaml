@@ -33,6 +33,12 @@ jobs:
 # Rights to PersistentVolumes and Nodes, for backups and restores of PersistentVolumeClaims: docs/kubernetes-volumes.md.
 persistentVolumes: false
 
+# Jobs read and write volumes as block devices, through the Cinder CSI driver: docs/transport.md.
+# It needs CINDERBANK_CSI_AUTH_URLS in `settings`, and Kubernetes 1.30.
+devices:
+  enabled: false
+  group: 6                           # the group that owns the nodes' disks: stat -c %g /dev/vda
+
 # CustomResourceDefinitions, and the roles of users. False for a second operator in a cluster.
 # Uninstalling the chart leaves the CustomResourceDefinitions, and so all objects.
 crds: true

@@ -20,7 +20,8 @@ from cinderbank.errors import CinderbankError
 from cinderbank.jobs.job import CHECK, COLLECTION, TRANSFER, Kind
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.client import KubeApi, KubeSecrets, connect, is_in_pod, own_namespace
-from cinderbank.kube.context import Banks, Clouds, Context
+from cinderbank.kube.context import Banks, Clouds, Context, DeviceSettings
+from cinderbank.kube.devices import delete_device
 from cinderbank.kube.inventory import (
     BACKUP_BANK,
     BANK_CHECK,
@@ -277,6 +278,8 @@ class Operator:
         self._copies.forget(key)
         for jobs in self._jobs:
             jobs.forget(key)
+        if self._context.devices.are_enabled and key.kind in self._runs:
+            delete_device(self._context, key)  # it may have gone without its clean-up
 
     def _list(self, kind: str) -> Iterator[Raw]:
         for namespace in self._settings.namespaces or (None,):
@@ -318,6 +321,7 @@ class Operator:
             turns=Turns(transfer_slots, self._queue.wake),
             sets=SetIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
             csi_auth_urls=settings.csi_auth_urls,
+            devices=DeviceSettings(settings.devices and as_pods, own_namespace(), settings.cross_az_attach),
         )
 
     def _runner(self, api: KubeApi, kind: Kind, slots: int, as_pods: bool, spare_pods: int = 1) -> Runner:

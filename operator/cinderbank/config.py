@@ -81,6 +81,12 @@ class Settings(BaseModel):
     """Comma-separated Keystone URLs (`auth_url` in clouds.yaml) of the clouds whose volumes may become
     PersistentVolumes (spec.target.persistentVolumeClaim of a VolumeRestore). List those that this cluster's Cinder CSI
     driver uses. Empty: none is allowed. See docs/kubernetes-volumes.md."""
+    devices: bool = False
+    """`true`: Jobs read and write volumes as block devices where they can, which is faster than through Glance. It needs
+    Kubernetes Jobs, `CINDERBANK_CSI_AUTH_URLS` and the rights in deploy/devices.yaml. See docs/transport.md."""
+    cross_az_attach: bool = False
+    """`true`: a volume is used as a device even if no node is in its availability zone. Set it if Nova has
+    `cross_az_attach`, as in clouds whose zones for volumes are not those for servers."""
     denied_networks: tuple[IPv4Network | IPv6Network, ...] = ()
     """Comma-separated networks, such as `10.96.0.0/12`, in which no cloud and no S3 store may be. List what the operator
     can reach and its users should not. Link-local addresses and the metadata services of clouds are always denied. See

@@ -42,6 +42,10 @@ class VolumeEncryption:
     """Id of the secret that holds the key, in the key manager of the volume's own site. Another site does not know
     it."""
 
+    def __str__(self) -> str:
+        """What must be equal for two volumes to be encrypted in the same way. Backups store this text."""
+        return f"{self.provider}, {self.cipher}, {self.key_size_bits} bits"
+
 
 @dataclass(frozen=True, slots=True)
 class VolumeFacts:
@@ -61,7 +65,7 @@ class VolumeFacts:
     metadata: Mapping[str, str] = field(default_factory=dict)
     image_metadata: Mapping[str, str] = field(default_factory=dict)
     encryption: VolumeEncryption | None = None
-    """Set only for an encrypted volume whose key is stored with the backup."""
+    """Set only for an encrypted volume that is backed up, or whose key is stored with its backup."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +131,51 @@ class ServerFacts:
     volume_ids: tuple[VolumeId, ...] = ()
     """The attached volumes."""
     metadata: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeOffer:
+    """A Cinder volume transfer that is not accepted yet. Whoever has its key can take the volume."""
+
+    id: str
+    key: str = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Device:
+    """A volume that a job gets as a block device."""
+
+    volume_id: VolumeId
+    claim: str
+    """The PersistentVolumeClaim, in the operator's namespace."""
+    size_bytes: int
+    """The size of the volume in Cinder."""
+    encrypted: bool = False
+    """True if Cinder encrypts the volume. The device has the plain text."""
+    path: str = "/dev/cinderbank-volume"
+
+
+@dataclass(frozen=True, slots=True)
+class DeviceFacts:
+    """The claim and the PersistentVolume of a `Device`, as far as they exist."""
+
+    name: str
+    uids: Mapping[str, str]
+    """By kind, in lower case."""
+    volume_id: VolumeId
+    is_bound: bool
+    is_broken: bool
+    """True if they can never be used: one is missing, or is being deleted."""
+    is_deleted: bool
+    """True if all that exist are being deleted."""
+
+
+@dataclass(frozen=True, slots=True)
+class NoDevice:
+    """Why a volume is not attached as a device."""
+
+    reason: str
+    message: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,6 +297,8 @@ class JobRunning(Generic[Progress]):
     moved_at: datetime | None = None
     """For a transfer: when `bytes_processed` last grew, or the start time if it has not grown yet. None for other
     jobs."""
+    waiting: str = ""
+    """For a Kubernetes Job with a device: what its Pod waits for. Empty once it has started."""
 
 
 @dataclass(frozen=True, slots=True)

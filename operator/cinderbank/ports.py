@@ -17,6 +17,8 @@ from cinderbank.facts import (
     BackupSelector,
     BankFacts,
     ChunksFound,
+    Device,
+    DeviceFacts,
     ImageFacts,
     ImageId,
     JobAbsent,
@@ -33,6 +35,7 @@ from cinderbank.facts import (
     VolumeEncryption,
     VolumeFacts,
     VolumeId,
+    VolumeOffer,
     VolumeTypeFacts,
 )
 
@@ -100,9 +103,9 @@ class Cinder(Protocol):
         """Create a volume of the snapshot's size. Cinder chooses the zone (cloned_volume_same_az). Also raises
         OverQuota, Conflict."""
 
-    def create_volume_from_image(
+    def create_volume(
         self,
-        image_id: ImageId,
+        image_id: ImageId | None,
         *,
         name: str,
         description: str,
@@ -111,8 +114,20 @@ class Cinder(Protocol):
         availability_zone: str | None,
         metadata: Mapping[str, str],
     ) -> VolumeFacts:
-        """Create a volume from an active image. Also raises OverQuota, Conflict, InvalidSpec (unknown type or zone,
-        size too small)."""
+        """Create a volume from an active image, or an empty one. Also raises OverQuota, Conflict, InvalidSpec (unknown
+        type or zone, size too small)."""
+
+    def update_volume(self, volume_id: VolumeId, *, name: str, metadata: Mapping[str, str]) -> None:
+        """Replace the name and all metadata. Idempotent. Also raises SourceGone."""
+
+    def offer_volume(self, volume_id: VolumeId) -> VolumeOffer:
+        """Offer an `available` volume to another project. It becomes `awaiting-transfer`. Also raises Conflict."""
+
+    def accept_volume(self, offer: VolumeOffer) -> None:
+        """Make the offered volume one of this project, and `available`. Also raises OverQuota, SourceGone."""
+
+    def withdraw_offer(self, volume_id: VolumeId) -> None:
+        """Make an offered volume `available` again. Raises Conflict if there is no offer."""
 
     def upload_to_image(self, volume_id: VolumeId, *, image_name: str, disk_format: str) -> ImageId:
         """Copy an `available` volume into a new private Glance image. Returns at once (os-volume_upload_image, 3.1).
@@ -146,6 +161,29 @@ class Cinder(Protocol):
 
     def quota_left(self) -> QuotaLeft | None:
         """How much volume quota the project has left. None if the cloud does not say."""
+
+
+class Devices(Protocol):
+    """The claim and the PersistentVolume by which the job of one object gets a volume as a block device."""
+
+    @property
+    def is_other_project(self) -> bool:
+        """True if the cluster's nodes are in another project than the object's volumes."""
+
+    def cinder(self) -> Cinder:
+        """The volumes of the project of the nodes."""
+
+    def check(self, zone: str | None) -> None:
+        """Raises why a volume of this availability zone cannot be attached: Retryable if that is not known."""
+
+    def observe(self) -> DeviceFacts | None:
+        """None if neither exists."""
+
+    def create(self, volume: VolumeFacts) -> None:
+        """Create both. Raises Conflict if one exists, and Permanent if they are refused."""
+
+    def delete(self) -> None:
+        """Idempotent. They stay while a Pod uses the volume or it is attached. The volume is never deleted."""
 
 
 # Glance: images, and their data.
@@ -289,7 +327,7 @@ class BackupDescription:
     data_bytes: int | None = None
     """Bytes of the volume in those 1/64 parts of chunks that are not all zeros. A restore has to move these."""
     transport: str | None = None
-    """How the data went through Glance: Raw or Vdi."""
+    """How the data went through Glance: Raw or Vdi. None if it was read from a device."""
     content_format: str | None = None
     """The disk image format that the volume's own bytes look like (qcow2, vmdk, luks, ...), if any."""
     encryption: VolumeEncryption | None = None
@@ -444,14 +482,14 @@ class Unreadable:
 
 @dataclass(frozen=True, slots=True)
 class BackupTransfer:
-    """Copy a Glance image into the bank as chunks, index parts and manifest. The operator writes the seal
+    """Copy a Glance image or a device into the bank as chunks, index parts and manifest. The operator writes the seal
     afterwards."""
 
     site: str
     backup_id: BackupId
     attempt: int
     """1, 2, ... It is part of every chunk's key, so that no key is written twice."""
-    image: ImageFacts
+    image: ImageFacts | Device
     size_bytes: int
     """Size of the volume. The image MUST have exactly this size."""
     source: VolumeFacts
@@ -465,12 +503,12 @@ class BackupTransfer:
 
 @dataclass(frozen=True, slots=True)
 class RestoreTransfer:
-    """Copy a backup into a `queued` Glance image, or compare an `active` image with the backup."""
+    """Copy a backup into a device or a `queued` Glance image, or compare an `active` image with the backup."""
 
     site: str
     backup_id: BackupId
     attempt: int
-    image_id: ImageId
+    target: ImageId | Device
     size_bytes: int
     salvage: bool = False
     """Write zeros for data that the bank has lost, instead of failing."""
@@ -479,11 +517,11 @@ class RestoreTransfer:
 
 @dataclass(frozen=True, slots=True)
 class CompareTransfer:
-    """Compare an `active` image of a drill's scratch volume with the backup. It changes nothing."""
+    """Compare a drill's scratch volume, as a device or an `active` image, with the backup. It changes nothing."""
 
     site: str
     backup_id: BackupId
-    image_id: ImageId
+    target: ImageId | Device
     size_bytes: int
     volume_bytes: int
     """Size of the scratch volume. The image MUST be of a disk of this size. Data behind the end of the backup is not
@@ -508,6 +546,12 @@ class CopyTransfer:
 
 
 Transfer = BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer
+
+
+def device_in(request: object) -> Device | None:
+    """The device that a job works on, if any."""
+    found = getattr(request, "image" if isinstance(request, BackupTransfer) else "target", None)
+    return found if isinstance(found, Device) else None
 
 
 @dataclass(frozen=True, slots=True)

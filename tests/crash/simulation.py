@@ -56,6 +56,7 @@ class Site:
             "site-a",
             self.claims,
             FakeKeyManager(self.cloud),
+            devices=self.transfers.devices,
         )
 
 
@@ -126,10 +127,16 @@ def again_after(effect: int) -> Iterator[set[tuple[int, When]]]:
 
 
 def run(
-    simulation: Simulation, *, until: Callable[[Simulation], bool] | None = None, ticks: int = TICKS_AT_MOST
+    simulation: Simulation,
+    *,
+    until: Callable[[Simulation], bool] | None = None,
+    ticks: int = TICKS_AT_MOST,
+    each: Callable[[], None] = lambda: None,
 ) -> Simulation:
-    """Tick until nothing is left to do (or `until`), restarting the operator after each crash."""
+    """Tick until nothing is left to do (or `until`), restarting the operator after each crash. `each` is called before
+    every tick."""
     for _ in range(ticks):
+        each()
         if simulation.stored.gone or (until is not None and until(simulation)):
             return simulation
         try:

@@ -144,7 +144,7 @@ def test_two_crashes(effect: int) -> None:
         assert_verified(simulation)
 
 
-@pytest.mark.parametrize("verb", ["create_volume_from_image", "upload_to_image", "delete_volume"])
+@pytest.mark.parametrize("verb", ["create_volume", "upload_to_image", "delete_volume"])
 @pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("late_seconds", [0, 20])
 def test_lost_answer(verb: str, when: str, late_seconds: float) -> None:
@@ -237,7 +237,7 @@ def test_a_difference_of_a_converted_image_alone_is_not_believed() -> None:
 
 
 def no_room(simulation: RestoreSimulation) -> None:
-    simulation.faults.fail_next("create_volume_from_image", OverQuota("no room"), times=3)
+    simulation.faults.fail_next("create_volume", OverQuota("no room"), times=3)
 
 
 def no_type(simulation: RestoreSimulation) -> None:

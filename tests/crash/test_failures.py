@@ -182,7 +182,7 @@ def test_missing_rights_wait_for_somebody_to_grant_them() -> None:
     [
         (BackupSimulation, "create_volume_from_snapshot"),
         (BackupSimulation, "upload_to_image"),
-        (RestoreSimulation, "create_volume_from_image"),
+        (RestoreSimulation, "create_volume"),
     ],
 )
 def test_nothing_is_held_for_a_right_that_nobody_grants(

@@ -17,7 +17,7 @@ CREATES = {
     "create_volume_from_snapshot": (BackupSimulation, "volume"),
     "upload_to_image": (BackupSimulation, "image"),
     "create_image": (RestoreSimulation, "image"),
-    "create_volume_from_image": (RestoreSimulation, "volume"),
+    "create_volume": (RestoreSimulation, "volume"),
 }
 
 
@@ -80,7 +80,7 @@ def test_also_when_nobody_wants_the_run_any_more(verb: str, how: str) -> None:
 
 
 def test_the_end_is_told_at_once_and_what_is_looked_for_with_it() -> None:
-    simulation = lost("create_volume_from_image", 3000.0)
+    simulation = lost("create_volume", 3000.0)
     run(simulation, until=lambda it: it.results[-1:] != [] and it.results[-1].report.phase == "Completed")
     report = simulation.results[-1].report
     cleaned = next(each for each in report.conditions if each.type == "CleanedUp")
@@ -89,7 +89,7 @@ def test_the_end_is_told_at_once_and_what_is_looked_for_with_it() -> None:
 
 
 def test_a_copy_that_somebody_made_of_the_new_volume_is_his() -> None:
-    simulation = lost("create_volume_from_image", 3000.0)
+    simulation = lost("create_volume", 3000.0)
     run(simulation, until=lambda it: it.results[-1:] != [] and it.results[-1].report.phase == "Completed")
     created = simulation.cloud.volumes[str(getattr(simulation.stored.record.memory, "created_volume_id", ""))]
     simulation.cloud.add_volume("copy", metadata=dict(created.metadata), image_metadata=dict(created.image_metadata))

@@ -80,7 +80,7 @@ def test_two_crashes(effect: int) -> None:
         assert_restored(simulation)
 
 
-@pytest.mark.parametrize("verb", ["pin", "create_image", "create_volume_from_image", "delete_image"])
+@pytest.mark.parametrize("verb", ["pin", "create_image", "create_volume", "delete_image"])
 @pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("late_seconds", [0, 20])
 def test_lost_answer(verb: str, when: str, late_seconds: float) -> None:

@@ -25,7 +25,7 @@ AHEAD = (600.0, 30 * DAY)
         (BackupSimulation, "upload_to_image"),
         (BackupSimulation, "seal"),
         (BackupSimulation, "delete_volume"),
-        (RestoreSimulation, "create_volume_from_image"),
+        (RestoreSimulation, "create_volume"),
     ],
 )
 def test_what_was_begun_goes_on(

@@ -17,6 +17,7 @@ from cinderbank.facts import (
     VolumeEncryption,
     VolumeFacts,
     VolumeId,
+    VolumeOffer,
     VolumeTypeFacts,
 )
 from cinderbank.runs.intents import TAG_PREFIX
@@ -28,7 +29,8 @@ DELETABLE = ("available", "error", "error_restoring", "error_extending", "error_
 
 
 class FakeCinder:
-    def __init__(self, cloud: FakeCloud) -> None:
+    def __init__(self, cloud: FakeCloud, project: str = "") -> None:
+        self.project = project
         self.cloud = cloud
         self._faults = cloud.faults
 
@@ -36,7 +38,7 @@ class FakeCinder:
         self._faults.read("find_volume")
         self.cloud.settle()
         volume = self.cloud.volumes.get(volume_id)
-        return None if volume is None else volume.facts()
+        return None if volume is None or volume.project != self.project else volume.facts()
 
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
         self._faults.read("volumes_named")
@@ -50,7 +52,9 @@ class FakeCinder:
     def volumes_tagged(self, key: str, value: str) -> Sequence[VolumeFacts]:
         self._faults.read("volumes_tagged")
         shown = self.cloud.shown(self.cloud.volumes)
-        return [volume.facts() for volume in shown if volume.metadata.get(key) == value]
+        return [
+            volume.facts() for volume in shown if volume.metadata.get(key) == value and volume.project == self.project
+        ]
 
     def find_snapshot(self, snapshot_id: SnapshotId) -> SnapshotFacts | None:
         self._faults.read("find_snapshot")
@@ -120,9 +124,9 @@ class FakeCinder:
             volume.next = [(cloud.after(cloud.clone_seconds), becomes)]
         return volume.facts()
 
-    def create_volume_from_image(
+    def create_volume(
         self,
-        image_id: ImageId,
+        image_id: ImageId | None,
         *,
         name: str,
         description: str,
@@ -132,8 +136,15 @@ class FakeCinder:
         metadata: Mapping[str, str],
     ) -> VolumeFacts:
         cloud = self.cloud
-        with self._faults.effect("create_volume_from_image"):
+        with self._faults.effect("create_volume"):
             cloud.settle()
+            if image_id is None:
+                volume = self._new_volume(name, size_gib, "", description, metadata)
+                volume.volume_type = volume_type or cloud.volume_types[0]
+                if kind := cloud.encrypted_types.get(volume.volume_type):
+                    volume.encryption = replace(kind, key_id=cloud.add_secret(b"new"))
+                volume.next = [(cloud.after(cloud.clone_seconds), cloud.becomes("volume", "available"))]
+                return volume.facts()
             image = cloud.images.get(image_id)
             if image is None:
                 raise SourceGone(f"image {image_id} not found", reason="ImageNotFound")
@@ -246,6 +257,30 @@ class FakeCinder:
                 cloud.tell("VOLUME_VOLUME_003_004", text, volume_id)
         return image.id
 
+    def update_volume(self, volume_id: VolumeId, *, name: str, metadata: Mapping[str, str]) -> None:
+        with self._faults.effect("update_volume"):
+            volume = self._volume(volume_id)
+            volume.name, volume.metadata = name, dict(metadata)
+
+    def offer_volume(self, volume_id: VolumeId) -> VolumeOffer:
+        with self._faults.effect("offer_volume"):
+            self._change(self._volume(volume_id), "available", "awaiting-transfer")
+        return VolumeOffer(volume_id, "key")
+
+    def accept_volume(self, offer: VolumeOffer) -> None:
+        with self._faults.effect("accept_volume"):
+            self._change(self.cloud.volumes[offer.id], "awaiting-transfer", "available")
+            self.cloud.volumes[offer.id].project = self.project
+
+    def withdraw_offer(self, volume_id: VolumeId) -> None:
+        with self._faults.effect("withdraw_offer"):
+            self._change(self._volume(volume_id), "awaiting-transfer", "available")
+
+    def _change(self, volume: Volume, before: str, after: str) -> None:
+        if volume.status != before:
+            raise Conflict(f"volume {volume.id} status must be {before}")
+        volume.status = after
+
     def set_bootable(self, volume_id: VolumeId, bootable: bool) -> None:
         with self._faults.effect("set_bootable"):
             self._volume(volume_id).bootable = bootable
@@ -263,7 +298,7 @@ class FakeCinder:
     def _volume(self, volume_id: VolumeId) -> Volume:
         self.cloud.settle()
         volume = self.cloud.volumes.get(volume_id)
-        if volume is None:
+        if volume is None or volume.project != self.project:
             raise SourceGone(f"volume {volume_id} not found", reason="VolumeNotFound")
         return volume
 
@@ -285,7 +320,7 @@ class FakeCinder:
         with self._faults.effect("delete_volume"):
             cloud.settle()
             volume = cloud.volumes.get(volume_id)
-            if volume is None:
+            if volume is None or volume.project != self.project:
                 return
             self._note_untagged(volume_id, volume.metadata)
             if volume.status not in DELETABLE:

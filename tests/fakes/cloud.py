@@ -44,6 +44,7 @@ class Volume:
     encrypted: bool = False
     snapshot_id: SnapshotId | None = None
     image_id: ImageId | None = None
+    project: str = ""
     parent: str = ""
     """The image or the snapshot that it shares its data with."""
     metadata: dict[str, str] = field(default_factory=dict)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import fields
 from typing import Any
 
-from cinderbank.kube.context import Context
+from cinderbank.kube.context import Context, DeviceSettings
 from cinderbank.kube.inventory import Inventory, Raw
 from cinderbank.kube.queue import Turns
 from tests.fakes.clock import FakeClock
@@ -33,6 +33,7 @@ class FakeContext(Context):
             "turns": Turns(1, lambda key: None),
             "retry_seconds": 60.0,
             "csi_auth_urls": (),
+            "devices": DeviceSettings(),
         }
         super().__init__(**usual | {name: given[name] for name in given.keys() & names})
         for name in given.keys() - names:

@@ -8,6 +8,8 @@ from datetime import datetime
 
 from cinderbank.errors import Conflict
 from cinderbank.facts import (
+    Device,
+    ImageFacts,
     JobAbsent,
     JobFailed,
     JobRunning,
@@ -16,10 +18,11 @@ from cinderbank.facts import (
     TransferProgress,
     TransferSucceeded,
 )
-from cinderbank.ports import BackupTransfer, CompareTransfer, Secret, Transfer
+from cinderbank.ports import BackupTransfer, CompareTransfer, Secret, Transfer, device_in
 from cinderbank.runs.transport import max_qcow2_length_bytes
 from tests.fakes.bank import FakeBank, sha512_of
 from tests.fakes.cloud import FakeCloud, Image
+from tests.fakes.devices import FakeDevices
 
 
 @dataclass
@@ -29,6 +32,7 @@ class FakeTransfers:
     seconds: float = 10.0
     attempts: list[int] = field(default_factory=list)
     stalls: bool = False
+    devices: FakeDevices | None = None
     used: float = 0.25
     """The share of a volume that is data."""
     _unreadable: tuple[Callable[[Image], bool], JobFailed] | None = None
@@ -47,7 +51,9 @@ class FakeTransfers:
         self._unreadable = (of, failure)
 
     def restart(self) -> None:
-        """Simulate a killed operator: its jobs and their results are lost."""
+        """Simulate a killed operator: its jobs and their results are lost. Kubernetes Jobs, which have the devices, stay."""
+        if self.devices:
+            return
         if self._running is not None and self.cloud.clock.now() >= self._running[1]:
             self.observe()
         self._interrupt()
@@ -57,11 +63,13 @@ class FakeTransfers:
         if self._running is None:
             return self._ended
         transfer, ends_at = self._running
+        if self.devices and self.devices.attach_problem and device_in(transfer):
+            return JobRunning(None, waiting=self.devices.attach_problem)
         progress = TransferProgress(transfer.size_bytes, transfer.size_bytes // 2)
         if self.cloud.clock.now() < ends_at or self.stalls:
             return JobRunning(progress, moved_at=self.cloud.after(0) if not self.stalls else ends_at)
         self._ended = self._finish(transfer)
-        self._running = None
+        self._interrupt()
         return self._ended
 
     def start(self, transfer: Transfer) -> None:
@@ -71,6 +79,8 @@ class FakeTransfers:
             if not isinstance(transfer, CompareTransfer):
                 assert transfer.attempt not in self.attempts, "an attempt number was used twice"
                 self.attempts.append(transfer.attempt)
+            if self.devices and (device := device_in(transfer)):
+                self.devices.attach(device.volume_id)
             self._running = (transfer, self.cloud.after(self.seconds))
             session = self.bank.sessions.get(transfer.backup_id)
             self._finds_nothing = session is None or session.has_tombstone
@@ -82,18 +92,22 @@ class FakeTransfers:
             self._ended = JobAbsent()
 
     def _interrupt(self) -> None:
+        if self.devices:
+            self.devices.detach()
         self._running = None
 
     def _finish(self, transfer: Transfer) -> TransferFacts:
         if self._failures:
             return self._failures.pop(0)
         progress = TransferProgress(transfer.size_bytes, transfer.size_bytes)
+        if device := device_in(transfer):
+            return self._on_device(transfer, device, progress)
         if isinstance(transfer, BackupTransfer):
             return self._banked(transfer, progress)
         if isinstance(transfer, CompareTransfer):
             return self._compared(transfer, progress)
         self.cloud.settle()
-        image = self.cloud.images.get(transfer.image_id)
+        image = self.cloud.images.get(str(transfer.target))
         session = self.bank.sessions.get(transfer.backup_id)
         if session is None or self._finds_nothing:
             return JobFailed("BackupNotFound", "the backup was deleted", False)
@@ -110,9 +124,22 @@ class FakeTransfers:
             return JobFailed("ImageDiffers", "image and backup differ", True)
         return TransferSucceeded(progress, sha512_of(session.content))
 
+    def _on_device(self, transfer: Transfer, device: Device, progress: TransferProgress) -> TransferFacts:
+        volume, session = self.cloud.volumes[device.volume_id], self.bank.sessions[transfer.backup_id]
+        assert volume.status == "in-use"
+        if isinstance(transfer, CompareTransfer):
+            different = None if volume.content == session.content else LostRanges(1, 512, ((1024, 1535),))
+            return TransferSucceeded(progress, sha512_of(session.content), compared=True, different=different)
+        if isinstance(transfer, BackupTransfer):
+            session.manifest, session.content, session.size_bytes = True, volume.content, transfer.size_bytes
+            session.source, session.snapshot_at = transfer.source, transfer.snapshot_at
+        else:
+            volume.content = session.content
+        return TransferSucceeded(progress, sha512_of(session.content))
+
     def _compared(self, transfer: CompareTransfer, progress: TransferProgress) -> TransferFacts:
         self.cloud.settle()
-        image = self.cloud.images.get(transfer.image_id)
+        image = self.cloud.images.get(str(transfer.target))
         session = self.bank.sessions.get(transfer.backup_id)
         if session is None:
             return JobFailed("BackupNotFound", "the backup was deleted", False)
@@ -128,6 +155,7 @@ class FakeTransfers:
 
     def _banked(self, transfer: BackupTransfer, progress: TransferProgress) -> TransferFacts:
         self.cloud.settle()
+        assert isinstance(transfer.image, ImageFacts)
         image = self.cloud.images.get(transfer.image.id)
         session = self.bank.sessions.get(transfer.backup_id)
         if session is None or not session.intent:

@@ -31,7 +31,7 @@ from tests.fakes.s3_server import BUCKET, CREDENTIALS, S3Server, serving
 from tests.fakes.small_cloud import SmallCloud
 from tests.traced import traced
 
-MOST_MODULES = 60
+MOST_MODULES = 63
 MOST_RULES_AND_EFFECTS = 15
 RULES_AND_EFFECTS = ("backup/", "runs/")
 """The folders of the modules that decide on the steps of a backup and do them."""

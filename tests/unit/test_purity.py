@@ -22,6 +22,8 @@ RULES = [
     "runs/rules",
     "runs/transport",
     "runs/upload",
+    "runs/device",
+    "restore/device",
     "backup/encryption",
     "backup/rules",
     "restore/claim",

@@ -12,6 +12,9 @@ securityContext:
   runAsNonRoot: true
   seccompProfile:
     type: RuntimeDefault
+  {{- if ne (int .Values.devices.group) 6 }}
+  supplementalGroups: [{{ int .Values.devices.group }}]  # without this, the operator gives 6 to Jobs with a device
+  {{- end }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
 {{- range . }}

@@ -64,6 +64,10 @@ spec:
         env:
         - name: CINDERBANK_NAMESPACES  # empty: all
           value: {{ join "," .Values.namespaces | quote }}
+        {{- if .Values.devices.enabled }}
+        - name: CINDERBANK_DEVICES
+          value: "true"
+        {{- end }}
         {{- range $name, $value := .Values.settings }}
         - name: {{ $name }}
           # Of a number Helm's own text may be 1e+06.

@@ -136,6 +136,8 @@ class Timeouts(ApiModel):
     """For Cinder to copy the volume into the temporary image, or for a restore out of it."""
     no_progress: Duration = "15m"
     """A transfer that makes no progress for this long is started again."""
+    attach: Duration = "5m"
+    """For a Job with a device to start. After that, transport Auto continues through Glance."""
 
     def to_domain(self) -> record.Timeouts:
         """Raises InvalidSpec."""
@@ -308,15 +310,15 @@ class VolumeBackupSpec(ApiModel):
     """Auto stores only what has changed since the newest usable backup of the same volume that this site has in the
     bank, if there is one. Each backup can still be restored by itself, and any can be deleted. Full stores everything
     again."""
-    transport: Literal["Auto", "Raw", "Vdi"] = "Auto"
-    """Image format in which the volume goes through Glance. Vdi transfers only used data, Raw transfers everything.
-    Auto uses Vdi, except for a volume that was nearly full or looked like a disk image in its last backup. It falls
-    back to Raw if the cloud does not support Vdi."""
-    encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REFUSE
-    """What to do with a volume that Cinder encrypts. Refuse fails before anything is created. EscrowKey reads the
-    volume's key from the key manager (Barbican) and stores it in the bank with the ciphertext, encrypted with the
-    bank's own key. Anyone who has the bank's key can then restore the volume at any site. It needs a bank with
-    encryption."""
+    transport: Literal["Auto", "Device", "Glance", "Raw", "Vdi"] = "Auto"
+    """How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi copy it into a Glance image of that
+    format; Vdi has only used data. Glance chooses between these two. Auto uses Device where it can, else Glance;
+    status.noDevice then says why."""
+    encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REENCRYPT
+    """What to do with a volume that Cinder encrypts. Reencrypt reads its plain text from a device, and encrypts it with
+    the bank's key. EscrowKey copies the ciphertext through Glance, and stores the volume's key from the key manager
+    (Barbican) with it, encrypted with the bank's key. Both need a bank with encryption, and anyone who has the bank's
+    key can restore the volume at any site. Refuse fails before anything is created."""
     tags: Annotated[Tags, Field(max_length=32)] = Field(default_factory=dict)
     """Labels that are stored with the backup, for example app: db. A restore can select by them."""
     set: BackupSet | None = None
@@ -375,7 +377,7 @@ VOLUME_BACKUP = Resource(
         Column("Bank", ".spec.bankRef.name", "The BackupBank"),
         Column("Snapshot-Time", ".status.snapshotTime", "Time of the snapshot", type="date"),
         AGE,
-        Column("Transport", ".status.transport", "Raw or Vdi", wide=True),
+        Column("Transport", ".status.transport", "Device, Raw or Vdi", wide=True),
         Column("Volume-ID", ".status.source.volumeID", "The volume in Cinder", wide=True),
         Column("Backup-ID", ".status.backupID", "Id of the backup, for a restore at any site", wide=True),
         MESSAGE,

@@ -1,5 +1,6 @@
 """Refuses backups of encrypted volumes that cannot work, and deletes the copies of keys that Cinder makes for them.
 
+A device has the plain text, which only a bank with a key may store (spec.encryptedVolumes: Reencrypt). Without a device,
 Cinder copies the ciphertext (a LUKS container) into Glance, only as `raw`, and creates a copy of the key in the key
 manager (Barbican). With spec.encryptedVolumes: EscrowKey the key goes into the backup's manifest, which the bank
 encrypts. docs/adr/0011-key-escrow.md.
@@ -15,7 +16,8 @@ from cinderbank.backup.steps import BackupMemory, BackupObserved, EncryptedVolum
 from cinderbank.errors import InvalidSpec, Unsupported
 from cinderbank.facts import GIB, ImageFacts, ImageId, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.record import Memory, known
+from cinderbank.runs.device import why_no_device
+from cinderbank.runs.record import Memory, Transport, known
 from cinderbank.runs.steps import DeleteImage, DeleteSecret, Step
 
 PROVIDERS = frozenset({"luks", "luks2"})
@@ -33,12 +35,15 @@ def refuse_source(o: BackupObserved, source: VolumeFacts) -> None:
     wanted, asked = o.request.encrypted_volumes, o.request.transport
     what = f"volume {source.id} is encrypted"
     if wanted is EncryptedVolumes.REFUSE:
-        raise Unsupported(
-            f"{what}, so its backup would be ciphertext without a key. Set spec.encryptedVolumes: EscrowKey in a "
-            "new VolumeBackup to store the key in the bank. Or back the volume up from inside a server, or "
-            "retype it to an unencrypted type first",
-            reason="EncryptedVolume",
-        )
+        message = f"{what}, and spec.encryptedVolumes is Refuse. Set Reencrypt or EscrowKey in a new VolumeBackup"
+        raise Unsupported(message, reason="EncryptedVolume")
+    if wanted is EncryptedVolumes.REENCRYPT:
+        require_device(o, source)
+        if not o.keeps_secrets or source.encryption is None:
+            why = "Cinder does not say how" if o.keeps_secrets else "the bank is not, so it would store the plain text"
+            advice = "Use a BackupBank with spec.encryption.keySecretRef"
+            raise InvalidSpec(f"{what}, and {why}. {advice}", reason="EncryptedVolume")
+        return
     if not o.keeps_secrets:
         raise InvalidSpec(
             f"{what}, and spec.encryptedVolumes: EscrowKey would store its key unencrypted, because "
@@ -46,7 +51,7 @@ def refuse_source(o: BackupObserved, source: VolumeFacts) -> None:
             "bank",
             reason="EscrowNeedsEncryptedBank",
         )
-    if asked.is_sparse:
+    if asked.is_sparse or asked is Transport.DEVICE:
         raise InvalidSpec(
             f"{what}, and spec.transport is {asked}: Cinder copies an encrypted volume only into a raw image. Set "
             "Raw or Auto in a new VolumeBackup",
@@ -58,6 +63,16 @@ def refuse_source(o: BackupObserved, source: VolumeFacts) -> None:
             f'{what} by the provider "{provider}"; only volumes encrypted by {" and ".join(sorted(PROVIDERS))} '
             "can be decrypted at another site. Back it up from inside a server",
             reason="EncryptionUnsupported",
+        )
+
+
+def require_device(o: BackupObserved, source: VolumeFacts) -> None:
+    """Raises unless the encrypted volume can be read as a device."""
+    if not o.can_attach:
+        raise Unsupported(
+            f"volume {source.id} is encrypted, and only a device has its plain text: {why_no_device(o).message}. Or set"
+            " spec.encryptedVolumes: EscrowKey in a new VolumeBackup, to store its ciphertext and its key in the bank",
+            reason="EncryptedVolume",
         )
 
 

@@ -20,10 +20,10 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | session | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | transport | no transport is chosen yet | ChooseTransport |
 | sealing | the manifest exists and no transfer runs | Seal, or Conclude(Failed) if the manifest is not ours |
-| transfer | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, Conclude(Failed) |
-| image_stage | otherwise | the stages image, volume and snapshot, from the last one back |
+| transfer | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, GiveUpDevice, Conclude(Failed) |
+| image_stage | otherwise | the stages image or device, volume and snapshot, from the last one back |
 
-Clean-up deletes the transfer, images, volumes and snapshots with our tag. Then it waits until no unanswered request can
+Clean-up deletes the transfer, the device, and the images, volumes and snapshots with our tag. Then it waits until no unanswered request can
 take effect any more. If nothing was committed, it also deletes the session in the bank.
 """
 
@@ -31,17 +31,24 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cinderbank.backup.encryption import key_first, own_image_ids, refuse_source, refuse_upload, with_image_size
+from cinderbank.backup.encryption import (
+    key_first,
+    own_image_ids,
+    refuse_source,
+    refuse_upload,
+    require_device,
+    with_image_size,
+)
 from cinderbank.backup.set_rules import set_step
 from cinderbank.backup.steps import (
     BackupMemory,
     BackupObserved,
-    ChooseTransport,
     CreateSnapshot,
     CreateVolume,
     DeleteFromBank,
     DeletionPolicy,
     DiscardSession,
+    EncryptedVolumes,
     Incremental,
     OpenSession,
     PinSource,
@@ -49,11 +56,12 @@ from cinderbank.backup.steps import (
     StartTransfer,
 )
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, ResourceFailed, Retryable, SourceGone
-from cinderbank.facts import GIB, ImageFacts, JobRunning, TransferSucceeded, VolumeFacts
+from cinderbank.facts import GIB, Device, ImageFacts, JobRunning, TransferSucceeded, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.claim import claimed, source_problem
+from cinderbank.runs.device import clean_device, device_choice, device_of, not_attached
 from cinderbank.runs.failure import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
-from cinderbank.runs.record import Outcome, Phase, known
+from cinderbank.runs.record import Outcome, Phase, Transport, known
 from cinderbank.runs.rules import (
     HELD,
     HELD_BEAT_SECONDS,
@@ -79,7 +87,17 @@ from cinderbank.runs.rules import (
     untouched,
     wait_until_settled,
 )
-from cinderbank.runs.steps import AddFinalizer, BackOff, Conclude, DeleteSnapshot, DeleteVolume, Finish, Step, Wait
+from cinderbank.runs.steps import (
+    AddFinalizer,
+    BackOff,
+    ChooseTransport,
+    Conclude,
+    DeleteSnapshot,
+    DeleteVolume,
+    Finish,
+    Step,
+    Wait,
+)
 from cinderbank.runs.transport import ENCRYPTED_AS_RAW, for_backup
 from cinderbank.runs.upload import (
     Upload,
@@ -246,9 +264,12 @@ def session(o: BackupObserved) -> Step | None:
 def transport(o: BackupObserved) -> Step | None:
     if o.memory.transport is not None:
         return None
-    if known(o.memory.source).encrypted:
+    volume = known(o.memory.source)
+    if volume.encrypted and o.request.encrypted_volumes is EncryptedVolumes.ESCROW_KEY:
         return ChooseTransport(ENCRYPTED_AS_RAW)
-    return ChooseTransport(for_backup(o.request.transport, o.previous))
+    if volume.encrypted:
+        require_device(o, volume)
+    return ChooseTransport(device_choice(o) or for_backup(o.request.transport, o.previous))
 
 
 def sealing(o: BackupObserved) -> Step | None:
@@ -264,7 +285,11 @@ def sealing(o: BackupObserved) -> Step | None:
 
 
 def transfer(o: BackupObserved) -> Step | None:
-    return not_readable(o, _upload(o)) or transfer_step(o)
+    if o.memory.transport is Transport.DEVICE:
+        step = not_attached(o, is_needed=known(o.memory.source).encrypted)
+    else:
+        step = clean_device(o, o.volumes) or not_readable(o, _upload(o))
+    return step or transfer_step(o)
 
 
 # Clean-up.
@@ -274,6 +299,7 @@ def _clean_cloud(o: BackupObserved) -> Step | None:
     """None if no resource of this backup exists, and none can appear any more."""
     return (
         end_transfer(o)
+        or clean_device(o, o.volumes)
         or delete_images(o, o.images)
         or delete_volumes(o, o.volumes)
         or _delete_snapshots(o)
@@ -387,13 +413,15 @@ def _upload(o: BackupObserved) -> Upload:
     return Upload(intents.IMAGE, intents.TRANSFER, o.request.transport, known(o.memory.transport))
 
 
+def _no_manifest(o: BackupObserved) -> Step | None:
+    """There is no manifest here, or the rule `sealing` would have applied."""
+    if not isinstance(o.transfer, TransferSucceeded):
+        return None
+    return counted(o, Retryable("the transfer succeeded, but its manifest does not exist", reason="ManifestMissing"))
+
+
 def _image_to_transfer(o: BackupObserved, image: ImageFacts) -> Step:
-    if isinstance(o.transfer, TransferSucceeded):
-        # There is no manifest, or the rule `sealing` would have applied.
-        return counted(
-            o, Retryable("the transfer succeeded, but its manifest does not exist", reason="ManifestMissing")
-        )
-    if step := not_the_volume(o, _upload(o), image, known(o.memory.size_bytes)):
+    if step := _no_manifest(o) or not_the_volume(o, _upload(o), image, known(o.memory.size_bytes)):
         return step
     if known(o.memory.source).encryption is not None and image.encryption_key_id is None:
         lost = f"image {image.id} of the encrypted volume names no key, so the backup could not be decrypted"
@@ -413,6 +441,9 @@ def _volume_to_upload(o: BackupObserved) -> Step:
         return remove_failed(o, intents.VOLUME, DeleteVolume(volume.id, because=error), error)
     if volume.status not in ("creating", "deleting"):
         refuse_upload(o, volume)
+        if o.memory.transport is Transport.DEVICE:
+            device = device_of(o, volume)
+            return _no_manifest(o) or (StartTransfer(device) if isinstance(device, Device) else device)
         return upload_stage(o, UploadToImage(volume, intents.image_name(known(o.memory.backup_id)), _upload(o)))
     if volume.status == "creating" and age > limit.total_seconds():
         raise timed_out("VolumeTimeout", f"volume {volume.id} is still creating", limit)

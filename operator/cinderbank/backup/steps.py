@@ -10,13 +10,12 @@ from typing import Any
 
 from cinderbank.backup.sets import SetFacts, SetMemory, SetRequest, tags_of
 from cinderbank.errors import CinderbankError, OverQuota
-from cinderbank.facts import BackupId, BankFacts, ImageFacts, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
+from cinderbank.facts import BackupId, BankFacts, Device, ImageFacts, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
 from cinderbank.ports import BackupDescription, BackupTransfer
 from cinderbank.runs import intents
 from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
-from cinderbank.runs.record import Memory, Observed, Request, TransportChoice, known
+from cinderbank.runs.record import Memory, Observed, Request, known
 from cinderbank.runs.steps import Effect, Step, TickContext
-from cinderbank.runs.transport import with_choice
 
 
 class DeletionPolicy(StrEnum):
@@ -34,6 +33,8 @@ class Incremental(StrEnum):
 class EncryptedVolumes(StrEnum):
     """What to do with an encrypted volume."""
 
+    REENCRYPT = "Reencrypt"
+    """Read the plain text from a device, into a bank that encrypts."""
     REFUSE = "Refuse"
     ESCROW_KEY = "EscrowKey"
     """Store the volume's key in the bank, encrypted with the bank's own key."""
@@ -54,7 +55,7 @@ class BackupRequest(Request):
     tags: Mapping[str, str] = field(default_factory=dict)
     server: str | None = None
     claim_name: str | None = None
-    encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REFUSE
+    encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REENCRYPT
     snapshot_id: SnapshotId | None = None
     """Id of an existing snapshot that does not belong to cinderbank."""
     set: SetRequest | None = None
@@ -108,17 +109,6 @@ class PinSource(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class ChooseTransport(Step):
-    """Remember how the volume goes through Glance, so that a restart of the operator does not change it."""
-
-    choice: TransportChoice
-
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        context.records.event(self.choice.reason, self.choice.message)
-        return with_choice(memory, self.choice)
-
-
-@dataclass(frozen=True, slots=True)
 class OpenSession(Effect):
     intent = intents.SESSION
     durable = True
@@ -166,7 +156,7 @@ class CreateVolume(Effect):
 class StartTransfer(Effect):
     intent = intents.TRANSFER
     durable = True
-    image: ImageFacts
+    image: ImageFacts | Device
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         claimed = {} if memory.claim is None else to_tags(memory.claim, o.identity.namespace)

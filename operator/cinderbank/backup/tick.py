@@ -23,6 +23,7 @@ from cinderbank.facts import (
 from cinderbank.runs import intents
 from cinderbank.runs.claim import source_problem
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
+from cinderbank.runs.device import device_temporaries, with_check, with_device
 from cinderbank.runs.failure import messages_about
 from cinderbank.runs.record import Phase, Temporary, Transport, known
 from cinderbank.runs.rules import USELESS_SNAPSHOT, first_usable, still_there
@@ -74,7 +75,7 @@ def _with_own_snapshot(seen: BackupObserved, context: TickContext, backup_id: Ba
 def _with_resources(
     seen: BackupObserved, context: TickContext, backup_id: BackupId, *, cleaning: bool
 ) -> BackupObserved:
-    request, memory = seen.request, seen.memory
+    memory = seen.memory
     if not cleaning and not has_turn(memory):
         seen = replace(seen, no_room=context.take_turn())
     if seen.no_room is not None and memory.source is not None and not intents.find(memory, intents.SESSION):
@@ -85,13 +86,14 @@ def _with_resources(
         seen = replace(seen, snapshots=context.cinder.snapshots_tagged(intents.BACKUP_TAG, backup_id))
     if cleaning or intents.find(memory, intents.VOLUME):
         seen = replace(seen, volumes=context.cinder.volumes_tagged(intents.BACKUP_TAG, backup_id))
-    if cleaning or intents.find(memory, intents.IMAGE):
+        seen = with_device(seen, context, intents.BACKUP_TAG, backup_id)
+    if intents.find(memory, intents.IMAGE) or (cleaning and memory.transport is not Transport.DEVICE):
         seen = replace(seen, images=context.glance.images_named(intents.image_name(backup_id)))
     seen = _with_bank(seen, context, backup_id, tolerant=cleaning)
     if cleaning:
         return seen
-    if request.transport is Transport.AUTO and memory.transport is None:
-        seen = _with_previous(seen, context)
+    if memory.transport is None:
+        seen = _with_transports(seen, context)
     no_snapshot = first_usable(seen.snapshots, USELESS_SNAPSHOT) is None
     if memory.source is None or (memory.snapshot_taken_at is None and no_snapshot):
         seen = _with_source(seen, context)
@@ -111,11 +113,13 @@ def _with_source(seen: BackupObserved, context: TickContext) -> BackupObserved:
     source = seen.source
     if source is None or not source.encrypted or seen.memory.source is not None:
         return seen
-    if seen.request.encrypted_volumes is not EncryptedVolumes.ESCROW_KEY:
+    if seen.request.encrypted_volumes is EncryptedVolumes.REFUSE:
         return seen
     seen = replace(seen, keeps_secrets=context.bank.keeps_secrets())
     encryption = context.cinder.volume_encryption(source.id)
-    if encryption is not None and seen.keeps_secrets:
+    if seen.request.encrypted_volumes is EncryptedVolumes.REENCRYPT:
+        seen = with_check(seen, context, source.availability_zone, is_needed=True)
+    elif encryption is not None and seen.keeps_secrets:
         # Check that the key can be read before anything is created.
         context.key_manager.read_secret(encryption.key_id)
     return replace(seen, source=replace(source, encryption=encryption))
@@ -149,11 +153,17 @@ def _with_claim(seen: BackupObserved, context: TickContext, name: str) -> Backup
     return replace(seen, source=context.cinder.find_volume(VolumeId(volume.volume_handle)))
 
 
-def _with_previous(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    """Adds the volume's last backup, once the session exists and the volume is known."""
-    if seen.memory.source is None or seen.bank is None or not seen.bank.intent:
+def _with_transports(seen: BackupObserved, context: TickContext) -> BackupObserved:
+    """Adds what the transport depends on, once the session exists: a device, or else the volume's last backup."""
+    source = seen.memory.source
+    if source is None or seen.bank is None or not seen.bank.intent:
         return seen
-    return replace(seen, previous=context.bank.previous(known(seen.memory.site), seen.memory.source.id))
+    if source.encrypted and seen.request.encrypted_volumes is EncryptedVolumes.ESCROW_KEY:
+        return seen
+    seen = with_check(seen, context, source.availability_zone, is_needed=source.encrypted)
+    if seen.can_attach or not seen.request.transport.allows_any_format:
+        return seen
+    return replace(seen, previous=context.bank.previous(known(seen.memory.site), source.id))
 
 
 def _with_bank(seen: BackupObserved, context: TickContext, backup_id: BackupId, *, tolerant: bool) -> BackupObserved:
@@ -188,6 +198,7 @@ def temporaries(o: BackupObserved) -> tuple[Temporary, ...]:
         *(Temporary("snapshot", each.id, each.name) for each in o.snapshots),
         *(Temporary("volume", each.id, each.name) for each in o.volumes),
         *(Temporary("image", each.id, each.name) for each in still_there(o.images)),
+        *device_temporaries(o),
     )
 
 

@@ -42,7 +42,6 @@ from cinderbank.cli.bank import (
 )
 from cinderbank.cli.bank_file import open_backup, open_bank
 from cinderbank.ports import CheckEnded, CheckProgress, CheckRequest, DamagedBackup
-from cinderbank.restore import encryption
 from cinderbank.runs.status import shown_bytes
 
 MAX_LISTED = 100
@@ -148,7 +147,7 @@ def _document(manifest: Manifest, degraded: bool) -> dict[str, Any]:
             else {"algo": source.algo, "value": source.value, "verified": source.verified},
         },
         "encrypted": manifest.hash_key is not None,
-        "volumeEncryption": None if about.encryption is None else encryption.describe(about.encryption),
+        "volumeEncryption": None if about.encryption is None else str(about.encryption),
         "borrowsFrom": [ref.backup_id for ref in manifest.sessions[1:]],
     }
 

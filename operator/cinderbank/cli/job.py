@@ -34,7 +34,10 @@ from cinderbank.ports import (
     CollectionRequest,
     CompareTransfer,
     CopyTransfer,
+    ImageData,
+    KeyManager,
     RestoreTransfer,
+    device_in,
 )
 from cinderbank.process import secret_files
 from cinderbank.s3.http import Bandwidth
@@ -158,7 +161,8 @@ def do(job: Job) -> Result | JobFailed:
 def _transfer(
     request: BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer, access: JobAccess, opened: ExitStack
 ) -> TransferSucceeded:
-    meter = ProgressMeter(request.size_bytes, tell)
+    device = device_in(request)
+    meter = ProgressMeter((device or request).size_bytes, tell)
     uploads = UploadSlots()
     if isinstance(request, CopyTransfer):
         if access.target is None:
@@ -167,20 +171,8 @@ def _transfer(
         target = _open_bank(access.target, opened, uploads.slow_down, limited=True)
         copy = run_copy(request, source, target, meter, uploads=uploads)
         return TransferSucceeded(meter.now(), copy.description.content_hash)
-    if access.cloud is None:
-        raise _incomplete("cloud")
-    with importing():
-        from cinderbank.openstack.glance import OpenStackGlance
-        from cinderbank.openstack.key_manager import OpenStackKeyManager
-        from cinderbank.openstack.session import connect, parse_cloud
     bank = _open_bank(access.bank, opened, uploads.slow_down, limited=True)
-    cacert = None
-    if access.cloud.authorities:
-        cacert = opened.enter_context(secret_files({"cacert.pem": access.cloud.authorities})) / "cacert.pem"
-    with naming(access.cloud.secret):
-        connection = connect(parse_cloud(access.cloud.clouds_yaml, access.cloud.name), cacert=cacert)
-    opened.callback(connection.close)
-    glance = OpenStackGlance(connection)
+    glance, key_manager = (None, None) if device else _open_cloud(access, opened)
     match request:
         case BackupTransfer():
             content_hash = run_backup(
@@ -190,7 +182,7 @@ def _transfer(
                 meter,
                 Geometry(request.size_bytes, access.bank.chunk_bytes),
                 uploads=uploads,
-                key_manager=OpenStackKeyManager(connection),
+                key_manager=key_manager,
             )
             return TransferSucceeded(meter.now(), content_hash)
         case CompareTransfer():
@@ -199,6 +191,22 @@ def _transfer(
         case RestoreTransfer():
             restored = run_restore(request, bank, glance, meter)
             return TransferSucceeded(meter.now(), restored.content_hash, restored.lost)
+
+
+def _open_cloud(access: JobAccess, opened: ExitStack) -> tuple[ImageData, KeyManager]:
+    if access.cloud is None:
+        raise _incomplete("cloud")
+    with importing():
+        from cinderbank.openstack.glance import OpenStackGlance
+        from cinderbank.openstack.key_manager import OpenStackKeyManager
+        from cinderbank.openstack.session import connect, parse_cloud
+    cacert = None
+    if access.cloud.authorities:
+        cacert = opened.enter_context(secret_files({"cacert.pem": access.cloud.authorities})) / "cacert.pem"
+    with naming(access.cloud.secret):
+        connection = connect(parse_cloud(access.cloud.clouds_yaml, access.cloud.name), cacert=cacert)
+    opened.callback(connection.close)
+    return OpenStackGlance(connection), OpenStackKeyManager(connection)
 
 
 def _incomplete(field: str) -> InvalidSpec:

@@ -157,9 +157,7 @@ def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[
         "csi": csi,
     }
     if wanted.zone:
-        in_zone = {"key": ZONE_LABEL, "operator": "In", "values": [wanted.zone]}
-        terms = [{"matchExpressions": [in_zone]}]
-        spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": terms}}
+        spec |= zone_affinity(wanted.zone)
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
@@ -170,6 +168,11 @@ def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[
         },
         "spec": spec,
     }
+
+
+def zone_affinity(zone: str) -> dict[str, Any]:
+    in_zone = {"key": ZONE_LABEL, "operator": "In", "values": [zone]}
+    return {"nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [in_zone]}]}}}
 
 
 def claim_body(wanted: NewClaim) -> dict[str, Any]:

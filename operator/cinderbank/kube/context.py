@@ -7,7 +7,7 @@ import os
 import threading
 from collections.abc import Collection, Iterable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -510,6 +510,15 @@ def read_cluster_uid(api: KubeApi) -> str | None:
     return None if raw is None else str(raw["metadata"]["uid"])
 
 
+@dataclass(frozen=True, slots=True)
+class DeviceSettings:
+    """Whether and where Jobs get volumes as devices; see `config.Settings`."""
+
+    are_enabled: bool = False
+    namespace: str = ""
+    cross_az_attach: bool = False
+
+
 @dataclass
 class Context:
     """What every reconciler uses: the API server, clouds, banks and jobs."""
@@ -534,6 +543,7 @@ class Context:
     turns: Turns
     sets: SetIndex
     csi_auth_urls: tuple[str, ...] = ()
+    devices: DeviceSettings = field(default_factory=DeviceSettings)
 
     def open_bank(self, namespace: str, name: str) -> OpenBank:
         """Opens the bank of a BackupBank. Raises CinderbankError with a reason if it does not exist or cannot be used."""

@@ -409,7 +409,7 @@ def child_of(raw: Mapping[str, Any]) -> Child | None:
         point_at=_point_at(status, run_at),
         ended_at=time_of(status.get("completionTime")),
         hold=spec.get("hold") is True,
-        encrypted=_mapping(status.get("source")).get("encrypted") is True,
+        encrypted=_mapping(status.get("source")).get("encrypted") is True and status.get("transport") != "Device",
         bank=sys.intern(str(_mapping(spec.get("bankRef")).get("name", ""))),
         stored=(str(site), BackupId(str(backup_id))) if is_stored else None,
         reason=str(_condition(status, "Ready").get("reason", "")) if has_reason else "",

@@ -19,6 +19,7 @@ Errors of the API server are raised as Unavailable.
 from __future__ import annotations
 
 import copy
+import hashlib
 import logging
 import secrets
 import threading
@@ -26,7 +27,7 @@ import time
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from operator import attrgetter
@@ -34,13 +35,14 @@ from signal import Signals
 from typing import Any, Protocol
 
 from cinderbank.errors import CinderbankError, Conflict, Permanent, Unavailable
-from cinderbank.facts import JobAbsent, JobFailed, JobRunning
+from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning
 from cinderbank.jobs.job import Events, Job, JobAccess, Kind, ObjectJobs, Request, Running, Slots
 from cinderbank.jobs.processes import KEPT_LINES, TERM_SECONDS, TUNING, describe_end
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.inventory import Key, Raw
 from cinderbank.kube.kinds import namespace_path, secret_path
-from cinderbank.ports import Jobs
+from cinderbank.ports import Jobs, RestoreTransfer, device_in
+from cinderbank.runs.claim import CSI_DRIVER
 from cinderbank.runs.model import GROUP
 
 log = logging.getLogger(__name__)
@@ -53,6 +55,11 @@ OBJECT, BANKS = f"{GROUP}/object", f"{GROUP}/banks"
 """Annotations: the object that the Job works for, and `JobAccess.places`."""
 
 JOB_VOLUME, JOB_FOLDER = "cinderbank-job", "/run/cinderbank"
+DEVICE_VOLUME = "cinderbank-device"
+VOLUME_ID = f"{GROUP}/volume"
+"""Annotation of a Job with a device: the Cinder volume."""
+DISK_GROUP = 6
+"""The group `disk` of Debian, Ubuntu, Red Hat and Flatcar, which owns block devices."""
 TERMINATION_LOG = "/dev/termination-log"
 ENDED = 130
 """Exit code of `cinderbank job` after SIGTERM (cli/job.py)."""
@@ -96,10 +103,11 @@ class _Seen:
     """None until the container was seen running or ended."""
     ended: JobFailed | None = None
     """A failure that the job did not report itself."""
+    waiting: str = ""
 
     @property
     def answer(self) -> Any:
-        return self.ended or (JobRunning(None) if self.events is None else self.events.facts)
+        return self.ended or (JobRunning(None, waiting=self.waiting) if self.events is None else self.events.facts)
 
 
 class KubeJobs:
@@ -189,12 +197,28 @@ class KubeJobs:
         [volume] = [each for each in job["spec"]["template"]["spec"]["volumes"] if each["name"] == JOB_VOLUME]
         if self._api.get(secret_path(self._namespace, volume["secret"]["secretName"])) is None:
             return False
-        if time.monotonic() - seen.since > START_SECONDS and not job["spec"].get("suspend"):
-            waiting = state.get("waiting") or _condition(pod, "PodScheduled", "False") or {}
-            why = " ".join(str(waiting[each]) for each in ("reason", "message") if waiting.get(each))
-            why = why or f"see kubectl -n {self._namespace} describe job {name}"
+        seen.waiting = ""
+        if job["spec"].get("suspend"):
+            return True
+        waiting = state.get("waiting") or _condition(pod, "PodScheduled", "False") or {}
+        why = " ".join(str(waiting[each]) for each in ("reason", "message") if waiting.get(each))
+        why = why or f"see kubectl -n {self._namespace} describe job {name}"
+        if volume_id := job["metadata"].get("annotations", {}).get(VOLUME_ID):
+            why = seen.waiting = self._attach_problem(pod, volume_id) or why
+        if time.monotonic() - seen.since > START_SECONDS:
             seen.ended = JobFailed("PodNotStarted", f"the Pod of Job {name} has not started: {why}", retryable=True)
         return True
+
+    def _attach_problem(self, pod: Raw | None, volume_id: str) -> str:
+        """Return why the volume is not attached to the Pod's node; empty if it is, or if the Pod has no node."""
+        node = None if pod is None else pod["spec"].get("nodeName")
+        if node is None:
+            return ""
+        # Kubernetes names a VolumeAttachment so (getAttachmentName in pkg/volume/csi/csi_attacher.go).
+        name = "csi-" + hashlib.sha256(f"{volume_id}{CSI_DRIVER}{node}".encode()).hexdigest()
+        status = (self._api.get(f"/apis/storage.k8s.io/v1/volumeattachments/{name}") or {}).get("status", {})
+        said = status.get("attachError", {}).get("message", "the CSI driver has not answered yet")
+        return "" if status.get("attached") else f"volume {volume_id} is not attached to node {node}: {said}"
 
     # Starting and ending a Job.
 
@@ -214,7 +238,11 @@ class KubeJobs:
                     f"PodTemplate {where} does not exist; install the operator's manifests again", reason="JobRefused"
                 )
             secret = f"{self._name(key)}-{secrets.token_hex(4)}"
-            job = self._api.create(self._path("jobs"), self._job(key, access, template, secret))
+            body = self._job(key, access, template, secret)
+            if device := device_in(request):
+                _add_device(body, device, writes=isinstance(request, RestoreTransfer))
+                access = replace(access, cloud=None)  # it needs no credentials of the cloud
+            job = self._api.create(self._path("jobs"), body)
             self._seen[key] = _Seen(job["metadata"]["uid"])
             file = Job(request=request, access=access).model_dump_json().encode()
             try:
@@ -332,6 +360,15 @@ class KubeJobs:
     def _path(self, plural: str, name: str = "") -> str:
         path = f"{namespace_path(self._namespace)}/{plural}/{name}".rstrip("/")
         return path.replace("/api/v1/", "/apis/batch/v1/", 1) if plural == "jobs" else path
+
+
+def _add_device(job: Raw, device: Device, *, writes: bool) -> None:
+    pod = job["spec"]["template"]["spec"]
+    claim = {"claimName": device.claim, "readOnly": not writes}
+    pod["volumes"].append({"name": DEVICE_VOLUME, "persistentVolumeClaim": claim})
+    pod["containers"][0]["volumeDevices"] = [{"name": DEVICE_VOLUME, "devicePath": device.path}]
+    pod.setdefault("securityContext", {}).setdefault("supplementalGroups", [DISK_GROUP])
+    job["metadata"]["annotations"][VOLUME_ID] = device.volume_id
 
 
 def _running(jobs: list[Raw]) -> Running:

@@ -33,6 +33,7 @@ from cinderbank.facts import BackupId, Named, VolumeId
 from cinderbank.kube.claims import KubeClaims
 from cinderbank.kube.client import is_torn_down
 from cinderbank.kube.context import Cloud, Context, OpenBank, claims_refusal, sharing_transfers
+from cinderbank.kube.devices import KubeDevices
 from cinderbank.kube.hooks import PodHooks
 from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, Key, Raw
 from cinderbank.kube.kinds import object_path
@@ -46,7 +47,7 @@ from cinderbank.restore.tick import RESTORE
 from cinderbank.runs import intents
 from cinderbank.runs.failure import NO_TRANSFER_SLOT
 from cinderbank.runs.model import FINALIZER
-from cinderbank.runs.record import Identity, M, Memory, Phase, Record
+from cinderbank.runs.record import Identity, M, Memory, Phase, Record, Transport
 from cinderbank.runs.status import RunStatus
 from cinderbank.runs.steps import Idle, Offline, Records, TickContext
 from cinderbank.runs.tick import Kind, TickResult, tick, tick_blocked
@@ -73,9 +74,11 @@ class Reconciler(ABC):
         """The objects whose cloud and bank could be opened at the last tick."""
         self._opened: dict[str, tuple[Cloud, OpenBank]] = {}
         """Cloud and bank of each object that is worked on, by uid: its Secrets may be deleted with it."""
+        self._opened_nodes: dict[str, Cloud] = {}
 
     def forget(self, key: Key) -> None:
         self._opened.pop(key.uid, None)
+        self._opened_nodes.pop(key.uid, None)
         self._processed.pop(key.uid, None)
         self._reached.discard(key.uid)
         self._context.turns.leave(key)
@@ -87,7 +90,7 @@ class Reconciler(ABC):
             self._line_up(key, raw, self.status.remembered(raw.get("status")))
 
     def _line_up(self, key: Key, raw: Raw, memory: Memory, raised: CinderbankError | None = None) -> None:
-        """A backup keeps its turn while it has resources in the cloud, a restore until Cinder creates its volume. Any
+        """A backup keeps its turn while it has resources in the cloud, a restore until its data has left the bank. Any
         other object lets the next one pass while it has an error. A Conflict of a status write does not count."""
         outcome = memory.outcome
         has_created = has_turn(memory) if isinstance(memory, BackupMemory) else intents.has_created(memory)
@@ -95,7 +98,8 @@ class Reconciler(ABC):
         error = recorded if raised is None or isinstance(raised, Conflict) else raised
         stays = error is None or error.reason == NO_TRANSFER_SLOT
         if not isinstance(memory, BackupMemory):
-            stays = stays and outcome is None and not intents.made_something(memory, intents.VOLUME)
+            last = intents.WRITTEN if memory.transport is Transport.DEVICE else intents.VOLUME
+            stays = stays and outcome is None and not intents.made_something(memory, last)
         elif outcome is not None:
             stays = has_created and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEAN_UP_TURN
         elif is_in_set(raw) and (memory.set is None or memory.set.stage is not Stage.DONE):
@@ -221,6 +225,8 @@ class Reconciler(ABC):
             context.sets.see(key, raw)  # the watch may not have brought its last status yet
             sets = SetOf(context.sets, key, sharing_transfers(bank.spec.limits, context.transfer_slots))
             build = partial(SetContext, sets=sets, hooks=PodHooks(context.api, key.namespace))
+        nodes = credentials.nodes_cloud_name
+        open_nodes = partial(self._open_nodes, key, credentials.secret_name, nodes, is_ending) if nodes else None
         return build(
             cinder=cloud.cinder,
             glance=cloud.glance,
@@ -233,8 +239,18 @@ class Reconciler(ABC):
             claims=KubeClaims(context.api, key.namespace, refusal),
             key_manager=cloud.key_manager,
             project=cloud.project,
+            devices=KubeDevices(context, key, cloud, open_nodes),
             take_turn=lambda: context.turns.take(key, raw, sharing_transfers(bank.spec.limits, context.transfer_slots)),
         )
+
+    def _open_nodes(self, key: Key, secret_name: str, cloud_name: str, is_ending: bool) -> Cloud:
+        """Opens the project of the nodes, as `_world` opens the object's own."""
+        try:
+            self._opened_nodes[key.uid] = self._context.clouds.open(key.namespace, secret_name, cloud_name)
+        except CinderbankError:
+            if not is_ending or key.uid not in self._opened_nodes:
+                raise
+        return self._opened_nodes[key.uid]
 
     def _measure(self, key: Key, before: Memory, result: TickResult, started_at: float) -> None:
         """Turns the result of a tick into counts and a log line."""

@@ -26,6 +26,7 @@ from cinderbank.facts import (
     VolumeEncryption,
     VolumeFacts,
     VolumeId,
+    VolumeOffer,
     VolumeTypeFacts,
 )
 from cinderbank.openstack.budget import ProjectLists, SharedList
@@ -59,6 +60,7 @@ MESSAGES_MICROVERSION = "3.5"
 KEPT_LIMIT_BYTES = 64 << 20
 """The maximum memory for the metadata of all volumes in one list."""
 
+TRANSFERS = "/os-volume-transfer"
 OWNER = "os-vol-tenant-attr:tenant_id"
 SNAPSHOT_OWNER = "os-extended-snapshot-attributes:project_id"
 
@@ -192,9 +194,9 @@ class OpenStackCinder:
             call,
         )
 
-    def create_volume_from_image(
+    def create_volume(
         self,
-        image_id: ImageId,
+        image_id: ImageId | None,
         *,
         name: str,
         description: str,
@@ -203,9 +205,9 @@ class OpenStackCinder:
         availability_zone: str | None,
         metadata: Mapping[str, str],
     ) -> VolumeFacts:
-        call = Call("create", f"volume {name!r} from image {image_id}", makes=True)
+        call = Call("create", f"volume {name!r}" + (f" from image {image_id}" if image_id else ""), makes=True)
         wanted = {
-            "imageRef": uuid(image_id, "image"),
+            "imageRef": None if image_id is None else uuid(image_id, "image"),
             "size": size_gib,
             "name": name,
             "description": description,
@@ -234,7 +236,36 @@ class OpenStackCinder:
         image_id = made(response, call, lambda it: Body(it, call).inner(action).id("image_id"))
         return ImageId(image_id)
 
+    # --- volume transfers ----------------------------------------------------------------------
+
+    def offer_volume(self, volume_id: VolumeId) -> VolumeOffer:
+        call = Call("offer", f"volume {volume_id} to another project", makes=True)
+        offer = {"volume_id": uuid(volume_id, "volume"), "name": f"cinderbank-{volume_id}"}
+
+        def read_offer(content: object) -> VolumeOffer:
+            body = Body(content, call).inner("transfer")
+            return VolumeOffer(body.id(), body.needed_text("auth_key"))
+
+        return made(write(self._cinder, "POST", TRANSFERS, call, {"transfer": offer}), call, read_offer)
+
+    def accept_volume(self, offer: VolumeOffer) -> None:
+        call = Call("accept", f"volume transfer {offer.id}", makes=True)
+        path = f"{TRANSFERS}/{uuid(offer.id, 'volume transfer')}/accept"
+        write(self._cinder, "POST", path, call, {"accept": {"auth_key": offer.key}}, quotes_us=True)
+
+    def withdraw_offer(self, volume_id: VolumeId) -> None:
+        call = Call("list", f"the volume transfers of volume {volume_id}")
+        for item in pages(self._cinder, TRANSFERS, call, key="transfers", params={}):
+            if (offer := Body(item, call)).id("volume_id") == volume_id:
+                self._delete(f"{TRANSFERS}/{offer.id()}", f"volume transfer {offer.id()}")
+                return
+        raise Conflict(f"Cinder lists no volume transfer of volume {volume_id}")
+
     # --- changes and deletes, all idempotent -----------------------------------------------------
+
+    def update_volume(self, volume_id: VolumeId, *, name: str, metadata: Mapping[str, str]) -> None:
+        call, volume = Call("update", f"volume {volume_id}"), {"name": name, "metadata": dict(metadata)}
+        write(self._cinder, "PUT", f"/volumes/{uuid(volume_id, 'volume')}", call, {"volume": volume})
 
     def set_bootable(self, volume_id: VolumeId, bootable: bool) -> None:
         call = Call("set bootable of", f"volume {volume_id}")

@@ -322,7 +322,7 @@ class PolicyDrill(ApiModel):
     """Maximum number of drills of this policy that run at once. They use the same transfer slots of the operator as
     backups."""
     volume_type: CinderName | None = None
-    """Volume type of the scratch volumes; must not be encrypted. Defaults to the type of the volume."""
+    """Volume type of the scratch volumes; an encrypted one needs devices. Defaults to the type of the volume."""
     availability_zone: CinderName | None = None
     """Availability zone of the scratch volumes. Defaults to the zone of the volume."""
 

@@ -11,7 +11,7 @@ from fnmatch import fnmatchcase
 from hashlib import blake2b
 
 from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
-from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, RESTORE_TAG
+from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, RESTORE_TAG, UNFINISHED
 
 # Selection of volumes.
 #
@@ -105,7 +105,7 @@ def protectable(volumes: Iterable[VolumeFacts]) -> frozenset[VolumeId]:
 def _is_ours(volume: VolumeFacts) -> bool:
     """True for the temporary volume of a backup and the scratch volume of a drill."""
     has = volume.metadata
-    return BACKUP_TAG in has or (DRILL_TAG in has and RESTORE_TAG in has)
+    return BACKUP_TAG in has or UNFINISHED in has or (DRILL_TAG in has and RESTORE_TAG in has)
 
 
 # The VolumeBackups and restore drills of a policy (its children): their names, labels and states.
@@ -156,7 +156,7 @@ class Child:
     ended_at: datetime | None = None
     hold: bool = False
     encrypted: bool = False
-    """True if Cinder encrypts its volume; it cannot be drilled then."""
+    """True if it has the ciphertext of an encrypted volume; it cannot be drilled then."""
     bank: str = ""
     """Name of its BackupBank."""
     stored: tuple[str, BackupId] | None = None

@@ -185,7 +185,7 @@ class Plan(ApiModel):
     size_gib: Count
     """Size of the new volume in GiB."""
     bytes_to_move: Count
-    """Bytes to transfer from the bank through Glance: only used data, or everything with Raw."""
+    """Bytes to transfer from the bank: only used data, or everything with Raw."""
     quota_left: Quota | None = None
     """Quota that the project has left. Unset if the cloud does not report it."""
     chunks: Chunks
@@ -227,6 +227,8 @@ class VolumeRestoreStatus(RunStatus):
     """Id of the new volume in Cinder. Use the volume only once the phase is Completed."""
     image_proven: CloudID | None = None
     """Id of the temporary image that was verified to contain the backup's data."""
+    required_encryption: Word | None = None
+    """How the new volume must be encrypted, if the backup has the plain text of an encrypted volume."""
     lost: Ranges | None = None
     """Data that is missing in the bank and was replaced by zeros. Only with spec.salvage."""
     resolved: Resolved | None = None
@@ -352,12 +354,11 @@ class VolumeRestoreSpec(ApiModel):
     on_delete: OnDelete = OnDelete.DETACH
     """What happens to the restored volume when this object is deleted: Detach keeps it, Delete deletes it. Can be
     changed at any time."""
-    transport: Literal["Auto", "Raw", "Qcow2"] = "Auto"
-    """Image format in which the backup goes through Glance. Qcow2 transfers only used data, Raw transfers everything.
-    Auto uses Qcow2, except for a nearly full backup, whose qcow2 image Cinder would refuse because of its size. It
-    falls back to Raw if the cloud does not support qcow2. A backup whose content looks like a disk image (other than
-    LUKS) is restored only with Qcow2. On back ends with block devices, such as Ceph, the result is exact; where volumes
-    are files (NFS), it fails or has other bytes."""
+    transport: Literal["Auto", "Device", "Glance", "Raw", "Qcow2"] = "Auto"
+    """How the volume is written. Device attaches it to a Job. Raw and Qcow2 create it from a Glance image of that format;
+    Qcow2 has only used data. Glance chooses between these two. Auto uses Device where it can, else Glance;
+    status.noDevice then says why. A backup whose content looks like a disk image (other than LUKS) needs Device, or
+    Qcow2 and a back end such as Ceph: docs/transport.md."""
     salvage: bool = False
     """Restore as much as possible of a damaged backup: missing data is replaced by zeros, and status.lost lists it. By
     default the restore of a damaged backup fails, and no volume is created."""
@@ -419,7 +420,7 @@ VOLUME_RESTORE = Resource(
         Column("Claim", ".status.persistentVolumeClaim.name", "The claim that gets the new volume", wide=True),
         Column("Snapshot-Time", ".status.snapshotTime", "Time of the snapshot", type="date"),
         AGE,
-        Column("Transport", ".status.transport", "Raw or Qcow2", wide=True),
+        Column("Transport", ".status.transport", "Device, Raw or Qcow2", wide=True),
         Column("Backup-ID", ".status.backupID", "The backup in the bank", wide=True),
         Column("Site", ".status.site", "Site that wrote the backup", wide=True),
         MESSAGE,

@@ -1,7 +1,8 @@
 """The stages of a restore drill: copies the restored volume into an image and compares it with the backup.
 
 The scratch volume is created like that of any restore. Then Cinder creates an image of it (runs.upload), a transfer
-compares the image with the backup byte by byte, and everything is deleted (restore.rules.ending).
+compares the image with the backup byte by byte, and everything is deleted (restore.rules.ending). With transport Device
+there is no image: restore.device compares the volume itself.
 
 Cinder may unpack data that looks like a disk image when it converts the volume. So a difference in a converted image
 counts only if a raw image shows it, too.
@@ -12,10 +13,20 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, DataCorrupt, Retryable
-from cinderbank.facts import GIB, ImageFacts, ImageId, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, size_gib
+from cinderbank.facts import (
+    GIB,
+    Device,
+    ImageFacts,
+    ImageId,
+    JobAbsent,
+    LostRanges,
+    TransferSucceeded,
+    VolumeFacts,
+    size_gib,
+)
 from cinderbank.ports import CompareTransfer
 from cinderbank.restore.encryption import not_read_back
-from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, id_of
 from cinderbank.runs import intents
 from cinderbank.runs.intents import DRILL_TAG, RESTORE_TAG, drill_volume_name
 from cinderbank.runs.record import Outcome, Phase, Transport, known
@@ -38,15 +49,15 @@ class UploadScratch(UploadToImage):
 class StartComparison(Effect):
     intent = intents.COMPARE
     durable = True
-    image_id: ImageId
+    target: ImageId | Device
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        memory = intents.answered(memory, self.intent, self.image_id)
+        memory = intents.answered(memory, self.intent, id_of(self.target))
         context.transfers.start(
             CompareTransfer(
                 site=known(memory.site),
                 backup_id=known(memory.backup_id),
-                image_id=self.image_id,
+                target=self.target,
                 size_bytes=known(memory.size_bytes),
                 volume_bytes=scratch_bytes(memory),
             )
@@ -143,7 +154,7 @@ def drill_stage(o: RestoreObserved) -> Step | None:
     if begun is None or begun.resource_id != image.id:
         return CancelTransfer()  # the transfer that filled the volume, or that compared an earlier image
     if isinstance(transfer, TransferSucceeded):
-        return _believed(o, transfer) if transfer.compared else CancelTransfer()
+        return believed(o, transfer) if transfer.compared else CancelTransfer()
     return not_readable(o, upload) or transfer_step(o) or StartComparison(image.id)
 
 
@@ -170,14 +181,15 @@ def report(o: RestoreObserved) -> ReportDifference | None:
     return ReportDifference()
 
 
-def _believed(o: RestoreObserved, ended: TransferSucceeded) -> Step:
+def believed(o: RestoreObserved, ended: TransferSucceeded) -> Step:
+    """What follows from a comparison that has ended."""
     if ended.content_hash != o.memory.content_hash:
         message = (
             "the index that the volume was compared with does not match the backup's manifest "
             f"({ended.content_hash} instead of {o.memory.content_hash}). Check the bank"
         )
         raise DataCorrupt(message, reason="ContentHashMismatch")
-    if ended.different is not None:
+    if ended.different is not None and o.memory.transport is not Transport.DEVICE:
         upload = _upload(o.memory)
         what = f"a {upload.transport} image of the volume differs; checking with a raw one"
         if choice := fallback(upload.asked, upload.transport, "DifferenceSeen", what):

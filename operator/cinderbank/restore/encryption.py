@@ -4,6 +4,8 @@
 
 If an image names a secret, Cinder copies its ciphertext unchanged. Otherwise it would encrypt the ciphertext again. The
 secret is deleted together with the image, at the end. docs/adr/0011-key-escrow.md.
+
+A backup that was read from a device has the plain text and no key. Its new volume only has to be encrypted as before.
 """
 
 from __future__ import annotations
@@ -11,11 +13,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unsupported
-from cinderbank.facts import GIB, VolumeEncryption, VolumeFacts
+from cinderbank.facts import GIB, VolumeEncryption, VolumeFacts, VolumeId
 from cinderbank.ports import BackupDescription
 from cinderbank.restore.placement import Placement, Warned, Why
 from cinderbank.restore.steps import BEING_MADE, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.runs import intents
+from cinderbank.runs.device import why_no_device
 from cinderbank.runs.record import Transport, TransportChoice, known
 from cinderbank.runs.rules import before_fresh_try, paced, remove_failed, settling, still_there
 from cinderbank.runs.steps import BackOff, DeleteImage, DeleteSecret, Effect, Step, TickContext
@@ -38,22 +41,25 @@ class CreateSecret(Effect):
 def with_secrets(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
     """Adds our secret and the encryption of the new volumes, if the backup is of an encrypted volume."""
     source = seen.memory.source
+    if seen.memory.required_encryption and not cleaning:
+        return replace(seen, encryptions=_encryptions(seen, context))
     if intents.find(seen.memory, intents.SECRET) is None and (cleaning or source is None or source.encryption is None):
         return seen  # a missing key manager must not block the clean-up
     try:
         return replace(
             seen,
             secrets=context.key_manager.marked_secrets(mark_of(seen.identity.uid)),
-            encryptions={
-                volume.id: context.cinder.volume_encryption(volume.id)
-                for volume in seen.volumes
-                if volume.status not in BEING_MADE
-            },
+            encryptions=_encryptions(seen, context),
         )
     except CinderbankError as error:
         if not cleaning:
             raise
         return replace(seen, secrets_error=error)
+
+
+def _encryptions(seen: RestoreObserved, context: TickContext) -> dict[VolumeId, VolumeEncryption | None]:
+    made = (each.id for each in seen.volumes if each.status not in BEING_MADE)
+    return {each: context.cinder.volume_encryption(each) for each in made}
 
 
 def is_encrypted(o: RestoreObserved) -> bool:
@@ -106,24 +112,21 @@ def secret_cleanup(o: RestoreObserved) -> Step | None:
 
 
 def refuse_volume(o: RestoreObserved, volume: VolumeFacts) -> None:
-    """Raises if the new volume is encrypted in another way than the backed-up one: nobody could decrypt it."""
-    had, has = known(o.memory.source).encryption, o.encryptions.get(volume.id)
+    """Raises if the new volume is encrypted in another way than the backed-up one."""
+    had, has = known(o.memory.source).encryption or o.memory.required_encryption, o.encryptions.get(volume.id)
     if had is None:
         return
     if has is None or not volume.encrypted:
         raise InvalidSpec(
             f'the new volume {volume.id} of type "{volume.volume_type[:255]}" is not encrypted, but the '
-            f"backed-up one was: set spec.target.volumeType to a type with {describe(had)} in a new VolumeRestore",
+            f"backed-up one was: set spec.target.volumeType to a type with {had} in a new VolumeRestore",
             reason="VolumeNotEncrypted",
         )
-    same = (had.provider, had.cipher, had.key_size_bits) == (
-        has.provider, has.cipher, has.key_size_bits,
-    )  # fmt: skip
-    if same:
+    if str(had) == str(has):
         return
     raise InvalidSpec(
-        f'the volume type "{volume.volume_type[:255]}" encrypts with {describe(has)}, but the backed-up '
-        f"volume has {describe(had)}: set spec.target.volumeType to a type with the same encryption in a new "
+        f'the volume type "{volume.volume_type[:255]}" encrypts with {has}, but the backed-up '
+        f"volume has {had}: set spec.target.volumeType to a type with the same encryption in a new "
         "VolumeRestore",
         reason="EncryptionDiffers",
     )
@@ -144,11 +147,27 @@ def encrypted_transport(request: RestoreRequest) -> TransportChoice:
             " open it, or check its data in the bank with a BankCheck of level Full",
             reason="EncryptedVolume",
         )
-    if request.transport is Transport.QCOW2:
+    if request.transport in (Transport.QCOW2, Transport.DEVICE):
         raise InvalidSpec(
-            "the backup is of an encrypted volume, and spec.transport is Qcow2: Cinder creates "
-            "encrypted volumes only from raw images. Set Raw or Auto in a new VolumeRestore",
+            f"the backup is the ciphertext of an encrypted volume, and spec.transport is {request.transport}: Cinder "
+            "creates such volumes only from raw images. Set Raw or Auto in a new VolumeRestore",
             reason="EncryptedNeedsRaw",
+        )
+    return ENCRYPTED_AS_RAW
+
+
+def plain_text_transport(o: RestoreObserved) -> TransportChoice:
+    """The transport without a device for the plain text of an encrypted volume. Raises Unsupported unless the user has
+    chosen Raw: the image in Glance is not encrypted."""
+    if o.request.transport is not Transport.RAW or o.request.drill:
+        way_out = (
+            "Or set spec.transport: Raw in a new VolumeRestore; the plain text is then in a private Glance image until"
+            " the restore ends"
+        )
+        raise Unsupported(
+            f"the backup has the plain text of an encrypted volume, so it needs a device: {why_no_device(o).message}."
+            f" {'' if o.request.drill else way_out}".rstrip(),
+            reason="EncryptedVolume",
         )
     return ENCRYPTED_AS_RAW
 
@@ -174,7 +193,7 @@ def placed(placement: Placement, found: BackupDescription, size_gib: int) -> Pla
         raise InvalidSpec(
             f'the backup is of an encrypted volume of type "{found.volume_type[:255]}", which this site '
             f"does not have. Set spec.target.volumeType or spec.mappings.volumeType to a type with "
-            f"{describe(found.encryption)} in a new VolumeRestore",
+            f"{found.encryption or found.tags[intents.ENCRYPTION_TAG][:255]} in a new VolumeRestore",
             reason="EncryptedTypeNeeded",
         )
     header_bytes = found.size_bytes % GIB
@@ -186,9 +205,3 @@ def placed(placement: Placement, found: BackupDescription, size_gib: int) -> Pla
     )
     warned = Warned("EncryptedVolumeGrows", message)
     return replace(placement, warnings=(*placement.warnings, warned))
-
-
-def describe(encryption: VolumeEncryption | None) -> str:
-    if encryption is None:
-        return "no encryption"
-    return f"{encryption.provider}, {encryption.cipher}, {encryption.key_size_bits} bits"

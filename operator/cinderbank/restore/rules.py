@@ -11,7 +11,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | ended | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
 | untouched | the object was deleted before it got our finalizer | Idle |
 | restored | the volume is ready and its claim bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
-| ending | the restore has failed or was canceled | clean-up: transfer, claim, volume, image, secret; UnpinReader, Finish |
+| ending | the restore has failed or was canceled | clean-up: transfer, device, claim, volume, image, secret; UnpinReader, Finish |
 | canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
 | resolving | a selector names the backup and was not evaluated yet | Conclude(Failed), Resolve |
 | backup | no backup is pinned yet | Conclude(Failed), BackOff, AddFinalizer, PinBackup |
@@ -20,8 +20,10 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | guarded | someone removed our finalizer | AddFinalizer |
 | pinned | the backup is not protected in the bank yet | PinReader |
 | queued | nothing is created yet, and other restores come first or the quota is too small | BackOff |
+| transport | a device was given up | ChooseTransport, Conclude(Failed) |
+| given_up | something of that device is left | see restore.device |
 | drill_stage | spec.drill is set, and the scratch volume is read back or compared | see restore.drill |
-| volume_stage | otherwise | the stages volume, transfer and image, from the last one back; see also restore.claim |
+| volume_stage | otherwise | the stages volume, transfer and image, from the last one back; see also restore.device, restore.claim |
 
 The transport, and type and zone of the new volume, are chosen when the backup is pinned: see runs.transport and
 restore.placement. A dry run ends there.
@@ -45,6 +47,7 @@ from cinderbank.errors import (
 from cinderbank.facts import (
     Chosen,
     ImageFacts,
+    ImageId,
     JobAbsent,
     JobFailed,
     NoneChosen,
@@ -52,6 +55,7 @@ from cinderbank.facts import (
     VolumeFacts,
     size_gib,
 )
+from cinderbank.ports import BackupDescription
 from cinderbank.restore.claim import (
     claim_cleanup,
     claim_kept,
@@ -61,12 +65,14 @@ from cinderbank.restore.claim import (
     source_metadata,
     volume_name,
 )
+from cinderbank.restore.device import as_unfinished, given_up, unfinished, write_stage
 from cinderbank.restore.drill import drill_stage, read_back, report, scratch
 from cinderbank.restore.encryption import (
     encrypted_transport,
     encryption_lost,
     is_encrypted,
     placed,
+    plain_text_transport,
     refuse_volume,
     secret_cleanup,
     secret_stage,
@@ -86,12 +92,14 @@ from cinderbank.restore.steps import (
     RestoreObserved,
     StartTransfer,
     UnpinReader,
+    require_backup,
     source_of,
 )
 from cinderbank.runs import intents
+from cinderbank.runs.device import clean_device, device_choice
 from cinderbank.runs.failure import COPY_FROM_IMAGE, SCHEDULE, cinder_failure, has_message_about, poll_seconds
 from cinderbank.runs.intents import RESTORE_TAG, without_tags
-from cinderbank.runs.record import Outcome, Phase, Transport, known
+from cinderbank.runs.record import Outcome, Phase, Transport, TransportChoice, known
 from cinderbank.runs.rules import (
     DELETABLE_VOLUME,
     OUTAGES,
@@ -123,6 +131,7 @@ from cinderbank.runs.steps import (
     AddFinalizer,
     BackOff,
     CancelTransfer,
+    ChooseTransport,
     Conclude,
     DeleteImage,
     DeleteVolume,
@@ -202,7 +211,7 @@ def _restored_volume(o: RestoreObserved) -> list[VolumeFacts]:
 
 def _second_volumes(o: RestoreObserved) -> list[VolumeFacts]:
     """Volumes that an unanswered request created beside the restored one. They still have the metadata of our
-    image; any other volume with our tag is a copy that somebody made. A copy can have
+    image, or are unfinished; any other volume with our tag is a copy that somebody made. A copy can have
     that metadata, too, so none is taken for ours unless a create was left without an answer."""
     if not intents.has_lost(o.memory):
         return []
@@ -210,7 +219,8 @@ def _second_volumes(o: RestoreObserved) -> list[VolumeFacts]:
     return [
         volume
         for volume in o.volumes
-        if volume.id != o.memory.created_volume_id and proven and volume.image_metadata.get("image_id") == proven
+        if volume.id != o.memory.created_volume_id
+        and (intents.UNFINISHED in volume.metadata or (proven and volume.image_metadata.get("image_id") == proven))
     ]
 
 
@@ -283,6 +293,7 @@ def ending(o: RestoreObserved) -> Step | None:
         return None
     return (
         end_transfer(o)
+        or clean_device(o, unfinished(o))
         or claim_cleanup(o)
         or delete_images(o, o.drill_images)
         or delete_volumes(o, [each for each in o.volumes if each.status in DELETABLE_VOLUME])
@@ -328,13 +339,7 @@ def resolving(o: RestoreObserved) -> Step | None:
 def backup(o: RestoreObserved) -> Step | None:
     if o.memory.source is not None:
         return None
-    found, request = o.found, o.request
-    if found is None:
-        raise SourceGone(
-            f"the bank has no backup {o.backup_id}{_of(o)}: it was never committed, or it was "
-            "deleted. Check the id, and the bucket and prefix of the BackupBank",
-            reason="BackupNotFound",
-        )
+    found, request = _found(o), o.request
     needed = size_gib(found.size_bytes)
     asked = request.size_gib or needed
     if asked < needed:
@@ -343,29 +348,20 @@ def backup(o: RestoreObserved) -> Step | None:
             f"remove the field or set it to at least {needed}",
             reason="TargetTooSmall",
         )
-    if found.encryption is None:
-        choice = for_restore(
-            request.transport,
-            size_bytes=found.size_bytes,
-            data_bytes=found.data_bytes,
-            content_format=found.content_format,
-            target_gib=asked,
-        )
-    else:
-        choice = encrypted_transport(request)
+    choice = _choice(o, found)
     claim = planned_claim(o, asked)
     if isinstance(claim, BackOff):
         return claim
     if not o.identity.has_finalizer and not request.dry_run:
         return AddFinalizer()
     placement = place(request.wanted, source_of(found), o.offered or Offered((), None))
-    if found.encryption is not None:
+    if found.encryption is not None or intents.ENCRYPTION_TAG in found.tags:
         placement = placed(placement, found, asked)
     if o.survey is None or not request.dry_run:
         if o.survey is not None and (damage := damage_of(o.survey.chunks, salvage=False)):
             raise DataCorrupt(damage[0].message, reason=damage[0].reason)
         return PinBackup(found, choice, placement, claim)
-    only_data = choice.transport is Transport.QCOW2 and found.data_bytes is not None
+    only_data = choice.transport is not Transport.RAW and found.data_bytes is not None
     plan = make_plan(
         size_gib=asked,
         bytes_to_move=(found.data_bytes or 0) if only_data else found.size_bytes,
@@ -374,6 +370,35 @@ def backup(o: RestoreObserved) -> Step | None:
         salvage=request.salvage,
     )
     return PinBackup(found, choice, placement, claim, plan)
+
+
+def transport(o: RestoreObserved) -> Step | None:
+    return None if o.memory.transport or not o.memory.no_device else ChooseTransport(_choice(o, _found(o)))
+
+
+def _choice(o: RestoreObserved, found: BackupDescription) -> TransportChoice:
+    if found.encryption is not None:
+        return encrypted_transport(o.request)
+    if device := device_choice(o):
+        return device
+    through_glance = for_restore(
+        o.request.transport,
+        size_bytes=found.size_bytes,
+        data_bytes=found.data_bytes,
+        content_format=found.content_format,
+        target_gib=o.request.size_gib or size_gib(found.size_bytes),
+    )
+    return plain_text_transport(o) if intents.ENCRYPTION_TAG in found.tags else through_glance
+
+
+def _found(o: RestoreObserved) -> BackupDescription:
+    if o.found is None:
+        raise SourceGone(
+            f"the bank has no backup {o.backup_id}{_of(o)}: it was never committed, or it was "
+            "deleted. Check the id, and the bucket and prefix of the BackupBank",
+            reason="BackupNotFound",
+        )
+    return o.found
 
 
 def _of(o: RestoreObserved) -> str:
@@ -400,6 +425,9 @@ def pinned(o: RestoreObserved) -> Step | None:
 
 def volume_stage(o: RestoreObserved) -> Step:
     volume = first_usable(o.volumes, USELESS_VOLUME)
+    if volume is None and o.memory.transport is Transport.DEVICE:
+        empty = as_unfinished(o, _wanted(o, None))
+        return clean_device(o, []) or settling(o, intents.VOLUME) or _create_volume(o, empty)
     if volume is None:
         return settling(o, intents.VOLUME) or _transfer_stage(o)
     if volume.status == "deleting":
@@ -420,8 +448,10 @@ def volume_stage(o: RestoreObserved) -> Step:
 
 
 def _hand_over(o: RestoreObserved, volume: VolumeFacts) -> Step:
-    """Correct the properties of the new volume, then bind its claim. Then the restore is complete."""
+    """Write the new volume if it is a device, correct its properties, and bind its claim. That completes the restore."""
     refuse_volume(o, volume)
+    if o.memory.transport is Transport.DEVICE and (step := write_stage(o, volume, _wanted(o, None))):
+        return step
     if o.request.drill:
         return read_back(o, volume)
     if step := put_back(o, volume) or claim_stage(o, volume):
@@ -513,21 +543,13 @@ def _active(o: RestoreObserved, image: ImageFacts) -> Step:
         )
         return _remake_image(o, image, error)
     if memory.image_proven == image.id:
-        return _create_volume(o, image)
+        return _create_volume(o, _wanted(o, image.id))
     if not isinstance(o.transfer, TransferSucceeded):
         return StartTransfer(image.id, o.request.salvage)
     started = intents.find(memory, intents.TRANSFER)
     if started is None or started.resource_id != image.id:
         return CancelTransfer()  # it belongs to another image
-    if o.transfer.content_hash != memory.content_hash:
-        raise DataCorrupt(
-            "the data read from the bank does not match the backup's manifest ("
-            f"{o.transfer.content_hash} instead of {memory.content_hash}), so no volume is created. "
-            "Check the bank",
-            reason="ContentHashMismatch",
-        )
-    if o.transfer.lost is not None and not o.request.salvage:
-        raise DataCorrupt("the transfer replaced missing data by zeros, although spec.salvage is not set")
+    require_backup(o, o.transfer)
     return ProveImage(image.id, o.transfer.lost)
 
 
@@ -541,14 +563,16 @@ def _create_image(o: RestoreObserved) -> Step:
     )
 
 
-def _create_volume(o: RestoreObserved, image: ImageFacts) -> Step:
-    source, placement = known(o.memory.source), known(o.memory.placement)
+def _create_volume(o: RestoreObserved, create: CreateVolume) -> Step:
     error = ResourceFailed("the new volume failed or disappeared", reason="VolumeFailed")
-    if first := before_fresh_try(o, intents.VOLUME, error):
-        return first
+    return before_fresh_try(o, intents.VOLUME, error) or create
+
+
+def _wanted(o: RestoreObserved, image_id: ImageId | None) -> CreateVolume:
+    source, placement = known(o.memory.source), known(o.memory.placement)
     asked = o.request.description
     made = CreateVolume(
-        image_id=image.id,
+        image_id=image_id,
         name=volume_name(o, source),
         description=source.description if asked is None else asked,
         size_gib=o.request.size_gib or size_gib(known(o.memory.size_bytes)),
@@ -595,6 +619,8 @@ RULES = (
     guarded,
     pinned,
     queued,
+    transport,
+    given_up,
     drill_stage,
     volume_stage,
 )

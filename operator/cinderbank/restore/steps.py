@@ -6,16 +6,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from cinderbank.errors import CinderbankError, Unsupported
+from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
 from cinderbank.facts import (
     BackupId,
     BackupSelector,
     Chosen,
+    Device,
     ImageFacts,
     ImageId,
     LostRanges,
     Resolved,
     Selection,
+    TransferSucceeded,
     VolumeEncryption,
     VolumeFacts,
     VolumeId,
@@ -91,6 +93,8 @@ class RestoreMemory(Memory):
     plan: Plan | None = None
     different: LostRanges | None = None
     """For a drill: the chunks of the scratch volume that differ from the backup."""
+    required_encryption: str | None = None
+    """How the new volume must be encrypted, if the backup has the plain text of an encrypted volume."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +104,7 @@ class RestoreObserved(Observed):
     selected: Selection | None = None
     """Result of spec.source.bank.selector. Observed only until it is in memory."""
     found: BackupDescription | None = None
-    """The description of the backup. Observed only until the backup is pinned in memory."""
+    """The description of the backup. Observed only until a transport is chosen."""
     offered: Offered | None = None
     """Volume types and zones of this cloud. Observed once, just before the backup is pinned."""
     survey: Survey | None = None
@@ -151,6 +155,22 @@ def source_of(found: BackupDescription) -> VolumeFacts:
     )
 
 
+def id_of(target: ImageId | Device) -> str:
+    return target.volume_id if isinstance(target, Device) else target
+
+
+def require_backup(o: RestoreObserved, ended: TransferSucceeded) -> None:
+    """Raises DataCorrupt unless the transfer has moved the content of the pinned backup."""
+    if ended.content_hash != o.memory.content_hash:
+        raise DataCorrupt(
+            "the data read from the bank does not match the backup's manifest ("
+            f"{ended.content_hash} instead of {o.memory.content_hash}), so no volume is restored. Check the bank",
+            reason="ContentHashMismatch",
+        )
+    if ended.lost is not None and not o.request.salvage:
+        raise DataCorrupt("the transfer replaced missing data by zeros, although spec.salvage is not set")
+
+
 @dataclass(frozen=True, slots=True)
 class Resolve(Step):
     """Remember which backup the selector found."""
@@ -168,7 +188,7 @@ class Resolve(Step):
 
 @dataclass(frozen=True, slots=True)
 class PinBackup(Step):
-    """Remember the backup, how it goes through Glance, type and zone of the new volume, the properties of its claim, so
+    """Remember the backup, its transport, type and zone of the new volume, the properties of its claim, so
     that later changes do not affect them, and for a dry run the plan."""
 
     found: BackupDescription
@@ -198,6 +218,7 @@ class PinBackup(Step):
             placement=self.placement,
             claim=self.claim,
             plan=self.plan,
+            required_encryption=found.tags.get(intents.ENCRYPTION_TAG),
         )
 
 
@@ -248,17 +269,17 @@ class CreateImage(Effect):
 class StartTransfer(Effect):
     intent = intents.TRANSFER
     durable = True
-    image_id: ImageId
+    target: ImageId | Device
     salvage: bool
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        memory = intents.answered(memory, self.intent, self.image_id)
+        memory = intents.answered(memory, self.intent, id_of(self.target))
         context.transfers.start(
             RestoreTransfer(
                 site=known(memory.site),
                 backup_id=known(memory.backup_id),
                 attempt=memory.transfer_attempt,
-                image_id=self.image_id,
+                target=self.target,
                 size_bytes=known(memory.size_bytes),
                 salvage=self.salvage,
             )
@@ -281,7 +302,8 @@ class ProveImage(Step):
 class CreateVolume(Effect):
     intent = intents.VOLUME
     durable = True
-    image_id: ImageId
+    image_id: ImageId | None
+    """None for an empty volume."""
     name: str
     description: str
     size_gib: int
@@ -290,7 +312,7 @@ class CreateVolume(Effect):
     metadata: Mapping[str, str]
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        volume = context.cinder.create_volume_from_image(
+        volume = context.cinder.create_volume(
             self.image_id,
             name=self.name,
             description=self.description,

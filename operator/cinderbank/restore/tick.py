@@ -15,11 +15,13 @@ from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.runs import intents
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
+from cinderbank.runs.device import device_temporaries, with_check, with_device
 from cinderbank.runs.failure import messages_about
-from cinderbank.runs.record import Phase, Temporary, known
+from cinderbank.runs.record import Phase, Temporary, Transport, known
 from cinderbank.runs.rules import still_there
 from cinderbank.runs.steps import TickContext
 from cinderbank.runs.tick import Kind
+from cinderbank.runs.transport import REFUSED_AS_RAW
 from cinderbank.runs.upload import failed_uploads
 
 
@@ -48,16 +50,26 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
         if no_room:
             context.bank.heartbeat(uid)
             return replace(seen, no_room=no_room)
+    return _observe_work(seen, context, cleaning=cleaning)
+
+
+def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
+    """Adds the transfer and what the restore has created."""
+    request, memory, uid = seen.request, seen.memory, seen.identity.uid
     seen = replace(seen, transfer=context.transfers.observe())
     # Nothing exists before its intent; see the tick of a backup.
     if cleaning or intents.find(memory, intents.VOLUME):
         seen = replace(seen, volumes=context.cinder.volumes_tagged(intents.RESTORE_TAG, uid))
-    seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
+        seen = with_device(seen, context, intents.RESTORE_TAG, uid)
+    if memory.transport is not Transport.DEVICE:
+        seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
     if request.drill:
         seen = with_drill_images(seen, context)
     seen = with_secrets(seen, context, cleaning=cleaning)
     if cleaning:
         return seen if intents.find(memory, intents.PERSISTENT_VOLUME) is None else with_claim(seen, context)
+    if memory.transport is None:
+        seen = replace(seen, found=context.bank.find(seen.backup_id, memory.site))
     seen = with_claim_to_bind(seen, context)
     if intents.is_done(memory, intents.PIN):
         context.bank.heartbeat(uid)
@@ -79,6 +91,9 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
     if description is None:
         return seen
     seen = replace(seen, found=description)
+    if description.encryption is None:
+        is_needed = intents.ENCRYPTION_TAG in description.tags or description.content_format in REFUSED_AS_RAW
+        seen = with_check(seen, context, request.wanted.availability_zone, is_needed=is_needed)
     if not (seen.identity.has_finalizer or request.dry_run):
         return seen  # the finalizer comes first
     cinder = context.cinder
@@ -102,6 +117,7 @@ def temporaries(o: RestoreObserved) -> tuple[Temporary, ...]:
         *(Temporary("volume", each.id, each.name) for each in volumes),
         *(Temporary("image", each.id, each.name) for each in still_there([*o.images, *o.drill_images])),
         *(Temporary("secret", each, "") for each in o.secrets),
+        *device_temporaries(o),
         *(() if handed_over else claim_temporaries(o)),
     )
 
@@ -139,6 +155,7 @@ RESTORE = Kind(
     phases=(
         (intents.COMPARE, Phase.COMPARING),
         (intents.DRILL_IMAGE, Phase.IMAGING),
+        (intents.DEVICE, Phase.TRANSFERRING),
         (intents.VOLUME, Phase.CREATING_VOLUME),
         (intents.IMAGE, Phase.TRANSFERRING),
     ),

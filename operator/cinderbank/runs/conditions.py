@@ -35,9 +35,9 @@ PHASE_MESSAGES = {
     Phase.CLONING: "creating a temporary volume from the snapshot",
     Phase.IMAGING: "copying the temporary volume into an image",
     Phase.QUEUED: "waiting for a free transfer slot",
-    Phase.TRANSFERRING: "moving the data between image and bank",
+    Phase.TRANSFERRING: "moving the data between cloud and bank",
     Phase.COMMITTING: "committing the backup to the bank",
-    Phase.CREATING_VOLUME: "creating the new volume from the image",
+    Phase.CREATING_VOLUME: "creating the new volume",
     Phase.COMPARING: "comparing the scratch volume with the backup",
     Phase.DELETING: "being deleted",
 }

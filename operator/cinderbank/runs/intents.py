@@ -56,6 +56,10 @@ DRILL_IMAGE = "drill-image"
 MADE_IN_CLOUD = (SNAPSHOT, VOLUME, IMAGE, DRILL_IMAGE)
 COMPARE = "compare"
 REPORT = "report"
+DEVICE = "device"
+MOVE = "volume-transfer"
+WRITTEN = "written"
+"""Not an effect: `resource_id` is the volume that a Job has written completely; `seen` once it was detached."""
 
 
 def find(memory: Memory, step: str) -> Intent | None:
@@ -224,6 +228,12 @@ RESTORE_TAG = "cinderbank.io/restore-uid"
 DRILL_TAG = "cinderbank.io/drill"
 """On the scratch volume of a restore drill, in addition to RESTORE_TAG. It marks a volume that is deleted automatically.
     The value is the backup's id."""
+
+UNFINISHED = "cinderbank.io/unfinished"
+"""On the volume of a restore that is written as a device, until it is complete."""
+
+ENCRYPTION_TAG = "cinderbank.io/volume-encryption"
+"""On a backup in the bank that has the plain text of an encrypted volume: how Cinder encrypted it."""
 
 TAG_PREFIX = "cinderbank.io/"
 

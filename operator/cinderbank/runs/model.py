@@ -310,6 +310,9 @@ class CloudCredentialsRef(ApiModel):
         For a private certificate authority it also has the key cacert (PEM)."""
     cloud_name: CloudName
     """Name of the entry under `clouds:` in clouds.yaml, for example openstack."""
+    nodes_cloud_name: CloudName | None = None
+    """Name of a second entry in the same clouds.yaml, for the project of the cluster's nodes. Set it if the volumes are in
+    another project and should be used as devices. The temporary or new volume is then moved there while it is attached."""
 
 
 class ObjectRef(ApiModel):

@@ -16,9 +16,11 @@ from cinderbank.errors import CinderbankError, ResourceFailed
 from cinderbank.facts import (
     BackupId,
     Condition,
+    DeviceFacts,
     ImageFacts,
     ImageId,
     JobAbsent,
+    NoDevice,
     SnapshotId,
     TransferFacts,
     TransferProgress,
@@ -56,9 +58,12 @@ TERMINAL_PHASES = frozenset({Phase.COMPLETED, Phase.FAILED, Phase.CANCELED})
 
 
 class Transport(StrEnum):
-    """The image format in which a volume goes through Glance. A choice is never AUTO."""
+    """How a job reaches a volume: as a device, or as an image in Glance. A choice is never AUTO or GLANCE."""
 
     AUTO = "Auto"
+    DEVICE = "Device"
+    GLANCE = "Glance"
+    """Like AUTO, but never a device."""
     RAW = "Raw"
     QCOW2 = "Qcow2"
     """Only for restores."""
@@ -69,6 +74,11 @@ class Transport(StrEnum):
     def disk_format(self) -> str:
         """Glance's name of the format. raw if none was chosen."""
         return "raw" if self is Transport.AUTO else self.value.lower()
+
+    @property
+    def allows_any_format(self) -> bool:
+        """True if the operator chooses the format of the image, and may change it."""
+        return self in (Transport.AUTO, Transport.GLANCE)
 
     @property
     def is_sparse(self) -> bool:
@@ -106,6 +116,7 @@ class Timeouts:
     clone: timedelta = timedelta(hours=1)
     image: timedelta = timedelta(hours=6)
     no_progress: timedelta = timedelta(minutes=15)
+    attach: timedelta = timedelta(minutes=5)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -180,6 +191,7 @@ class Memory:
     transport: Transport | None = None
     """Set when it is chosen, before the first image is requested."""
     transport_reason: str = ""
+    no_device: NoDevice | None = None
     intents: tuple[Intent, ...] = ()
     transfer_attempt: int = 0
     failures: int = 0
@@ -231,6 +243,13 @@ class Observed(Record):
     transfer: TransferFacts = field(default_factory=JobAbsent)
     messages: Sequence[UserMessage] = ()
     """Cinder's messages about failed resources since their step began, newest first."""
+    can_attach: bool = False
+    """True if the volume can be used as a device. Observed only until a transport is chosen."""
+    device: DeviceFacts | None = None
+    must_move: bool = False
+    """True if a volume has to be moved into the project of the nodes before it can be attached."""
+    moved: frozenset[VolumeId] = frozenset()
+    """Those of `volumes` that are in the project of the nodes."""
 
 
 @dataclass(frozen=True, slots=True)

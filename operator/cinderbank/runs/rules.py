@@ -205,14 +205,16 @@ POLL_SECONDS = 5.0
 def transfer_step(o: Observed) -> Step | None:
     """What follows from the state of the transfer; see the table above."""
     match o.transfer:
-        case JobRunning(moved_at=moved_at):
+        case JobRunning(progress=progress, moved_at=moved_at):
             if moved_at is not None and o.now - moved_at > o.request.timeouts.no_progress:
                 message = (
                     f"the transfer made no progress since {moved_at:%Y-%m-%dT%H:%M:%SZ}, longer than "
                     "spec.timeouts.noProgress; it was stopped"
                 )
                 return counted(o, Retryable(message, reason="NoProgress"))
-            return Wait(POLL_SECONDS, "Transferring", "data is being transferred")
+            # Kubernetes reports the end of a Job some seconds after that of its container, so look when that is expected.
+            left = POLL_SECONDS if progress is None or progress.eta_seconds is None else progress.eta_seconds
+            return Wait(min(max(left, 0.5), POLL_SECONDS), "Transferring", "data is being transferred")
         case JobFailed(reason=reason, message=message, retryable=retryable):
             if reason in MENDABLE:
                 return ForgetTransfer(Forbidden(message, reason=reason), counts=False)

@@ -127,7 +127,7 @@ class SourceVolume(ApiModel):
     encrypted: bool = False
     """True if Cinder encrypts the volume."""
     encryption: VolumeEncryption | None = None
-    """How the volume is encrypted. Set only if its key is stored in the bank with the backup."""
+    """How the volume is encrypted. For a restore it is set only if the key is stored in the bank with the backup."""
     status: Word = ""
     """Cinder's status of the volume at that time, for example in-use."""
     snapshot_id: CloudID | None = None
@@ -186,6 +186,15 @@ class Outcome(ApiModel):
     """True once no temporary resource is left in the cloud."""
 
 
+class NoDevice(ApiModel):
+    """Why the volume is not used as a device."""
+
+    reason: Word
+    """One stable CamelCase word, for example DriverMissing."""
+    message: Text
+    """What is missing, and what to do about it."""
+
+
 class Temporary(ApiModel):
     """A temporary resource that currently exists because of this object."""
 
@@ -225,7 +234,8 @@ class RunStatus(ApiModel):
     phase: Phase | None = None
     """Phase of the run. A backup goes through Pending, Snapshotting, Cloning, Imaging, Transferring, Committing and
     CleaningUp. A restore goes through Pending, Transferring, CreatingVolume and CleaningUp; a drill also through
-    Imaging and Comparing. Queued means that it waits for a free transfer slot. Both end in Completed, Failed or
+    Imaging and Comparing. With a device there is no Imaging, and CreatingVolume comes before Transferring.
+    Queued means that it waits for a free transfer slot. Both end in Completed, Failed or
     Canceled. After that the phase only changes to Deleting."""
     conditions: Conditions | None = None
     """Ready (True when Completed), Reconciling (True while the operator works on it), Stalled (True when someone has to
@@ -254,8 +264,10 @@ class RunStatus(ApiModel):
     content_format: Annotated[str, Cut(64)] | None = None
     """The disk image format that the volume's own bytes look like, such as qcow2, vmdk or luks. Unset for an ordinary
     disk. A cloud may mistake such a volume for an image."""
-    transport: Literal["Raw", "Qcow2", "Vdi"] | None = None
-    """Image format in which the data goes through Glance: the one in spec.transport, or the one that Auto chose."""
+    transport: Literal["Device", "Raw", "Qcow2", "Vdi"] | None = None
+    """Device, or the image format in which the data goes through Glance: as in spec.transport, or as Auto chose."""
+    no_device: NoDevice | None = None
+    """Why the volume is not used as a device, although spec.transport allows that."""
     transport_reason: Annotated[str, Field(max_length=64)] | None = None
     """Why this transport was chosen, in one stable CamelCase word, for example MostlyEmpty."""
     started_at: Time | None = Field(alias="startTime", default=None)

@@ -18,12 +18,23 @@ from typing import Any, ClassVar, Protocol
 
 from cinderbank.errors import CinderbankError, Conflict, Unsupported
 from cinderbank.facts import ImageId, SnapshotId, VolumeId
-from cinderbank.ports import Bank, Cinder, Clock, Glance, Identities, KeyManager, Transfers
+from cinderbank.ports import Bank, Cinder, Clock, Devices, Glance, Identities, KeyManager, Transfers
 from cinderbank.runs import intents
 from cinderbank.runs.claim import Claims
 from cinderbank.runs.failure import concluded, last_error, transfer_ended
-from cinderbank.runs.record import LastError, M, Memory, Observed, Outcome, Phase, Report, Transport, TransportChoice
-from cinderbank.runs.transport import IMAGE_FORMAT_REFUSED, fallback, fallen_back, with_way_out
+from cinderbank.runs.record import (
+    LastError,
+    M,
+    Memory,
+    Observed,
+    Outcome,
+    Phase,
+    Report,
+    Transport,
+    TransportChoice,
+    known,
+)
+from cinderbank.runs.transport import IMAGE_FORMAT_REFUSED, fallback, fallen_back, with_choice, with_way_out
 
 
 class Records(Protocol):
@@ -76,6 +87,13 @@ class TickContext(Offline):
     """Identifies the OpenStack project."""
     take_turn: Callable[[], CinderbankError | None] = lambda: None
     """Returns why the object must not create anything in the cloud yet; None once it is its turn."""
+    devices: Devices | None = None
+    """None without a cluster."""
+
+
+def owner_of(volume_id: str, o: Observed, context: TickContext) -> Cinder:
+    """The client of the project that has this volume now."""
+    return known(context.devices).cinder() if volume_id in o.moved else context.cinder
 
 
 class Step(ABC):
@@ -207,6 +225,17 @@ class ForgetTransfer(Effect):
 
 
 @dataclass(frozen=True, slots=True)
+class ChooseTransport(Step):
+    """Remember the transport, so that a restart of the operator does not change it."""
+
+    choice: TransportChoice
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        context.records.event(self.choice.reason, self.choice.message)
+        return with_choice(memory, self.choice)
+
+
+@dataclass(frozen=True, slots=True)
 class FallBack(Effect):
     """Continue with another transport, not counted as a failure. Ends the transfer of the earlier one, whose image is
     deleted next."""
@@ -288,6 +317,9 @@ class DeleteSecret(Delete):
 class DeleteVolume(Delete):
     intent = "delete-volume"
     kind = "volume"
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        return Delete.perform(self, o, replace(context, cinder=owner_of(self.resource_id, o, context)), memory)
 
     def delete(self, context: TickContext) -> None:
         context.cinder.delete_volume(VolumeId(self.resource_id))

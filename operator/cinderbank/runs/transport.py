@@ -16,7 +16,7 @@ A restore uses Qcow2, unless the backup has so much data that its qcow2 image wo
 Cinder refuses. Then it uses Raw. A content that looks like a disk image (REFUSED_AS_RAW, which excludes LUKS) is
 restored only if Qcow2 was requested.
 
-Auto falls back to Raw if the cloud does not support the other format.
+All this applies if no device is used (runs/device.py); Glance chooses like Auto. Auto falls back to Raw if the cloud does not support the other format.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ half full raw 22 s, vdi 11 s; full raw 21 s, vdi 26 s (docs/adr/0008-vdi-for-bac
 
 def for_backup(asked: Transport, previous: BackupDescription | None) -> TransportChoice:
     """The choice before the first upload; see the table above."""
-    if asked is not Transport.AUTO:
+    if not asked.allows_any_format:
         return _requested(asked)
     if previous is None or previous.data_bytes is None:
         message = "it is not known yet how much of the volume is used; Cinder creates a VDI image"
@@ -81,7 +81,8 @@ def for_restore(
             f"the backup's content looks like a {content_format} image. Cinder creates no volume from a raw "
             "image with such content. From a qcow2 image it does, but only a back end with block devices (such "
             "as Ceph) keeps the bytes; NFS changes them. On such a back end set spec.transport: Qcow2 in a new "
-            f"VolumeRestore{'' if fits else f', and spec.target.sizeGiB: {needed_gib}'}",
+            f"VolumeRestore{'' if fits else f', and spec.target.sizeGiB: {needed_gib}'}. A restore as a device has no such "
+            "limit (docs/transport.md)",
             reason="ContentIsImage",
         )
     if asked is Transport.RAW or (asked is Transport.QCOW2 and fits):
@@ -103,7 +104,7 @@ def _requested(asked: Transport) -> TransportChoice:
 
 def fallback(asked: Transport, chosen: Transport | None, reason: str, what: str) -> TransportChoice | None:
     """Raw instead of the format that Auto chose. None if the user requested the format, or if it is Raw already."""
-    if asked is not Transport.AUTO or chosen is None or not chosen.is_sparse:
+    if not asked.allows_any_format or chosen is None or not chosen.is_sparse:
         return None
     return TransportChoice(Transport.RAW, reason, f"{what}; continuing with a raw image")
 

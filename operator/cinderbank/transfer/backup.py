@@ -1,20 +1,23 @@
-"""Copies the Glance image of a volume into a bank. The operator seals the backup afterwards."""
+"""Copies a volume, as a device or a Glance image, into a bank. The operator seals the backup afterwards."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from dataclasses import replace
 
 from cinderbank.bank import layout, state
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.keyring import BackupKeys
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import EscrowedKey, Manifest
+from cinderbank.bank.manifest import EscrowedKey, Manifest, SourceHash
 from cinderbank.bank.writer import existing_manifest, sweep_journal
 from cinderbank.errors import BrokenInvariant, DataCorrupt, InvalidSpec, SourceGone, Unsupported
-from cinderbank.facts import ImageFacts, VolumeEncryption
+from cinderbank.facts import Device, ImageFacts, VolumeEncryption
 from cinderbank.ports import BackupDescription, BackupTransfer, ImageData, KeyManager
+from cinderbank.runs.intents import ENCRYPTION_TAG
+from cinderbank.transfer.device import device_limits, open_device
 from cinderbank.transfer.image import Extent, ImageSource, cut
 from cinderbank.transfer.pipeline import Attempt, Limits, ProgressMeter, UploadSlots
 
@@ -24,7 +27,7 @@ from cinderbank.transfer.pipeline import Attempt, Limits, ProgressMeter, UploadS
 def run_backup(
     transfer: BackupTransfer,
     bank: StoredBank,
-    glance: ImageData,
+    glance: ImageData | None,
     meter: ProgressMeter,
     geometry: Geometry | None = None,
     *,
@@ -32,9 +35,9 @@ def run_backup(
     uploads: UploadSlots | None = None,
     key_manager: KeyManager | None = None,
 ) -> str:
-    """Copy the image into the bank and return the content hash. The intent MUST exist already.
+    """Copy the image or the device into the bank and return the content hash. The intent MUST exist already.
 
-    Each attempt reads and hashes the whole image, raw or VDI, and sends only chunks that neither the pinned base nor an
+    Each attempt reads and hashes the whole device or image, and sends only chunks that neither the pinned base nor an
     earlier attempt has stored. Idempotent: when the manifest exists, nothing is left to do. Nothing is stored before
     status, format and size of the image were checked, and no manifest when length or hash differ. `key_manager` returns
     the key of an encrypted volume. `uploads` MUST be connected to the `slow_down` of the bank's store. Raises
@@ -56,27 +59,39 @@ def run_backup(
         sweep_journal(store, session)
         return done.description.content_hash
     geometry = geometry or Geometry(transfer.size_bytes)
-    image = glance.show(transfer.image.id)
-    escrow = read_key(transfer.source.encryption, image, keys, key_manager)
-    opened = ImageSource(glance, image, transfer.size_bytes)
-    stated = image.id, image.hash_algo, image.hash_value
-    about, number = _description(transfer), transfer.attempt
-    attempt = Attempt(bank, about, stated, number, intent, geometry, keys, meter, limits, uploads)
-    first = bytearray()
-    with opened.extents(geometry.chunk_bytes) as extents:
-        attempt.store(cut(keep_first(extents, first), geometry))
-    source_hash = opened.hash.compare()
-    looks_like = content_format(first)
-    if escrow is not None:
-        require_luks(looks_like, image)
-    done = attempt.finish(source_hash, escrow, opened.transport, looks_like)
+    about, source = _description(transfer), transfer.image
+
+    def begin(about: BackupDescription, read: tuple[str, str | None, str | None], limits: Limits | None) -> Attempt:
+        return Attempt(bank, about, read, transfer.attempt, intent, geometry, keys, meter, limits, uploads)
+
+    if isinstance(source, Device):
+        limits = limits or device_limits(geometry.chunk_bytes)
+        attempt = begin(_as_plain_text(about, source, keys), (source.volume_id, None, None), limits)
+        with open_device(source, geometry.chunk_bytes) as device:
+            attempt.store(device.unread(geometry))
+            looks_like = content_format(bytes(device.read(0, LOOKED_AT_BYTES)))
+        done = attempt.finish(SourceHash(), None, None, looks_like)
+    else:
+        assert glance is not None
+        image = glance.show(source.id)
+        escrow = read_key(transfer.source.encryption, image, keys, key_manager)
+        opened = ImageSource(glance, image, transfer.size_bytes)
+        attempt = begin(about, (image.id, image.hash_algo, image.hash_value), limits)
+        first = bytearray()
+        with opened.extents(geometry.chunk_bytes) as extents:
+            attempt.store(cut(keep_first(extents, first), geometry))
+        source_hash = opened.hash.compare()
+        looks_like = content_format(first)
+        if escrow is not None:
+            require_luks(looks_like, image)
+        done = attempt.finish(source_hash, escrow, opened.transport, looks_like)
     # Deleted only now: an attempt that finds the manifest needs no journal any more.
     sweep_journal(store, session)
     return done.description.content_hash
 
 
 def _already_done(transfer: BackupTransfer, done: Manifest, meter: ProgressMeter, keys: BackupKeys | None) -> None:
-    if transfer.source.encryption is not None and done.escrow is None:
+    if transfer.source.encryption is not None and done.escrow is None and not isinstance(transfer.image, Device):
         raise DataCorrupt(f"an earlier attempt at {transfer.backup_id} stored no key of the encrypted volume")
     key = layout.manifest(transfer.site, transfer.backup_id, transfer.source.id)
     if problem := state.why_not_ours(key, keys, encrypted=done.hash_key is not None):
@@ -88,6 +103,16 @@ def _already_done(transfer: BackupTransfer, done: Manifest, meter: ProgressMeter
         )
     about = done.description
     meter.add(done.geometry.size_bytes, about.stored_bytes, done.zero_bytes, about.reused_bytes)
+
+
+def _as_plain_text(about: BackupDescription, device: Device, keys: BackupKeys | None) -> BackupDescription:
+    """Return the description of what a device shows. Raises InvalidSpec if that must not be stored in this bank."""
+    if not device.encrypted:
+        return replace(about, encryption=None)
+    if keys is None:
+        message = "the plain text of an encrypted volume is not stored in a bank without encryption"
+        raise InvalidSpec(message, reason="EncryptedVolume")
+    return replace(about, encryption=None, tags={**about.tags, ENCRYPTION_TAG: str(about.encryption)})
 
 
 def _description(transfer: BackupTransfer) -> BackupDescription:

@@ -33,6 +33,7 @@ from cinderbank.bank.writer import existing_manifest, sweep_journal
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import VolumeId
 from cinderbank.ports import CopyTransfer
+from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.image import Holes
 from cinderbank.transfer.pipeline import Attempt, Limits, ProgressMeter, Unread, UploadSlots
 
@@ -68,9 +69,9 @@ def run_copy(
                 " not: give that bank a key, or allow it (plainCopy: Allowed; --allow-plain)",
                 reason="CopyWouldBePlain",
             )
-        if reader.manifest.escrow is not None and keys is None:
+        if keys is None and (reader.manifest.escrow or ENCRYPTION_TAG in reader.manifest.description.tags):
             raise InvalidSpec(
-                f"backup {transfer.backup_id} contains the key of an encrypted volume, but the bank at "
+                f"backup {transfer.backup_id} contains the plain text or the key of an encrypted volume, but the bank at "
                 f"{target.store.where()} is not encrypted: give that bank a key; there is no option that allows it",
                 reason="CopyWouldBePlain",
             )

@@ -80,6 +80,7 @@ class Unread:
     hash: bytes | None
     """The hash of its bytes as the new index states it; None when it must be computed."""
     read: Callable[[], Buffer]
+    """Its result need only stay valid until the same thread reads again."""
 
 
 class Limits(NamedTuple):

@@ -1,4 +1,4 @@
-"""Copies a backup from a bank into a Glance image, and checks that the image has the same content."""
+"""Copies a backup from a bank into a Glance image or a device, and compares either with a backup."""
 
 from __future__ import annotations
 
@@ -18,9 +18,11 @@ from cinderbank.bank.index import Geometry
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import Buffer
 from cinderbank.errors import Conflict, DataCorrupt, SourceGone, Unsupported
-from cinderbank.facts import BackupId, ImageFacts, LostRanges
+from cinderbank.facts import BackupId, Device, ImageFacts, ImageId, LostRanges
 from cinderbank.ports import CompareTransfer, ImageData, RestoreTransfer
+from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.body import Qcow2Body, RangeCollector, RawBody
+from cinderbank.transfer.device import compare_backup, write_backup
 from cinderbank.transfer.image import Chunk, Extent, ImageSource, cut
 from cinderbank.transfer.pipeline import ProgressMeter
 
@@ -41,11 +43,11 @@ class Restored:
 def run_restore(
     transfer: RestoreTransfer,
     bank: StoredBank,
-    glance: ImageData,
+    glance: ImageData | None,
     meter: ProgressMeter,
     sleep: Callable[[float], None] = time.sleep,
 ) -> Restored:
-    """Upload the backup into a queued image, or check the content of an active one.
+    """Write the backup to a device, upload it into a queued image, or check the content of an active one.
 
     With `transfer.salvage`, lost data is sent as zeros and listed in the result. Idempotent. Raises DataCorrupt when a
     chunk, the index or the image differs, or when only one of backup and image has a key (StatusLost); SourceGone when
@@ -59,29 +61,51 @@ def run_restore(
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes:
             raise DataCorrupt(f"backup {backup_id} has {size} bytes, {transfer.size_bytes} were asked for")
-        image = _settled(glance, transfer, sleep)
-        _require_its_key(image, is_encrypted=reader.manifest.escrow is not None)
-        body_of = {"raw": RawBody, "qcow2": Qcow2Body}.get(image.disk_format)
-        if body_of is None:
-            raise Unsupported(f"image {image.id} is {image.disk_format or 'of no format'}, neither raw nor qcow2")
-        body = body_of(reader, meter, transfer.salvage)
-        if image.status == "queued":
-            try:
-                glance.upload(image.id, body)
-            except Exception:
-                # The HTTP client may have wrapped the error; the original one says what is wrong.
-                if body.failure is not None:
-                    raise body.failure from None
-                raise
-            image = glance.show(image.id)
+        target, salvage = transfer.target, transfer.salvage
+        if isinstance(target, Device):
+            _require_its_encryption(target, reader)
+            lost = write_backup(reader, target, meter, salvage=salvage, resumes=transfer.attempt > 1)
         else:
-            # An earlier attempt has uploaded it; the expected hash is computed by building the image again.
-            deque(body, maxlen=0)
-        prove(glance, image, len(body), body.sha512)
-    lost = None if body.salvaged is None else body.salvaged.lost()
+            assert glance is not None
+            lost = _upload(reader, glance, _settled(glance, target, sleep), meter, salvage)
     if lost is not None and _is_deleted(bank, site, backup_id):
         raise _deleted(site, backup_id)
     return Restored(reader.manifest.description.content_hash, lost)
+
+
+def _upload(
+    reader: BackupReader, glance: ImageData, image: ImageFacts, meter: ProgressMeter, salvage: bool
+) -> LostRanges | None:
+    _require_its_key(image, is_encrypted=reader.manifest.escrow is not None)
+    body_of = {"raw": RawBody, "qcow2": Qcow2Body}.get(image.disk_format)
+    if body_of is None:
+        raise Unsupported(f"image {image.id} is {image.disk_format or 'of no format'}, neither raw nor qcow2")
+    body = body_of(reader, meter, salvage)
+    if image.status == "queued":
+        try:
+            glance.upload(image.id, body)
+        except Exception:
+            # The HTTP client may have wrapped the error; the original one says what is wrong.
+            if body.failure is not None:
+                raise body.failure from None
+            raise
+        image = glance.show(image.id)
+    else:
+        # An earlier attempt has uploaded it; the expected hash is computed by building the image again.
+        deque(body, maxlen=0)
+    prove(glance, image, len(body), body.sha512)
+    return None if body.salvaged is None else body.salvaged.lost()
+
+
+def _require_its_encryption(device: Device, reader: BackupReader) -> None:
+    """Raise DataCorrupt for ciphertext, and for the plain text of an encrypted volume if the new one is not encrypted."""
+    manifest = reader.manifest
+    if manifest.escrow is not None or (ENCRYPTION_TAG in manifest.description.tags and not device.encrypted):
+        raise DataCorrupt(
+            f"this backup of an encrypted volume must not be written to volume {device.volume_id}: the status of the"
+            " VolumeRestore was changed. Apply the CRDs of this operator's version and make a new VolumeRestore",
+            reason="StatusLost",
+        )
 
 
 @contextmanager
@@ -126,9 +150,9 @@ def _require_its_key(image: ImageFacts, *, is_encrypted: bool) -> None:
     )
 
 
-def _settled(glance: ImageData, transfer: RestoreTransfer, sleep: Callable[[float], None]) -> ImageFacts:
+def _settled(glance: ImageData, image_id: ImageId, sleep: Callable[[float], None]) -> ImageFacts:
     """Return the image once it is queued or active: Glance needs some time to notice that an upload was interrupted."""
-    image = glance.show(transfer.image_id)
+    image = glance.show(image_id)
     waited = 0.0
     while image.status not in ("queued", "active"):
         if image.status in ("deleted", "pending_delete", "killed", "deactivated"):
@@ -141,7 +165,7 @@ def _settled(glance: ImageData, transfer: RestoreTransfer, sleep: Callable[[floa
             )
         sleep(POLL_SECONDS)
         waited += POLL_SECONDS
-        image = glance.show(transfer.image_id)
+        image = glance.show(image_id)
     return image
 
 
@@ -180,8 +204,10 @@ def _read_back(glance: ImageData, image: ImageFacts, size_bytes: int) -> str:
 # authenticates the index, so no chunk is read from the bank.
 
 
-def run_compare(transfer: CompareTransfer, bank: StoredBank, glance: ImageData, meter: ProgressMeter) -> Restored:
-    """Read the whole image and compare it with the backup, including zeros. Changes nothing; idempotent.
+def run_compare(
+    transfer: CompareTransfer, bank: StoredBank, glance: ImageData | None, meter: ProgressMeter
+) -> Restored:
+    """Read the whole image or device and compare it with the backup, including zeros. Changes nothing; idempotent.
 
     A difference is a result, not an error. Raises DataCorrupt when the index does not match the manifest, the image
     belongs to another volume (ImageSizeMismatch) or was damaged in transfer; SourceGone when image or backup do not
@@ -197,7 +223,10 @@ def run_compare(transfer: CompareTransfer, bank: StoredBank, glance: ImageData, 
                 f" in a volume of {transfer.volume_bytes}"
             )
         meter.restart()
-        image = glance.show(transfer.image_id)
+        if isinstance(transfer.target, Device):
+            return Restored(reader.manifest.description.content_hash, compare_backup(reader, transfer.target, meter))
+        assert glance is not None
+        image = glance.show(transfer.target)
         if image.encryption_key_id is not None:
             # Ciphertext differs in every byte, which says nothing about the backup.
             raise Unsupported(

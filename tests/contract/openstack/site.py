@@ -62,7 +62,7 @@ class Site(Protocol):
 
 def volume_of(site: Site, image_id: ImageId) -> VolumeFacts:
     """A volume of 1 GiB that begins to be made of an image."""
-    return site.cinder.create_volume_from_image(
+    return site.cinder.create_volume(
         image_id,
         name=f"{site.run}-of-image",
         description="",

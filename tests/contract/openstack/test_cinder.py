@@ -42,6 +42,33 @@ def snapshot_until(site: Site, snapshot_id: SnapshotId, tag: str, status: str) -
     return site.until(mine, lambda found: bool(found) and found[0].status == status)[0]
 
 
+def test_an_empty_volume_is_renamed_offered_and_accepted(site: Site) -> None:
+    """By its own project. tests/e2e/test_devices.py has two."""
+    cinder, tag = site.cinder, {TAG: nobody()}
+    made = cinder.create_volume(
+        None,
+        name=f"{site.run}-empty",
+        description="",
+        size_gib=1,
+        volume_type=None,
+        availability_zone=None,
+        metadata={"old": "1"},
+    )
+    volume_until(site, made.id, "available")
+    cinder.update_volume(made.id, name=f"{site.run}-renamed", metadata=tag)
+    cinder.offer_volume(made.id)
+    found = volume_until(site, made.id, "awaiting-transfer")
+    assert (found.name, found.metadata) == (f"{site.run}-renamed", tag)
+    with pytest.raises(Conflict):
+        cinder.offer_volume(made.id)
+    cinder.withdraw_offer(made.id)
+    with pytest.raises(Conflict):
+        cinder.withdraw_offer(made.id)
+    cinder.accept_volume(cinder.offer_volume(made.id))
+    volume_until(site, made.id, "available")
+    cinder.delete_volume(made.id)
+
+
 def volume_until(site: Site, volume_id: VolumeId, status: str) -> VolumeFacts:
     facts = site.until(lambda: site.cinder.find_volume(volume_id), lambda it: it is not None and it.status == status)
     assert facts is not None
@@ -174,7 +201,7 @@ class TestVolumeFromImage:
         return image.id
 
     def create(self, site: Site, image_id: ImageId, *, volume_type: str | None = None, tag: str = "") -> VolumeFacts:
-        return site.cinder.create_volume_from_image(
+        return site.cinder.create_volume(
             image_id,
             name=f"{site.run}-restored",
             description="",

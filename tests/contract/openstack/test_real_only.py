@@ -31,7 +31,7 @@ def test_more_than_the_quota_is_over_quota(real_site: RealSite) -> None:
     image = real_site.glance.create_image(name=f"{real_site.run}-quota", disk_format="raw")
     real_site.fill(image)
     with pytest.raises(OverQuota, match="quota") as refused:
-        real_site.cinder.create_volume_from_image(
+        real_site.cinder.create_volume(
             image.id,
             name=f"{real_site.run}-too-big",
             description="",
@@ -76,7 +76,7 @@ def test_a_type_and_a_zone_that_are_not_there(real_site: RealSite) -> None:
     image = real_site.glance.create_image(name=f"{real_site.run}-type", disk_format="raw")
     real_site.fill(image)
     with pytest.raises(InvalidSpec, match="no-such-type"):
-        real_site.cinder.create_volume_from_image(
+        real_site.cinder.create_volume(
             image.id,
             name=f"{real_site.run}-none",
             description="",
@@ -91,7 +91,7 @@ def test_smaller_than_the_snapshot_is_invalid(real_site: RealSite) -> None:
     image = real_site.glance.create_image(name=f"{real_site.run}-size", disk_format="raw")
     real_site.fill(image)
     with pytest.raises(InvalidSpec, match="minimum"):
-        real_site.cinder.create_volume_from_image(
+        real_site.cinder.create_volume(
             image.id,
             name=f"{real_site.run}-too-small",
             description="",

@@ -26,6 +26,7 @@ from cinderbank.facts import (
 from cinderbank.runs import steps
 from cinderbank.runs.record import LastError, Memory, Outcome, Phase, Transport
 from cinderbank.runs.rules import still_there
+from cinderbank.runs.steps import ChooseTransport
 from cinderbank.runs.upload import UploadToImage
 from tests.builders import (
     BACKUP_ID,
@@ -196,7 +197,7 @@ ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     ("no session", {"memory": replace(memory(), intents=()), "bank": BankFacts()}, b.OpenSession),
     ("session swept", {"bank": BankFacts()}, steps.Conclude),
     # transport
-    ("not chosen", {"memory": memory(transport=None)}, b.ChooseTransport),
+    ("not chosen", {"memory": memory(transport=None)}, ChooseTransport),
     ("not chosen, no session", {"memory": replace(memory(transport=None), intents=()), "bank": BankFacts()}, b.OpenSession),
     # snapshot
     ("nothing yet", {}, b.CreateSnapshot),

@@ -264,7 +264,7 @@ class TestCreates:
 
     def test_a_volume_of_an_image(self, cloud: Cloud, cinder: OpenStackCinder) -> None:
         cloud.cinder("POST", "/volumes", Answer(202, {"volume": VOLUME}))
-        cinder.create_volume_from_image(
+        cinder.create_volume(
             ImageId(OTHER),
             name="n",
             description="",

@@ -201,7 +201,10 @@ def test_fields_of_a_newer_release_are_dropped() -> None:
         (backup(retryLimit=-1), "spec.retryLimit is -1: Input should be greater"),
         (backup(cancel="perhaps"), "spec.cancel is 'perhaps'"),
         (backup(deletionPolicy="Drop"), "spec.deletionPolicy is 'Drop'"),
-        (backup(transport="Qcow2"), "spec.transport is 'Qcow2': Input should be 'Auto', 'Raw' or 'Vdi'"),
+        (
+            backup(transport="Qcow2"),
+            "spec.transport is 'Qcow2': Input should be 'Auto', 'Device', 'Glance', 'Raw' or 'Vdi'",
+        ),
     ],
 )
 def test_a_bad_backup_is_told_by_field_value_and_way_out(raw: object, says: str) -> None:

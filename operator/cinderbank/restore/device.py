@@ -1,0 +1,115 @@
+"""The stages of a restore with transport Device: a Job writes the backup into an empty volume.
+
+    empty volume, marked as unfinished ─► attach ─► write, flush ─► detach ─► (back into its project) ─► name it
+
+Cinder calls the volume `available` from the start. So until all of it is written and it is detached, it has a name of
+its own and the tag UNFINISHED. A volume with that tag is never handed over, whatever the status of the restore says.
+A drill attaches its volume a second time and compares it, so that no cache of the first attachment answers.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from cinderbank.errors import ResourceFailed
+from cinderbank.facts import Device, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, VolumeId
+from cinderbank.restore.drill import StartComparison, believed
+from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, StartTransfer, require_backup
+from cinderbank.runs import intents
+from cinderbank.runs.device import MoveVolume, clean_device, detach, device_of, not_attached
+from cinderbank.runs.intents import UNFINISHED
+from cinderbank.runs.record import Transport
+from cinderbank.runs.rules import delete_volumes, transfer_step
+from cinderbank.runs.steps import CancelTransfer, Effect, Step, TickContext
+from cinderbank.runs.transport import REFUSED_AS_RAW
+
+
+@dataclass(frozen=True, slots=True)
+class ProveVolume(Step):
+    """Remember that this volume contains the backup's data, except for the ranges in `lost`."""
+
+    volume_id: VolumeId
+    lost: LostRanges | None
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        memory = intents.begun(memory, intents.WRITTEN, o.now, creates=False)
+        return replace(intents.answered(memory, intents.WRITTEN, self.volume_id), lost=self.lost)
+
+
+@dataclass(frozen=True, slots=True)
+class Detached(Step):
+    """Remember that the written volume was detached."""
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        return intents.done(memory, intents.WRITTEN)
+
+
+@dataclass(frozen=True, slots=True)
+class FinishVolume(Effect):
+    """Give the volume its name and its metadata, without UNFINISHED."""
+
+    volume_id: VolumeId
+    wanted: CreateVolume
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        context.cinder.update_volume(self.volume_id, name=self.wanted.name, metadata=self.wanted.metadata)
+        return memory
+
+
+def as_unfinished(o: RestoreObserved, wanted: CreateVolume) -> CreateVolume:
+    """The empty volume to create. It has only our tags, so that nobody selects it by the metadata of its source."""
+    name = wanted.name if o.request.drill else f"cinderbank-restore-{o.identity.uid}-unfinished"
+    tags = {key: value for key, value in wanted.metadata.items() if key.startswith(intents.TAG_PREFIX)}
+    return replace(wanted, name=name, metadata={**tags, UNFINISHED: "true"})
+
+
+def unfinished(o: RestoreObserved) -> list[VolumeFacts]:
+    return [each for each in o.volumes if UNFINISHED in each.metadata]
+
+
+def given_up(o: RestoreObserved) -> Step | None:
+    """Delete what a device has left, before the restore continues through Glance."""
+    if o.memory.transport is Transport.DEVICE:
+        return None
+    return clean_device(o, unfinished(o)) or delete_volumes(o, unfinished(o))
+
+
+def write_stage(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
+    """The next step for a volume that exists. None once it is finished."""
+    written = intents.find(o.memory, intents.WRITTEN)
+    if written is None or written.resource_id != volume.id:
+        return _job(o, volume, intents.TRANSFER)
+    if not written.seen:
+        return detach(o, [volume]) or Detached()
+    if o.request.drill:
+        return _job(o, volume, intents.COMPARE)
+    if UNFINISHED not in volume.metadata:
+        return None
+    return detach(o, [volume]) or (MoveVolume(volume) if volume.id in o.moved else FinishVolume(volume.id, wanted))
+
+
+def _job(o: RestoreObserved, volume: VolumeFacts, step: str) -> Step:
+    """Start the Job that writes (TRANSFER) or compares (COMPARE) the volume, wait for it, and take its result."""
+    begun, job, compares = intents.find(o.memory, step), o.transfer, step == intents.COMPARE
+    if isinstance(job, JobAbsent):
+        if UNFINISHED not in volume.metadata:
+            raise ResourceFailed(
+                f"volume {volume.id} is not written yet, and somebody has removed its metadata {UNFINISHED}."
+                " Create a new VolumeRestore",
+                reason="VolumeFailed",
+            )
+        device = device_of(o, volume)
+        if not isinstance(device, Device):
+            return device
+        return StartComparison(device) if compares else StartTransfer(device, o.request.salvage)
+    if begun is None or begun.resource_id != volume.id:
+        return CancelTransfer()  # it works on another volume
+    if not isinstance(job, TransferSucceeded):
+        is_needed = bool(o.memory.required_encryption) or o.memory.content_format in REFUSED_AS_RAW
+        return not_attached(o, is_needed=is_needed) or transfer_step(o) or CancelTransfer()
+    if job.compared != compares:
+        return CancelTransfer()
+    if compares:
+        return believed(o, job)
+    require_backup(o, job)
+    return ProveVolume(volume.id, job.lost)

@@ -1,0 +1,236 @@
+"""Gives a volume to a Job as a block device, through the cluster's Cinder CSI driver, and takes it back.
+
+    volume ─► (into the project of the nodes) ─► claim and PersistentVolume ─► Job ─► delete all three ─► detached
+
+The volume is the temporary one of a backup, or the new one of a restore; never the user's own. If it cannot be attached,
+`Memory.no_device` says why, and the transport is chosen again: Auto continues through Glance, Device fails.
+docs/adr/0019-devices.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from cinderbank.errors import CinderbankError, OverQuota, Permanent, Retryable, Unsupported
+from cinderbank.facts import GIB, Device, JobFailed, JobRunning, NoDevice, VolumeFacts
+from cinderbank.runs import intents
+from cinderbank.runs.failure import poll_seconds
+from cinderbank.runs.record import M, Observed, Temporary, Transport, TransportChoice, known
+from cinderbank.runs.rules import L, age_seconds, counted, delete_volumes, end_transfer, settling
+from cinderbank.runs.steps import Effect, Step, TickContext, Wait, owner_of
+
+ATTACHED = frozenset({"reserved", "attaching", "in-use", "detaching"})
+OFFERED = "awaiting-transfer"
+SLOW_DETACH_SECONDS = 120.0
+
+
+# What a tick observes.
+
+
+def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bool) -> L:
+    """Adds whether a volume of this zone can be attached. `is_needed` is true if Glance cannot do the work: then an
+    outage is raised, and does not decide."""
+    asked = seen.request.transport
+    if asked not in (Transport.AUTO, Transport.DEVICE) or seen.memory.no_device or context.devices is None:
+        return seen
+    try:
+        context.devices.check(zone)
+    except CinderbankError as error:
+        if isinstance(error, Retryable) and (is_needed or asked is Transport.DEVICE):
+            raise
+        return replace(seen, memory=replace(seen.memory, no_device=NoDevice(error.reason, error.message)))
+    return replace(seen, can_attach=True)
+
+
+def with_device(seen: L, context: TickContext, key: str, value: str) -> L:
+    """Adds claim and PersistentVolume, and the volumes with this tag that are in the project of the nodes."""
+    devices = context.devices
+    if devices is None:
+        return seen
+    if seen.memory.transport is Transport.DEVICE and seen.memory.outcome is None:
+        seen = replace(seen, must_move=devices.is_other_project)
+    if intents.find(seen.memory, intents.DEVICE):
+        seen = replace(seen, device=devices.observe())
+    if not intents.find(seen.memory, intents.MOVE):
+        return seen
+    moved = {each.id: each for each in devices.cinder().volumes_tagged(key, value)}
+    # A volume that came back between the two lists is in neither of them.
+    own = seen.volumes if seen.volumes or moved else context.cinder.volumes_tagged(key, value)
+    volumes = [*moved.values(), *(each for each in own if each.id not in moved)]
+    return replace(seen, volumes=volumes, moved=frozenset(moved))
+
+
+def device_temporaries(o: Observed) -> tuple[Temporary, ...]:
+    found = o.device
+    return () if found is None else tuple(Temporary(kind, uid, found.name) for kind, uid in found.uids.items())
+
+
+# The steps.
+
+
+@dataclass(frozen=True, slots=True)
+class GiveUpDevice(Step):
+    """Remember why the volume is not attached, so that the transport is chosen again. This is not a failure."""
+
+    reason: str
+    message: str
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        context.records.event(self.reason, self.message, warning=True)
+        memory = intents.drop(intents.tries_reset(memory, intents.VOLUME), intents.TRANSFER)
+        return replace(memory, transport=None, transport_reason="", no_device=NoDevice(self.reason, self.message))
+
+
+@dataclass(frozen=True, slots=True)
+class CreateDevice(Effect):
+    intent = intents.DEVICE
+    durable = True
+    volume: VolumeFacts
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        try:
+            known(context.devices).create(self.volume)
+        except Permanent as error:
+            return GiveUpDevice(error.reason, error.message).perform(o, context, memory)
+        return memory
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteDevice(Effect):
+    intent = "delete-device"
+
+    def begun(self, memory: M, now: datetime) -> M:
+        return intents.begun(intents.drop(memory, self.intent), self.intent, now, creates=False)  # never a repeat
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        known(context.devices).delete()
+        return memory
+
+
+@dataclass(frozen=True, slots=True)
+class MoveVolume(Effect):
+    """Move the volume into the project of the nodes, or back, by a Cinder volume transfer.
+
+    Offer and acceptance are one step, because the key of the offer must not be stored. An offer that is left is withdrawn.
+    """
+
+    intent = intents.MOVE
+    durable = True
+    volume: VolumeFacts
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        comes_back = self.volume.id in o.moved
+        receiver = context.cinder if comes_back else known(context.devices).cinder()
+        try:
+            receiver.accept_volume(owner_of(self.volume.id, o, context).offer_volume(self.volume.id))
+        except CinderbankError as error:
+            if comes_back or not (isinstance(error, Permanent | OverQuota) or error.reason == "RequestRefused"):
+                raise
+            message = f"the volume cannot be moved into the project of the nodes: {error.message}"
+            memory = GiveUpDevice("VolumeTransferRefused", message).perform(o, context, memory)
+        return intents.done(memory, self.intent)
+
+
+@dataclass(frozen=True, slots=True)
+class WithdrawOffer(Effect):
+    volume: VolumeFacts
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        owner_of(self.volume.id, o, context).withdraw_offer(self.volume.id)
+        return memory
+
+
+# What comes next.
+
+
+def device_choice(o: Observed) -> TransportChoice | None:
+    """Device if the volume can be attached, else None. Raises Unsupported if it was requested and cannot be."""
+    is_requested = o.request.transport is Transport.DEVICE
+    if o.can_attach:
+        reason = "Requested" if is_requested else "DeviceAvailable"
+        return TransportChoice(Transport.DEVICE, reason, "the volume is attached to a Job as a block device")
+    if not is_requested:
+        return None
+    why = why_no_device(o)
+    message = f"spec.transport is Device: {why.message}. Or create a new object with transport Auto"
+    raise Unsupported(message, reason=why.reason)
+
+
+def why_no_device(o: Observed) -> NoDevice:
+    if o.request.transport not in (Transport.AUTO, Transport.DEVICE):
+        return NoDevice("Requested", f"spec.transport is {o.request.transport}")
+    return o.memory.no_device or NoDevice("DevicesDisabled", "only an operator in a cluster can attach volumes")
+
+
+def device_of(o: Observed, volume: VolumeFacts) -> Device | Step:
+    """The device once a Job can ask for it, or the step that it needs before."""
+    found, limit = o.device, o.request.timeouts.attach
+    if found is not None and found.volume_id == volume.id and found.is_bound:
+        return Device(volume.id, found.name, volume.size_gib * GIB, volume.encrypted)
+    if found is not None and found.volume_id == volume.id and not found.is_broken:
+        age = age_seconds(o, intents.DEVICE)
+        if age > limit.total_seconds():
+            return GiveUpDevice("AttachFailed", f"PersistentVolumeClaim {found.name} is not bound after {limit}")
+        return Wait(poll_seconds(age), "Attaching", f"PersistentVolumeClaim {found.name} is not bound yet")
+    if step := detach(o, [volume]):
+        return step
+    if not o.must_move or volume.id in o.moved:
+        return CreateDevice(volume)
+    if volume.encrypted:
+        return GiveUpDevice("VolumeTransferRefused", "an encrypted volume is not moved into the project of the nodes")
+    return MoveVolume(volume)
+
+
+def not_attached(o: Observed, *, is_needed: bool) -> Step | None:
+    """What follows if the Job did not get a usable device. If nothing else can do the work, a Job that has not started
+    is tried again, up to `retry_limit` times."""
+    limit, age = o.request.timeouts.attach, min(age_seconds(o, each) for each in _begun_jobs(o))
+    match o.transfer:
+        case JobFailed(reason="DeviceUnusable", message=message):
+            return GiveUpDevice("DeviceUnusable", message)
+        case JobFailed(reason="PodNotStarted", message=message):
+            pass
+        case JobRunning(waiting=waiting) if waiting:
+            if age <= limit.total_seconds():
+                return Wait(max(poll_seconds(age), 1.0), "Attaching", f"the Job has not started yet: {waiting}")
+            message = f"the Job has not started within spec.timeouts.attach ({limit}): {waiting}"
+        case _:
+            return None
+    if is_needed or o.request.transport is Transport.DEVICE:
+        return counted(o, Retryable(message, reason="AttachFailed"))
+    return GiveUpDevice("AttachFailed", message)
+
+
+def _begun_jobs(o: Observed) -> list[str]:
+    return [each for each in (intents.TRANSFER, intents.COMPARE) if intents.find(o.memory, each)] or [intents.DEVICE]
+
+
+def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
+    """Delete Job, claim and PersistentVolume. None once they are gone, and no volume is attached or offered.
+
+    The driver's attacher keeps a PersistentVolume until its last VolumeAttachment is gone. So nothing attaches later.
+    """
+    found, age = o.device, age_seconds(o, DeleteDevice.intent)
+    if found is not None and (step := end_transfer(o) or (None if found.is_deleted else DeleteDevice())):
+        return step
+    left = [f"volume {each.id} is {each.status}" for each in volumes if each.status in ATTACHED]
+    left += [f"{each.kind} {each.name} still exists" for each in device_temporaries(o)]
+    if left:
+        message = f"waiting until the volume is detached: {', '.join(left)}"
+        if age > SLOW_DETACH_SECONDS:
+            message += (
+                ". Its node may be down, or another server has it: see `kubectl get volumeattachments`"
+                " and `openstack volume show`"
+            )
+        return Wait(poll_seconds(age or age_seconds(o, intents.VOLUME)), "Detaching", message)
+    offered = (WithdrawOffer(each) for each in volumes if each.status == OFFERED)
+    return settling(o, intents.MOVE) or next(offered, None)
+
+
+def clean_device(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
+    """Detach the volumes, and delete those in the project of the nodes. None if nothing of a device is left."""
+    if not (intents.find(o.memory, intents.DEVICE) or intents.find(o.memory, intents.MOVE)):
+        return None
+    return detach(o, volumes) or delete_volumes(o, [each for each in volumes if each.id in o.moved])

@@ -1,0 +1,234 @@
+"""Reads, writes and compares a volume that is attached as a block device.
+
+All access is direct (O_DIRECT), so that a volume neither fills the node's page cache nor is answered from it. Several
+threads each work on one chunk at a time, in a buffer of their own.
+
+A block device does not say where its holes are, so every byte is read. A new volume is not always zeros: thick LVM and
+some arrays keep old data, and an encrypted one reads as noise. So a restore reads what it would skip, and writes zeros
+only where there are none. BLKZEROOUT would save that read, but may allocate all of a thin volume.
+"""
+
+from __future__ import annotations
+
+import mmap
+import os
+import re
+import threading
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import partial
+
+import numpy as np
+
+from cinderbank.bank.index import ALLOCATION_BITS, Entry, Geometry, allocation_map
+from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.store import Buffer
+from cinderbank.errors import DataCorrupt, Retryable, Unsupported
+from cinderbank.facts import MIB, Device, LostRanges
+from cinderbank.transfer.body import RangeCollector
+from cinderbank.transfer.pipeline import Limits, ProgressMeter, Unread
+
+BUFFERS_BYTES = 32 * MIB
+"""For all threads together. Each may hold two more copies of its chunk, a compressed and an encrypted one."""
+MOST_THREADS = 16
+MOST_HEADER_BYTES = 64 * MIB
+"""Some back ends keep the LUKS header inside of the volume's size, so the device is shorter. LUKS2 takes 16 MiB."""
+ALL_ALLOCATED = (1 << ALLOCATION_BITS) - 1
+
+
+def device_limits(chunk_bytes: int) -> Limits:
+    threads = max(2, min(MOST_THREADS, BUFFERS_BYTES // chunk_bytes))
+    return Limits(computing=min(threads, len(os.sched_getaffinity(0))), in_flight=threads)
+
+
+class BlockDevice:
+    """An open device, accessed by chunks. Thread-safe. Behind its end it reads as zeros, and takes only zeros.
+
+    Methods raise Retryable (DeviceFailed) for an I/O error.
+    """
+
+    def __init__(self, descriptor: int, device: Device, chunk_bytes: int) -> None:
+        self._descriptor = descriptor
+        self._device = device
+        self._chunk_bytes = chunk_bytes
+        self._local = threading.local()
+        self.size_bytes = os.lseek(descriptor, 0, os.SEEK_END)
+
+    def buffer(self) -> memoryview:
+        """Return this thread's buffer of one chunk. A mapping is aligned as O_DIRECT needs it."""
+        if not hasattr(self._local, "buffer"):
+            self._local.buffer = memoryview(mmap.mmap(-1, self._chunk_bytes, mmap.MAP_PRIVATE))
+        buffer: memoryview = self._local.buffer
+        return buffer
+
+    def read(self, index: int, length: int | None = None) -> memoryview:
+        """Return the first `length` bytes of a chunk, or all. They are valid until this thread uses the device again."""
+        buffer, offset = self.buffer(), index * self._chunk_bytes
+        there = self._within(offset, len(buffer))
+        self._move("read", os.preadv, buffer[:there], offset)
+        _array(buffer[there:]).fill(0)
+        return buffer[:length]
+
+    def write(self, index: int, plain: Buffer, parts: int) -> None:
+        """Write those 1/64 parts of a chunk whose bit is set in `parts`. `plain` is continued by zeros.
+
+        Raises Unsupported (TargetTooSmall) if data would lie behind the end of the device.
+        """
+        buffer, offset, part = self.buffer(), index * self._chunk_bytes, self._chunk_bytes // ALLOCATION_BITS
+        _array(buffer)[: len(plain)] = _array(plain)  # numpy copies without the GIL
+        _array(buffer)[len(plain) :] = 0
+        there = self._within(offset, len(buffer))
+        if _array(buffer[there:]).any():
+            raise Unsupported(
+                f"volume {self._device.volume_id} holds {self.size_bytes} bytes beside the header of its encryption, and"
+                " the backup has data behind that; add 1 to spec.target.sizeGiB in a new VolumeRestore",
+                reason="TargetTooSmall",
+            )
+        for run in re.finditer("1+", f"{parts:b}"[::-1]):
+            first, end = run.start() * part, min(run.end() * part, there)
+            self._move("write", os.pwritev, buffer[first:end], offset + first)
+
+    def flush(self) -> None:
+        with self._failing("flush"):
+            os.fsync(self._descriptor)
+
+    def unread(self, geometry: Geometry) -> Iterator[Unread]:
+        """Yield every chunk for a backup. Raises Unsupported (DeviceUnusable) if the device has data behind them: some
+        arrays round sizes up, and a server may have used the rest."""
+        for offset in range(geometry.size_bytes, self.size_bytes, self._chunk_bytes):
+            index, skipped = divmod(offset, self._chunk_bytes)
+            if _array(self.read(index)[skipped:]).any():
+                raise _unusable(self._device, f"has data behind the {geometry.size_bytes} bytes of the volume")
+        for index in range(geometry.chunk_count):
+            length = geometry.chunk_length(index)
+            yield Unread(index, length, 0, None, partial(self.read, index, length))
+
+    def _within(self, offset: int, length: int) -> int:
+        return max(0, min(length, self.size_bytes - offset))
+
+    def _move(self, verb: str, call: Callable[..., int], rest: memoryview, offset: int) -> None:
+        with self._failing(f"{verb} byte {offset} of"):
+            while rest:
+                moved = call(self._descriptor, [rest], offset)
+                if not moved:  # the device was detached
+                    raise OSError(0, "the device ends early")
+                rest, offset = rest[moved:], offset + moved
+
+    @contextmanager
+    def _failing(self, verb: str) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            message = f"cannot {verb} volume {self._device.volume_id}: {error.strerror}"
+            raise Retryable(message, reason="DeviceFailed") from error
+
+
+@contextmanager
+def open_device(device: Device, chunk_bytes: int, *, writes: bool = False) -> Iterator[BlockDevice]:
+    """Raises Unsupported (DeviceUnusable) if the device cannot be opened, or is too short to be the volume."""
+    try:
+        descriptor = os.open(device.path, (os.O_RDWR if writes else os.O_RDONLY) | os.O_DIRECT)
+    except OSError as error:
+        advice = "the Pod needs the group that owns the node's disks (devices.group of the chart)"
+        raise _unusable(device, f"cannot be opened: {error.strerror}; {advice}") from error
+    try:
+        opened = BlockDevice(descriptor, device, chunk_bytes)
+        if opened.size_bytes < device.size_bytes - (MOST_HEADER_BYTES if device.encrypted else 0):
+            raise _unusable(device, f"has {opened.size_bytes} bytes, but the volume has {device.size_bytes}")
+        yield opened
+    finally:
+        os.close(descriptor)
+
+
+def write_backup(
+    reader: BackupReader, device: Device, meter: ProgressMeter, *, salvage: bool, resumes: bool
+) -> LostRanges | None:
+    """Write the backup, and zeros behind it up to the end of the volume; then flush. Idempotent.
+
+    With `resumes`, a chunk that the device has already is not fetched. With `salvage`, lost data becomes zeros, and its
+    ranges are returned. Raises what the device and the reader raise.
+    """
+    geometry, digest = reader.geometry, reader.envelope().digest
+    with open_device(device, geometry.chunk_bytes, writes=True) as opened:
+
+        def write(index: int, entry: Entry | None) -> bool:
+            """Returns true if the chunk is lost."""
+            plain: Buffer = b""
+            parts, is_lost = 0 if entry is None else entry.allocation, entry is None
+            if resumes or parts != ALL_ALLOCATED:
+                found = opened.read(index)
+                if resumes and entry is not None and not entry.is_hole and digest(found) == entry.hash:
+                    return False
+                parts |= allocation_map(found)
+            if entry is not None and not entry.is_hole:
+                try:
+                    plain = reader.read_chunk(entry)
+                except DataCorrupt:
+                    if not salvage:
+                        raise
+                    is_lost = True
+            if parts:
+                opened.write(index, plain, parts)
+            return is_lost
+
+        lost = _each_chunk(write, reader.entries_left() if salvage else reader.entries(), geometry, meter)
+        behind = range(geometry.chunk_count, -(-device.size_bytes // geometry.chunk_bytes))
+        for _ in _in_order(write, ((index, None) for index in behind), geometry):
+            meter.add(geometry.chunk_bytes, zero=geometry.chunk_bytes)
+        opened.flush()
+    return lost
+
+
+def compare_backup(reader: BackupReader, device: Device, meter: ProgressMeter) -> LostRanges | None:
+    """Return the chunks of the device that differ from the backup's index. Raises what the device and the reader raise."""
+    geometry, digest = reader.geometry, reader.envelope().digest
+    with open_device(device, geometry.chunk_bytes) as opened:
+
+        def differs(index: int, entry: Entry | None) -> bool:
+            found = opened.read(index, geometry.chunk_length(index))
+            return bool(_array(found).max()) if entry is None or entry.is_hole else digest(found) != entry.hash
+
+        return _each_chunk(differs, reader.entries(), geometry, meter)
+
+
+Work = Callable[[int, Entry | None], bool]
+
+
+def _each_chunk(
+    work: Work, entries: Iterable[Entry | None], geometry: Geometry, meter: ProgressMeter
+) -> LostRanges | None:
+    """Return the ranges of the chunks for which `work` is true."""
+    ranges = RangeCollector()
+    for index, (entry, is_marked) in enumerate(_in_order(work, enumerate(entries), geometry)):
+        length = geometry.chunk_length(index)
+        meter.add(length, zero=length if entry is None or entry.is_hole else 0)
+        ranges.add(length, is_marked)
+    return ranges.lost()
+
+
+def _in_order(
+    work: Work, chunks: Iterable[tuple[int, Entry | None]], geometry: Geometry
+) -> Iterator[tuple[Entry | None, bool]]:
+    """Work on several chunks at once, and yield the results in order. No thread runs any more when it raises."""
+    threads = device_limits(geometry.chunk_bytes).in_flight
+    pool = ThreadPoolExecutor(threads, thread_name_prefix="chunk")
+    waiting: deque[tuple[Entry | None, Future[bool]]] = deque()
+    try:
+        for index, entry in chunks:
+            waiting.append((entry, pool.submit(work, index, entry)))
+            if len(waiting) > 8 * threads:  # so that one slow chunk does not stop the others
+                oldest, result = waiting.popleft()
+                yield oldest, result.result()
+        yield from ((entry, result.result()) for entry, result in waiting)
+    finally:
+        pool.shutdown(cancel_futures=True)
+
+
+def _array(data: Buffer) -> np.typing.NDArray[np.uint8]:
+    return np.frombuffer(data, np.uint8)
+
+
+def _unusable(device: Device, what: str) -> Unsupported:
+    return Unsupported(f"the device of volume {device.volume_id} {what}", reason="DeviceUnusable")

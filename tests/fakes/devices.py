@@ -1,0 +1,76 @@
+"""A fake of the cluster's storage: claim and PersistentVolume, and the CSI driver that attaches their volume."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from cinderbank.errors import CinderbankError, Conflict
+from cinderbank.facts import DeviceFacts, VolumeFacts, VolumeId
+from tests.fakes.cinder import FakeCinder
+from tests.fakes.cloud import FakeCloud
+
+DETACH_SECONDS = 2.0
+
+
+@dataclass
+class FakeDevices:
+    cloud: FakeCloud
+    project: str = ""
+    """The project of the nodes."""
+    refusal: CinderbankError | None = None
+    attach_problem: str = ""
+    """If set, no Pod starts."""
+    objects: dict[str, bool] = field(default_factory=dict)
+    """The kinds that exist, and whether each is being deleted."""
+    volume_id: str = ""
+    attachments: int = 0
+
+    @property
+    def is_other_project(self) -> bool:
+        return bool(self.project)
+
+    def cinder(self) -> FakeCinder:
+        return FakeCinder(self.cloud, self.project)
+
+    def check(self, zone: str | None) -> None:
+        if self.refusal is not None:
+            raise self.refusal
+
+    def observe(self) -> DeviceFacts | None:
+        self.cloud.settle()
+        volume = self.cloud.volumes.get(self.volume_id)
+        if volume is None or volume.status not in ("in-use", "detaching"):
+            self.objects = {kind: False for kind, is_deleted in self.objects.items() if not is_deleted}
+        if not self.objects:
+            return None
+        is_broken = len(self.objects) < 2 or any(self.objects.values())
+        uids = {kind: f"uid-of-{kind}" for kind in self.objects}
+        return DeviceFacts(
+            "device", uids, VolumeId(self.volume_id), not is_broken, is_broken, all(self.objects.values())
+        )
+
+    def create(self, volume: VolumeFacts) -> None:
+        for kind in ("persistentvolumeclaim", "persistentvolume"):
+            with self.cloud.faults.effect(f"create_{kind}"):
+                if kind in self.objects:
+                    raise Conflict(f"{kind} exists")
+                self.objects[kind], self.volume_id = False, volume.id
+
+    def delete(self) -> None:
+        for kind in self.objects:
+            with self.cloud.faults.effect(f"delete_{kind}"):
+                self.objects[kind] = True
+
+    def attach(self, volume_id: str) -> None:
+        """A Pod has asked for the claim."""
+        volume = self.cloud.volumes[volume_id]
+        assert (self.volume_id, volume.project, [*self.objects.values()]) == (volume_id, self.project, [False, False])
+        if not self.attach_problem:
+            self.attachments += volume.status == "available"
+            volume.status, volume.next = "in-use", []
+
+    def detach(self) -> None:
+        """The Pod has ended."""
+        volume = self.cloud.volumes.get(self.volume_id)
+        if volume is not None and volume.status == "in-use":
+            volume.status, volume.next = "detaching", [(self.cloud.after(DETACH_SECONDS), "available")]
