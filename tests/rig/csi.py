@@ -2,14 +2,14 @@
 
 An optional part: the tests that need it bring it up (`up(only=("csi",))`), beside a rig that is up.
 Per site one driver, with the credentials of that site's first project, and one provisioner, as the
-cluster's administrator. There is no Nova, so no Pod ever mounts what they make; the driver only wants
-to find a `compute` service in the catalogue (openstack/seed.py puts one there, where nobody listens).
+cluster's administrator. A Pod can mount their volumes only with the part `devices`. Without Nova the driver
+only wants to find a `compute` service in the catalogue.
 """
 
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -37,20 +37,25 @@ bs-version = v3
 """
 
 
-def announce(rig: Rig) -> list[str]:
+def announce(rig: Rig, programs: Sequence[gobuild.Program] = PROGRAMS) -> list[str]:
     return [
-        f"{program.name} from Go modules, into {rig.cache}"
-        for program in PROGRAMS
+        f"{', '.join(program.packages)} from Go modules, into {rig.cache}"
+        for program in programs
         if not gobuild.is_built(program, rig.cache)
     ]
 
 
-def before_start(rig: Rig) -> None:
-    """Builds unless it is built; each site's settings, with its application credential in them."""
-    for program in PROGRAMS:
+def build(rig: Rig, programs: Sequence[gobuild.Program]) -> None:
+    """Builds what is not built, and links it into .rig/bin."""
+    for program in programs:
         built = gobuild.build(program, rig.cache, rig.say)
         for binary in program.packages:
             wheels.link(built / binary, rig.state / "bin")
+
+
+def before_start(rig: Rig) -> None:
+    """Each site's settings have its application credential in them."""
+    build(rig, PROGRAMS)
     for site in rig.sites:
         folder = _folder(site)
         folder.mkdir(exist_ok=True)
@@ -61,7 +66,7 @@ def before_start(rig: Rig) -> None:
 
 
 def services(rig: Rig) -> list[Service]:
-    return [service for site in rig.sites for service in (_driver(site), _provisioner(rig, site))]
+    return [service for site in rig.sites for service in (_driver(site), _provisioner(site))]
 
 
 def start(rig: Rig) -> None:
@@ -104,17 +109,22 @@ def _driver(site: Site) -> Service:
     )
 
 
-def _provisioner(rig: Rig, site: Site) -> Service:
-    port = rig.ports[f"csi-{site.letter}.provisioner"]
+def _provisioner(site: Site) -> Service:
+    # There may be no node, and so no topology to choose from.
+    return sidecar(site, "provisioner", "--feature-gates=Topology=false", "--extra-create-metadata=true")
+
+
+def sidecar(site: Site, kind: str, *arguments: str) -> Service:
+    """external-provisioner or external-attacher, connected to the site's driver."""
+    rig = site.rig
+    port = rig.ports[f"csi-{site.letter}.{kind}"]
     metrics = f"http://127.0.0.1:{port}/metrics"
     return _service(
         site,
-        "csi-provisioner",
+        f"csi-{kind}",
         f"--csi-address={_folder(site) / 'csi.sock'}",
         f"--kubeconfig={kubernetes.cluster(rig, site.letter).kubeconfig}",
-        # There is no node, and so no topology to choose from.
-        "--feature-gates=Topology=false",
-        "--extra-create-metadata=true",
+        *arguments,
         f"--http-endpoint=127.0.0.1:{port}",
         port=port,
         ready=lambda: loopback.answers(metrics),

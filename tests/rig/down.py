@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests.rig import namespace, node, ports
+from tests.rig.openstack import nova
 from tests.rig.paths import STATE
 from tests.rig.service import Supervisor
 from tests.rig.up import alone
@@ -29,6 +30,7 @@ def down(state: Path = STATE) -> None:
             list(pool.map(supervisor.kill_recorded, names))
         # Last: the mounts of the rig live as long as a process in its namespace does.
         supervisor.kill_recorded(namespace.NAME)
+        nova.remove_disks(state)
         _unmount_below(state)
         chosen = ports.load(state)
         if chosen is not None:

@@ -1,4 +1,4 @@
-"""Builds the rig's Go programs from pinned modules, once per machine. `python -m tests.rig.gobuild` builds them all.
+"""Builds the rig's Go programs from pinned modules, once per machine. As a command it builds those of `make test`.
 
 Promise: `build(program, cache)` returns a folder that holds every binary of the program, built from
 exactly the go.mod and go.sum committed beside this file. A build that was killed leaves nothing a
@@ -51,9 +51,9 @@ class Go:
 
 @dataclass(frozen=True)
 class Program:
-    """One folder under tests/rig/go: a module that only pins, and what is built from it.
+    """One folder under tests/rig/go: a module with its pins, and what is built from it.
 
-    A module each and not one, because their requirements disagree.
+    Programs share a module where their requirements agree: Go then compiles their libraries once.
     """
 
     name: str
@@ -66,9 +66,12 @@ class Program:
 
 
 CINDER_CSI = Program("cinder-csi", {"cinder-csi-plugin": "k8s.io/cloud-provider-openstack/cmd/cinder-csi-plugin"})
+_SIDECARS = "github.com/kubernetes-csi"
 CSI_PROVISIONER = Program(
-    "csi-provisioner", {"csi-provisioner": "github.com/kubernetes-csi/external-provisioner/v6/cmd/csi-provisioner"}
+    "csi-sidecars", {"csi-provisioner": f"{_SIDECARS}/external-provisioner/v6/cmd/csi-provisioner"}
 )
+CSI_ATTACHER = Program("csi-sidecars", {"csi-attacher": f"{_SIDECARS}/external-attacher/v4/cmd/csi-attacher"})
+CSI_REGISTRAR = Program("csi-sidecars", {"csi-registrar": "./registrar"})
 
 
 def build(program: Program, cache: Path, say: Say = print) -> Path:
@@ -89,11 +92,12 @@ def build(program: Program, cache: Path, say: Say = print) -> Path:
 
 
 def cache_key(program: Program, go_version: GoVersion) -> str:
-    """Changes with anything that changes the binaries: pins, Go, flags, packages, machine type."""
+    """Changes with anything that changes the binaries: pins, sources, Go, flags, packages, machine type."""
     digest = hashlib.sha256()
     for part in (
         (program.module / "go.mod").read_bytes(),
         (program.module / "go.sum").read_bytes(),
+        *(source.read_bytes() for source in sorted(program.module.rglob("*.go"))),
         repr((go_version, FLAGS, sorted(program.packages.items()))).encode(),
         f"{platform.system()} {platform.machine()}".encode(),
     ):

@@ -1,7 +1,7 @@
 """Starts a real node in the cluster of site A, so that Pods run there.
 
-An optional part: the tests that need it bring it up (`up(only=("node",))`), beside a rig that is up. One cluster
-with a node is enough: what runs in Pods is tested there, and with site B it has only the bank in common.
+An optional part: the tests that need it bring it up (`up(only=("node",))`), beside a rig that is up. The part
+`devices` adds a node at site B.
 
 Pods reach the rig's servers on 127.0.0.1 (runc.py says how), and each has an address of its own there, so that two
 that listen on the same port do so side by side if they listen on `status.podIP`. The node pulls images from a
@@ -61,15 +61,16 @@ def announce(rig: Rig) -> list[str]:
     return [*found, f"Debian packages: {' '.join(lacking)}"] if lacking else found
 
 
-def before_start(rig: Rig) -> None:
+def before_start(rig: Rig, site: str = SITE) -> None:
     apt.ensure(rig, _lacking())
     for requirement, binaries in PROGRAMS.items():
         conda.link(requirement, binaries, rig.cache, rig.state / "bin", rig.say)
-    folder = _folder(_cluster(rig))
+    cluster = _cluster(rig, site)
+    folder = _folder(cluster)
     (folder / "cni").mkdir(parents=True, exist_ok=True)
     (folder / "containerd.toml").write_text(CONTAINERD.format(folder=folder, runc=HERE / "runc.py", pause=PAUSE_IMAGE))
-    (folder / "kubelet.json").write_text(json.dumps(_kubelet_settings(rig), indent=1))
-    (folder / "cni" / "rig.conflist").write_text(json.dumps(_pod_addresses(rig), indent=1))
+    (folder / "kubelet.json").write_text(json.dumps(_kubelet_settings(cluster), indent=1))
+    (folder / "cni" / "rig.conflist").write_text(json.dumps(_pod_addresses(cluster), indent=1))
     stored = {"filesystem": {"rootdirectory": str(folder / "registry")}}
     (folder / "registry.json").write_text(
         json.dumps({"version": 0.1, "storage": stored, "http": {"addr": registry(rig)}})
@@ -77,8 +78,14 @@ def before_start(rig: Rig) -> None:
     _write_pause_image(folder / "pause.tar")
 
 
-def services(rig: Rig) -> list[Service]:
-    return [_scheduler(rig), _registry(rig), _node(rig)]
+def services(rig: Rig, site: str = SITE) -> list[Service]:
+    """One registry serves the nodes of both sites."""
+    return [_scheduler(rig, site), *([_registry(rig)] if site == SITE else []), _node(rig, site)]
+
+
+def server_folder(cluster: Cluster) -> Path:
+    """Return the folder that makes the node a Nova server. devices.py fills it."""
+    return _folder(cluster) / "server"
 
 
 def registry(rig: Rig) -> str:
@@ -99,25 +106,27 @@ def kill(pod_uid: str) -> None:
 
 def kill_daemon(rig: Rig, program: str) -> None:
     """`kill -9` of the node's `kubelet` or `containerd` alone. It is started again; the containers keep running."""
-    pid = rig.supervisor.pid(_node(rig).name)
+    pid = rig.supervisor.pid(_node(rig, SITE).name)
     inside = (_folder(_cluster(rig)) / "run" / f"{program}.pid").read_text().strip()
     run("nsenter", f"--pid=/proc/{pid}/ns/pid_for_children", "sh", "-c", f"kill -9 {inside}")
 
 
-def remove(rig: Rig) -> None:
+def remove(rig: Rig, site: str = SITE) -> None:
     """Ends the node, and replaces its cluster by an empty one."""
-    cluster = _cluster(rig)
+    cluster = _cluster(rig, site)
     for name in rig.supervisor.recorded():
         if name.startswith(f"{cluster.name}."):
             rig.supervisor.kill(name)
     shutil.rmtree(cluster.folder / "etcd")
+    shutil.rmtree(server_folder(cluster), ignore_errors=True)
     kubernetes.start(rig)
     rig.mark_up()
 
 
 def remove_cgroups(ports: Ports) -> None:
     """Removes what a node that has ended leaves in the machine's cgroups."""
-    for root in (*CGROUPS.glob(_cgroup(ports)), *CGROUPS.glob(f"*/{_cgroup(ports)}")):
+    pattern = _cgroup(ports, "?")
+    for root in (*CGROUPS.glob(pattern), *CGROUPS.glob(f"*/{pattern}")):
         for folder, _, _ in os.walk(root, topdown=False):
             os.rmdir(folder)  # it holds only files of the kernel's, which go with it
 
@@ -137,20 +146,20 @@ def _lacking() -> list[str]:
     return [package for program, package in PACKAGES.items() if shutil.which(program) is None]
 
 
-def _cluster(rig: Rig) -> Cluster:
-    return kubernetes.cluster(rig, SITE)
+def _cluster(rig: Rig, site: str = SITE) -> Cluster:
+    return kubernetes.cluster(rig, site)
 
 
 def _folder(cluster: Cluster) -> Path:
     return cluster.folder / NAME
 
 
-def _cgroup(ports: Ports) -> str:
-    return f"cinderbank-rig-{ports.first}"
+def _cgroup(ports: Ports, site: str) -> str:
+    return f"cinderbank-rig-{ports.first}-{site}"
 
 
-def _scheduler(rig: Rig) -> Service:
-    cluster = _cluster(rig)
+def _scheduler(rig: Rig, site: str) -> Service:
+    cluster = _cluster(rig, site)
     port = cluster.port("kube-scheduler")
     name = f"{cluster.name}.kube-scheduler"
     return Service(
@@ -182,14 +191,14 @@ def _registry(rig: Rig) -> Service:
     )
 
 
-def _node(rig: Rig) -> Service:
-    cluster = _cluster(rig)
+def _node(rig: Rig, site: str) -> Service:
+    cluster = _cluster(rig, site)
     name = f"{cluster.name}.{NAME}"
     # --kill-child: whoever kills `unshare` alone has killed the node, too.
     unshare = ("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
     return Service(
         name=name,
-        argv=(*unshare, str(HERE / "node.sh"), str(_folder(cluster)), _cgroup(rig.ports)),
+        argv=(*unshare, str(HERE / "node.sh"), str(_folder(cluster)), _cgroup(cluster.ports, cluster.site)),
         cwd=_folder(cluster),
         log=rig.log(name),
         env={"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(cluster.port("kube-apiserver"))},
@@ -235,8 +244,7 @@ disabled_plugins = ["io.containerd.internal.v1.opt"]
 """
 
 
-def _kubelet_settings(rig: Rig) -> dict[str, Any]:
-    cluster = _cluster(rig)
+def _kubelet_settings(cluster: Cluster) -> dict[str, Any]:
     return {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
@@ -251,7 +259,7 @@ def _kubelet_settings(rig: Rig) -> dict[str, Any]:
         },
         "authorization": {"mode": "AlwaysAllow"},
         "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
-        "cgroupRoot": f"/{_cgroup(rig.ports)}",
+        "cgroupRoot": f"/{_cgroup(cluster.ports, cluster.site)}",
         "failCgroupV1": False,
         "failSwapOn": False,
         "makeIPTablesUtilChains": False,
@@ -264,10 +272,10 @@ def _kubelet_settings(rig: Rig) -> dict[str, Any]:
     }
 
 
-def _pod_addresses(rig: Rig) -> dict[str, Any]:
-    """A CNI configuration that only hands out addresses: 127.N.0.0/16, and N is not that of another rig."""
-    number = 1 + (rig.ports.first - FIRST_PORT) // BLOCK_PORTS
-    ipam = {"type": "host-local", "ranges": [[{"subnet": f"127.{number}.0.0/16"}]]}
+def _pod_addresses(cluster: Cluster) -> dict[str, Any]:
+    """A CNI configuration that only hands out addresses: 127.RIG.SITE.0/24."""
+    number = 1 + (cluster.ports.first - FIRST_PORT) // BLOCK_PORTS
+    ipam = {"type": "host-local", "ranges": [[{"subnet": f"127.{number}.{kubernetes.SITES.index(cluster.site)}.0/24"}]]}
     return {"cniVersion": "0.4.0", "name": "rig", "plugins": [{"type": "host-local", "ipam": ipam}]}
 
 

@@ -41,6 +41,11 @@ keep_running() {
     done
 }
 
+if [ -e "$1/server/disks" ]; then  # the node is a Nova server
+    mkdir -p /dev/disk/by-id
+    mount --bind "$1/server/disks" /dev/disk/by-id
+    unshare --net "${0%/*}/csi-node.sh" "$1/server" "$1/../../bin" &
+fi
 keep_running containerd --config "$1/containerd.toml" &
 until [ -S /run/containerd/containerd.sock ]; do
     kill -0 $!

@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 CLONE = Path(__file__).resolve().parents[2]
-STATE = CLONE / ".rig"
+STATE = (CLONE / ".rig").resolve()  # may be a link to the rig of another worktree
 
 # A unix socket's address holds 107 characters. The longest one of the rig below the clone is
 # `.rig/ceph/run/client.rgw.a.asok`, and MariaDB and etcd want room of their own.

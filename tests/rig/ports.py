@@ -61,6 +61,15 @@ NAMES = (
     "cluster-a.kubelet",
     "cluster-a.kube-scheduler",
     "cluster-a.registry",
+    "cluster-b.kubelet",
+    "cluster-b.kube-scheduler",
+    "csi-a.attacher",
+    "csi-b.attacher",
+    "site-a.nova",
+    "site-a.placement",
+    "site-b.nova",
+    "site-b.placement",
+    "neutron",
 )
 
 # Below 32768, where Linux hands out ports to outgoing connections.

@@ -25,6 +25,7 @@ GROUPS = {
     "openstack": ("packages", "namespace", "openstack-packages", "databases", "ceph", "site-a", "site-b"),
     "kubernetes": ("packages", "kubernetes"),
     "s3": ("packages", "s3"),
+    "devices": ("nova", "csi", "devices"),
     # What `make bench` needs beside them.
     "peers": ("cinder-backup",),
 }
@@ -36,8 +37,8 @@ class UpFailed(Exception):
 
 def parts() -> list[Part]:
     """All parts of the rig, optional ones too, in the order in which they are named to a person."""
-    from tests.rig import apt, csi, helm, namespace, node
-    from tests.rig.openstack import barbican, ceph, cinder_backup, databases, installation, site
+    from tests.rig import apt, csi, devices, helm, namespace, node
+    from tests.rig.openstack import barbican, ceph, cinder_backup, databases, installation, nova, site
 
     found = [
         apt.part(),
@@ -52,7 +53,8 @@ def parts() -> list[Part]:
         module = f"tests.rig.{name}"
         if importlib.util.find_spec(module):
             found.append(Part.of_module(import_module(module), needs=("packages",)))
-    return [*found, cinder_backup.part(), csi.part(), barbican.part(), helm.part(), node.part(), apt.promtool()]
+    optional = (cinder_backup, csi, barbican, helm, node, nova, devices)
+    return [*found, *(module.part() for module in optional), apt.promtool()]
 
 
 def up(only: Sequence[str] = ()) -> Rig:

@@ -25,13 +25,10 @@ Measured here, Cinder 29, Glance 33, Barbican 23, castellan 5.8, application cre
 
 from __future__ import annotations
 
-import hashlib
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tests.rig.commands import run
-from tests.rig.locks import exclusive
 from tests.rig.openstack import databases, installation, seed
 from tests.rig.openstack.services import READY_TIMEOUT_SECONDS, service_environment
 from tests.rig.part import Part
@@ -43,29 +40,7 @@ if TYPE_CHECKING:
 
 NAME = "barbican"
 DRIVERS = Path(__file__).with_name("drivers")
-LOCK_FILE = Path(__file__).with_name("barbican.lock")
-
-
-def prepare(rig: Rig) -> None:
-    """Barbican into the cache, unless it is there."""
-    folder = _modules(rig)
-    with exclusive(folder.with_name(f"{folder.name}.lock"), "Barbican", rig.say):
-        if (folder / ".complete").exists():
-            return
-        rig.say("installing Barbican from PyPI (once per machine)")
-        found = installation.find_python()
-        assert found is not None, "preflight has looked for it"
-        run(
-            installation.uv(rig), "pip", "install", "--quiet", "--compile-bytecode", "--no-deps",
-            "--python", found[0], "--target", folder, "--requirement", LOCK_FILE,
-            timeout_seconds=300,
-        )  # fmt: skip
-        (folder / ".complete").touch()
-
-
-def announce(rig: Rig) -> list[str]:
-    folder = _modules(rig)
-    return [] if (folder / ".complete").exists() else [f"Barbican from PyPI, into {folder}"]
+PACKAGES = installation.Extra(NAME)
 
 
 def services(rig: Rig) -> list[Service]:
@@ -95,10 +70,10 @@ def part() -> Part:
         NAME,
         needs=("site-a", "site-b"),
         services=services,
-        prepare=prepare,
+        prepare=PACKAGES.install,
         before_start=before_start,
         after_start=after_start,
-        announce=announce,
+        announce=PACKAGES.announce,
         optional=True,
     )
 
@@ -106,7 +81,7 @@ def part() -> Part:
 def _service(site: Site) -> Service:
     name = f"{site.name}.{NAME}"
     environment = service_environment(site)
-    modules = _modules(site.rig)
+    modules = PACKAGES.folder(site.rig)
     return Service(
         name=name,
         argv=(str(installation.folder(site.rig) / "bin" / "gunicorn"),),
@@ -127,8 +102,3 @@ def _service(site: Site) -> Service:
         ready=lambda: site.answers(f"{site.key_manager_url}/", 200, 300),
         ready_timeout_seconds=READY_TIMEOUT_SECONDS,
     )
-
-
-def _modules(rig: Rig) -> Path:
-    made_of = LOCK_FILE.read_bytes() + repr(installation.find_python()).encode()
-    return rig.cache / NAME / hashlib.sha256(made_of).hexdigest()[:16]

@@ -7,14 +7,11 @@ compression, and a backup chooses one by its availability zone. What the driver 
 
 from __future__ import annotations
 
-import hashlib
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from tests.rig import s3
-from tests.rig.commands import run
-from tests.rig.locks import exclusive
 from tests.rig.openstack import installation
 from tests.rig.openstack.cinder_state import fresh_service
 from tests.rig.openstack.services import READY_TIMEOUT_SECONDS, service_environment
@@ -32,7 +29,7 @@ BUCKET = "cinder-backup"
 COMPRESSIONS = ("zlib", "zstd")
 """zlib is Cinder's default; each is also the name of an availability zone of backups."""
 
-LOCK_FILE = Path(__file__).with_name("cinder_backup.lock")
+PACKAGES = installation.Extra(NAME)
 
 
 def service_name(compression: str) -> str:
@@ -41,23 +38,6 @@ def service_name(compression: str) -> str:
 
 def services(rig: Rig) -> list[Service]:
     return [_service(rig.site(SITE), compression) for compression in COMPRESSIONS]
-
-
-def prepare(rig: Rig) -> None:
-    """boto3 into the cache, unless it is there."""
-    folder = _modules(rig)
-    with exclusive(folder.with_name(f"{folder.name}.lock"), "boto3", rig.say):
-        if (folder / ".complete").exists():
-            return
-        rig.say("installing boto3 for cinder-backup from PyPI (once per machine)")
-        found = installation.find_python()
-        assert found is not None, "preflight has looked for it"
-        run(
-            installation.uv(rig), "pip", "install", "--quiet", "--compile-bytecode", "--no-deps",
-            "--python", found[0], "--target", folder, "--requirement", LOCK_FILE,
-            timeout_seconds=300,
-        )  # fmt: skip
-        (folder / ".complete").touch()
 
 
 def before_start(rig: Rig) -> None:
@@ -71,19 +51,14 @@ def before_start(rig: Rig) -> None:
         )  # fmt: skip
 
 
-def announce(rig: Rig) -> list[str]:
-    folder = _modules(rig)
-    return [] if (folder / ".complete").exists() else [f"boto3 from PyPI, into {folder}"]
-
-
 def part() -> Part:
     return Part(
         NAME,
         needs=(f"site-{SITE}", "s3"),
         services=services,
-        prepare=prepare,
+        prepare=PACKAGES.install,
         before_start=before_start,
-        announce=announce,
+        announce=PACKAGES.announce,
         optional=True,
     )
 
@@ -91,7 +66,7 @@ def part() -> Part:
 def _service(site: Site, compression: str) -> Service:
     name = service_name(compression)
     environment = service_environment(site)
-    modules = os.pathsep.join([environment["PYTHONPATH"], str(_modules(site.rig))])
+    modules = os.pathsep.join([environment["PYTHONPATH"], str(PACKAGES.folder(site.rig))])
 
     def ready() -> bool:
         began = site.rig.supervisor.started_at(name)
@@ -118,8 +93,3 @@ def _service(site: Site, compression: str) -> Service:
 
 def _settings(site: Site, compression: str) -> Path:
     return site.folder / "etc" / f"cinder-backup-{compression}.conf"
-
-
-def _modules(rig: Rig) -> Path:
-    made_of = LOCK_FILE.read_bytes() + repr(installation.find_python()).encode()
-    return rig.cache / NAME / hashlib.sha256(made_of).hexdigest()[:16]

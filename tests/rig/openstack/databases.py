@@ -9,7 +9,7 @@ import socket
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tests.rig.commands import run, succeeds
+from tests.rig.commands import CommandFailed, run, succeeds
 from tests.rig.openstack.template import render
 from tests.rig.part import Part
 from tests.rig.service import Service
@@ -41,6 +41,14 @@ def transport_url(rig: Rig, site: str) -> str:
 def sql(rig: Rig, statement: str) -> str:
     """Runs a statement as the database's root."""
     return run("mariadb", *_client(rig), "--execute", statement)
+
+
+def has_rows(rig: Rig, selection: str) -> bool:
+    """`selection` is what follows `from`. False also if the database does not answer."""
+    try:
+        return bool(sql(rig, f"select 1 from {selection}"))
+    except CommandFailed:
+        return False
 
 
 def load(rig: Rig, database: str, dump: Path) -> None:

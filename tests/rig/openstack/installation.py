@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import threading
 import time
+from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -108,6 +109,40 @@ def _make(rig: Rig, where: Path) -> None:
         )  # fmt: skip
         _complete(where).touch()
         rig.say(f"Keystone, Glance and Cinder are installed ({time.monotonic() - began:.0f} s)")
+
+
+@dataclass(frozen=True)
+class Extra:
+    """What an optional part needs beside requirements.lock. It has its own folder, which goes on PYTHONPATH."""
+
+    name: str
+
+    def folder(self, rig: Rig) -> Path:
+        made_of = self._lock_file.read_bytes() + repr(find_python()).encode()
+        return rig.cache / self.name / hashlib.sha256(made_of).hexdigest()[:16]
+
+    def announce(self, rig: Rig) -> list[str]:
+        where = self.folder(rig)
+        return [] if _complete(where).exists() else [f"the packages of {self.name} from PyPI, into {where}"]
+
+    def install(self, rig: Rig) -> None:
+        """Install into the cache, unless it is there."""
+        where = self.folder(rig)
+        with exclusive(where.with_name(f"{where.name}.lock"), self.name, rig.say):
+            if _complete(where).exists():
+                return
+            rig.say(f"installing the packages of {self.name} from PyPI (once per machine)")
+            found = find_python()
+            assert found is not None, "preflight has looked for it"
+            run(
+                uv(rig), "pip", "install", "--quiet", "--compile-bytecode", "--no-deps",
+                "--python", found[0], "--target", where, "--requirement", self._lock_file,
+            )  # fmt: skip
+            _complete(where).touch()
+
+    @property
+    def _lock_file(self) -> Path:
+        return LOCK_FILE.with_name(f"{self.name.replace('-', '_')}.lock")
 
 
 def link_ceph_modules(rig: Rig) -> None:

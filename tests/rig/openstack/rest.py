@@ -6,7 +6,10 @@ import json
 import threading
 import urllib.error
 import urllib.request
+from collections.abc import Mapping
 from typing import Any
+
+Body = dict[str, Any] | bytes | None
 
 # A proxy of the machine must not see calls to loopback.
 _OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -48,29 +51,27 @@ class Cloud:
         """A call to Keystone; `path` begins after /v3."""
         return self.call(method, self._auth_url + path, body)
 
-    def call(self, method: str, url: str, body: dict[str, Any] | None = None) -> Any:
+    def call(self, method: str, url: str, body: Body = None, headers: Mapping[str, str] = {}) -> Any:
         """The decoded answer, None for an empty one; RestError for an error."""
         try:
-            return self._send(method, url, body, self._valid_token())[0]
+            return self._send(method, url, body, {**headers, "X-Auth-Token": self._valid_token()})[0]
         except RestError as error:
             if error.status != 401:
                 raise
             self._token = None
-            return self._send(method, url, body, self._valid_token())[0]
+            return self._send(method, url, body, {**headers, "X-Auth-Token": self._valid_token()})[0]
 
     def _valid_token(self) -> str:
         with self._lock:
             if self._token is None:
                 body = {"auth": {"identity": self._identity, "scope": self._scope}}
-                _, headers = self._send("POST", f"{self._auth_url}/auth/tokens", body, None)
+                _, headers = self._send("POST", f"{self._auth_url}/auth/tokens", body, {})
                 self._token = headers["X-Subject-Token"]
             return str(self._token)
 
-    def _send(self, method: str, url: str, body: dict[str, Any] | None, token: str | None) -> Any:
-        headers = {"Content-Type": "application/json", "Accept": "application/json"}
-        if token:
-            headers["X-Auth-Token"] = token
-        data = None if body is None else json.dumps(body).encode()
+    def _send(self, method: str, url: str, body: Body, more_headers: Mapping[str, str]) -> Any:
+        headers = {"Content-Type": "application/json", "Accept": "application/json", **more_headers}
+        data = json.dumps(body).encode() if isinstance(body, dict) else body
         request = urllib.request.Request(url, data=data, headers=headers, method=method)
         try:
             with _OPENER.open(request, timeout=240) as answer:

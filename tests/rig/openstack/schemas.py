@@ -1,11 +1,11 @@
-"""Creates the databases of Keystone, Glance and Cinder, once per machine. Later rigs load a dump."""
+"""Creates the databases of OpenStack's services, once per machine. Later rigs load a dump."""
 
 from __future__ import annotations
 
 import os
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -28,40 +28,44 @@ _turn = threading.Lock()
 
 
 def load(rig: Rig, site: str, settings: Callable[[str], Path]) -> None:
-    """Makes the site's three databases. `settings` gives the settings file of a service.
+    """Makes the site's three databases. `settings` gives the settings file of a service."""
+    commands = {
+        service: (str(installation.program(rig, program)), "--config-file", str(settings(service)), *words)
+        for service, (program, words) in SYNC.items()
+    }
+    create(rig, site, installation.folder(rig).name, commands, {"PYTHONWARNINGS": "ignore"})
 
-    The tables come from a dump in the cache; the first rig of a machine makes that dump.
+
+def create(
+    rig: Rig, site: str, key: str, commands: Mapping[str, Sequence[str]], env: Mapping[str, str]
+) -> dict[str, Path]:
+    """Makes a database for each service from a dump in the cache, and returns the dumps.
+
+    The first rig of a machine makes the dump with the service's command. `key` names the versions of the services.
     """
-    folder = rig.cache / "schemas" / installation.folder(rig).name
-    lock = folder.with_name(f"{folder.name}.lock")
-    with _turn, exclusive(lock, "the database tables", rig.say), ThreadPoolExecutor(len(SYNC)) as pool:
-        list(pool.map(lambda s: _ensure_dump(rig, s, site, settings(s), folder), SYNC))
-    for service in SYNC:
-        databases.load(rig, database(service, site), _dump(folder, service))
+    folder = rig.cache / "schemas" / key
+    dumps = {service: folder / f"{service}.sql" for service in commands}
+    lock = folder.with_name(f"{key}.lock")
+    with _turn, exclusive(lock, "the database tables", rig.say), ThreadPoolExecutor(len(commands)) as pool:
+        list(pool.map(lambda s: _ensure_dump(rig, s, site, dumps[s], commands[s], env), commands))
+    for service, dump in dumps.items():
+        databases.load(rig, database(service, site), dump)
+    return dumps
 
 
 def database(service: str, site: str) -> str:
     return f"{service}_{site}"
 
 
-def _ensure_dump(rig: Rig, service: str, site: str, settings: Path, folder: Path) -> None:
-    path = _dump(folder, service)
+def _ensure_dump(rig: Rig, service: str, site: str, path: Path, command: Sequence[str], env: Mapping[str, str]) -> None:
     if path.exists():
         return
     began = time.monotonic()
     databases.make_empty(rig, database(service, site))
-    command, words = SYNC[service]
     # The settings name the site's own database: it is filled, dumped and then loaded like others.
-    run(
-        installation.program(rig, command), "--config-file", settings, *words,
-        env={"PYTHONWARNINGS": "ignore"}, timeout_seconds=300,
-    )  # fmt: skip
-    folder.mkdir(parents=True, exist_ok=True)
+    run(*command, env=env)
+    path.parent.mkdir(parents=True, exist_ok=True)
     aside = path.with_name(f"{path.name}.new")
     databases.dump(rig, database(service, site), aside)
     os.replace(aside, path)
     rig.say(f"{service}: database tables made ({time.monotonic() - began:.1f} s, once per machine)")
-
-
-def _dump(folder: Path, service: str) -> Path:
-    return folder / f"{service}.sql"

@@ -20,7 +20,6 @@ if TYPE_CHECKING:
 
 CREDENTIALS = "credentials.json"
 CREDENTIAL_NAME = "cinderbank"
-NO_COMPUTE_URL = "http://127.0.0.1:9/v2.1"
 # Different names at the two sites; the second project of site a sees nothing of the first.
 PROJECTS: dict[str, tuple[str, ...]] = {"a": ("alpha", "gamma"), "b": ("beta",)}
 # Cloud in clouds.yaml -> site and project.
@@ -124,7 +123,7 @@ def _service_users(site: Site) -> None:
 
     role_ids = {name: _ensure(site, "role", name)["id"] for name in ("service", "admin")}
     project = _ensure(site, "project", "service", domain_id="default")
-    for name in ("glance", "cinder", "barbican"):
+    for name in ("glance", "cinder", "barbican", "nova"):
         user = _ensure(site, "user", name, domain_id="default", password=SERVICE_PASSWORD)
         for role_id in role_ids.values():
             _grant(site, project["id"], user["id"], role_id)
@@ -138,8 +137,8 @@ def _catalogue(site: Site) -> None:
         ("cinder", "block-storage", site.volume_url),
         # Nobody listens there until `up --only barbican`.
         ("barbican", "key-manager", site.key_manager_url),
-        # The Cinder CSI driver does not start without one; nobody listens there.
-        ("nova", "compute", NO_COMPUTE_URL),
+        # The Cinder CSI driver does not start without one. Nobody listens there until `up --only nova`.
+        ("nova", "compute", site.compute_url),
     ):
         service = _ensure(site, "service", name, type=kind)
         for interface in ("public", "internal", "admin"):

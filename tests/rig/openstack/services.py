@@ -20,8 +20,8 @@ READY_TIMEOUT_SECONDS = 600
 def site_services(site: Site) -> list[Service]:
     """In the order in which they are best started."""
     return [
-        _web(site, "keystone", f"{site.auth_url}", (200,), 8),
-        _web(site, "glance", f"{site.image_url}/versions", (200, 300), 16),
+        web_service(site, "keystone", f"{site.auth_url}", (200,), 8),
+        web_service(site, "glance", f"{site.image_url}/versions", (200, 300), 16),
         _cinder(site, "cinder-volume"),
         _cinder(site, "cinder-scheduler"),
         _cinder(site, "cinder-api"),
@@ -44,7 +44,7 @@ def service_environment(site: Site) -> dict[str, str]:
     }
 
 
-def _web(site: Site, kind: str, probe: str, good: tuple[int, ...], threads: int) -> Service:
+def web_service(site: Site, kind: str, probe: str, good: tuple[int, ...], threads: int) -> Service:
     name = f"{site.name}.{kind}"
     return Service(
         name=name,

@@ -44,6 +44,7 @@ class Site:
         self.image_url = f"http://127.0.0.1:{self.port('glance')}"
         self.volume_url = f"http://127.0.0.1:{self.port('cinder')}/v3"
         self.key_manager_url = f"http://127.0.0.1:{self.port('barbican')}"
+        self.compute_url = f"http://127.0.0.1:{self.port('nova')}/v2.1"
         self.admin = Cloud(self.auth_url, "admin", ADMIN_PASSWORD, "admin")
 
     @property
@@ -144,7 +145,7 @@ class Site:
         for service in SETTINGS:
             self._render(service)
         # Where oslo.config looks for it below HOME.
-        self._fill("barbican.conf", self.folder / "etc" / ".barbican" / "barbican.conf")
+        self.fill("barbican.conf", self.folder / "etc" / ".barbican" / "barbican.conf")
         shares = self.folder / "etc" / "nfs_shares"
         shares.write_text(f"127.0.0.1:{self.folder}/export\n")
 
@@ -163,9 +164,10 @@ class Site:
 
     def _render(self, service: str) -> None:
         changed = self._changed_options().get(service, {})
-        self._fill(SETTINGS[service], self.settings(service), _as_settings(changed))
+        self.fill(SETTINGS[service], self.settings(service), _as_settings(changed))
 
-    def _fill(self, template: str, target: Path, appended: str = "") -> None:
+    def fill(self, template: str, target: Path, appended: str = "", **more: object) -> None:
+        """Write a settings file from a template, with the values of this site."""
         rig = self.rig
         urls = {
             f"{name.upper()}_DATABASE": databases.database_url(rig, schemas.database(name, self.letter))
@@ -181,7 +183,7 @@ class Site:
             BACKEND=",".join(dict.fromkeys(self._backends)), DEFAULT_TYPE=self.backend,
             CEPH_CONF=ceph.settings(rig),
             TRANSPORT=databases.transport_url(rig, self.letter),
-            SERVICE_PASSWORD=SERVICE_PASSWORD, **urls,
+            SERVICE_PASSWORD=SERVICE_PASSWORD, **urls, **more,
         )  # fmt: skip
 
     def _changed_options(self) -> dict[str, dict[str, dict[str, str]]]:

@@ -1,0 +1,53 @@
+"""Real nodes with Cinder volumes, on which an operator that is a process of this machine runs its Jobs.
+
+The nodes belong to each site's first project, so use a Stage without `own_project`.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from cinderbank.kube.jobs import TEMPLATE
+from tests.rig import devices, node
+from tests.rig.up import up
+from tests.stage import image
+from tests.stage.site import OPERATOR_NAMESPACE, Site, Stage
+
+
+@contextmanager
+def nodes(stage: Stage) -> Iterator[None]:
+    """Start the part `devices` unless it runs. Other tests expect clusters without nodes, so it is then removed again."""
+    if all(stage.rig.supervisor.is_running(each.name) for each in devices.services(stage.rig)):
+        yield
+        return
+    up(only=("devices",))
+    try:
+        yield
+    finally:
+        devices.remove(stage.rig)
+
+
+def install(site: Site) -> dict[str, str]:
+    """Like `site.install`, but Jobs run the code of this tree. Returns the settings for `site.operator`."""
+    site.install()
+    site.install_persistent_volumes()
+    system = site.namespace(OPERATOR_NAMESPACE)
+    system.run("scale", "deployment", "--all", "--replicas=0")
+    change = {"template": {"spec": {"containers": [{"name": "job", "image": image.push(site.stage.rig)}]}}}
+    system.run("patch", "podtemplate", TEMPLATE, "--patch", json.dumps(change))
+    auth_url = site.stage.rig.site(site.letter).auth_url
+    return {"CINDERBANK_JOB_RUNNER": "kubernetes", "CINDERBANK_CSI_AUTH_URLS": auth_url}
+
+
+@contextmanager
+def node_down(site: Site) -> Iterator[None]:
+    """Kill the node with all its containers, and boot it at the end. Its volumes stay attached."""
+    supervisor, name = site.stage.rig.supervisor, f"{site.cluster.name}.{node.NAME}"
+    supervisor.kill(name)
+    try:
+        yield
+    finally:
+        supervisor.start(name)
+        supervisor.wait_ready(name)

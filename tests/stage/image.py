@@ -1,0 +1,81 @@
+"""Puts an image with the code of this tree into the rig's registry, in seconds.
+
+It is the image of `make image`, which is cached until a dependency changes, with one more layer that replaces our package.
+"""
+
+from __future__ import annotations
+
+import compileall
+import gzip
+import hashlib
+import json
+import os
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+from py_compile import PycInvalidationMode
+from typing import Any
+
+from tests.rig import loopback, node
+from tests.rig.commands import run
+from tests.rig.locks import exclusive
+from tests.rig.paths import CLONE
+from tests.rig.rig import Rig
+
+PACKAGE = "app/.venv/lib/python3.11/site-packages/cinderbank"
+
+
+def push(rig: Rig) -> str:
+    """Return the name of the image. Its tag changes with the code."""
+    base = _base(rig)
+    with tempfile.TemporaryDirectory() as temporary:
+        root, image = Path(temporary, "root"), Path(temporary, "image")
+        shutil.copytree(CLONE / "operator/cinderbank", root / PACKAGE, ignore=shutil.ignore_patterns("__pycache__"))
+        (root / PACKAGE / ".wh..wh..opq").touch()  # hides what the layers below have in this folder
+        tag = _sha256(base.name.encode() + _packed(root))[:16]
+        name = f"{node.registry(rig)}/tree:{tag}"
+        if not loopback.answers(f"http://{node.registry(rig)}/v2/tree/tags/list", with_text=tag.encode()):
+            compileall.compile_dir(root, quiet=1, invalidation_mode=PycInvalidationMode.UNCHECKED_HASH)
+            _add_layer(base, _packed(root), image)
+            run("skopeo", "copy", "--dest-tls-verify=false", f"dir:{image}", f"docker://{name}")
+    return name
+
+
+def _base(rig: Rig) -> Path:
+    pins = run(Path(sys.executable).with_name("uv"), "export", "--frozen", "--no-dev", "--no-annotate", cwd=CLONE)
+    folder = rig.cache / "image" / _sha256((CLONE / "Dockerfile").read_bytes() + pins.encode())[:16]
+    with exclusive(folder.with_suffix(".lock"), "the image", rig.say):
+        if not (folder / "manifest.json").exists():  # skopeo writes it last
+            rig.say("make image (once per machine and set of dependencies)")
+            run("make", "image", cwd=CLONE, timeout_seconds=3600)
+            archive = CLONE / "dist/cinderbank-image.tar"
+            run("skopeo", "copy", "--dest-compress", f"docker-archive:{archive}", f"dir:{folder}")
+    return folder
+
+
+def _add_layer(base: Path, layer: bytes, image: Path) -> None:
+    """Both images are folders in skopeo's format `dir`."""
+
+    def stored(blob: bytes) -> dict[str, Any]:
+        (image / _sha256(blob)).write_bytes(blob)
+        return {"digest": f"sha256:{_sha256(blob)}", "size": len(blob)}
+
+    shutil.copytree(base, image, copy_function=os.symlink, ignore=shutil.ignore_patterns("manifest.json"))
+    manifest = json.loads((base / "manifest.json").read_text())
+    config = json.loads((base / manifest["config"]["digest"].removeprefix("sha256:")).read_text())
+    config["rootfs"]["diff_ids"].append(f"sha256:{_sha256(layer)}")
+    config["history"].append({"created_by": __name__})
+    manifest["layers"].append(manifest["layers"][-1] | stored(gzip.compress(layer, compresslevel=1)))
+    manifest["config"] |= stored(json.dumps(config).encode())
+    (image / "manifest.json").write_text(json.dumps(manifest))
+
+
+def _packed(root: Path) -> bytes:
+    archive = root.with_suffix(".tar")
+    run("tar", "--create", "--sort=name", "--mtime=@0", "--mode=a+rX", "--file", archive, "app", cwd=root)
+    return archive.read_bytes()
+
+
+def _sha256(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()
