@@ -252,7 +252,7 @@ class DrillPlan:
     start: tuple[Child, ...]
     """The backups to drill, those of the volume with the oldest last drill first."""
     waiting: int
-    """Number of other drills that are due and must wait."""
+    """Number of other drills that are due and must wait, also for an earlier drill of their own volume."""
     delete: tuple[Child, ...]
     """Drills that have ended and are not the last one of their volume. One that found a difference is never deleted."""
 
@@ -272,11 +272,13 @@ def plan_drills(
     due = []
     for volume_id, child in newest_good(children).items():
         drill = last.get(volume_id)
-        is_due = drill is None or (drill.state is not ChildState.WORKING and child.run_at - drill.run_at >= interval)
+        is_due = drill is None or child.run_at - drill.run_at >= interval
         if is_due and volume_id in selected and not child.encrypted:
             due.append((drill is not None and drill.run_at.timestamp(), volume_id, child))
     working = sum(each.state is ChildState.WORKING for each in drills)
-    start = tuple(child for *_, child in sorted(due)[: max(0, min(BATCH, most_at_once - working))])
+    busy = {volume_id for volume_id, drill in last.items() if drill.state is ChildState.WORKING}
+    free = [child for _, volume_id, child in sorted(due) if volume_id not in busy]
+    start = tuple(free[: max(0, min(BATCH, most_at_once - working))])
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
     kept = _newest(ended)
     return DrillPlan(

@@ -111,6 +111,12 @@ def test_what_stays_and_what_goes() -> None:
     assert plan(1, [], [drills[4], drill_of(child(1, of=2))]).delete == ()
 
 
+def test_a_drill_that_is_stuck_is_reported_when_the_next_one_of_its_volume_is_due() -> None:
+    drills = [drill_of(child(0)), drill_of(child(10), ChildState.WORKING, "QuotaExceeded")]
+    found = plan(2, [child(20)], drills)
+    assert (found.start, drilled(drills, {V1}, found.waiting).reason) == ((), "DrillWaits")
+
+
 def test_the_condition() -> None:
     good = drill_of(child(1))
     failed = drill_of(child(2), ChildState.FAILED, "VolumeTimeout")
