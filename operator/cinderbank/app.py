@@ -144,6 +144,7 @@ class Operator:
             self._queue,
             lambda key: others[key.kind](key) if key.kind in others else reconcile(key, api, works, self._on_gone),
             settings.max_concurrent_ticks,
+            self._context.metrics.error,
         )
         self._queue.add(Key(CONFIG_MAP, "", "left-in-cloud", ""))
         self._informer = Informer(self._on_event, settings.namespaces)

@@ -19,7 +19,7 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass
 from typing import Generic, NamedTuple, TypeGuard, TypeVar
 
-from cinderbank.errors import CinderbankError, Conflict, SourceGone, Unavailable
+from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, SourceGone, Unavailable
 from cinderbank.jobs.job import TRANSFER, no_slot
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.inventory import Key, Raw
@@ -211,10 +211,17 @@ def _is_current(entry: _Entry | None, due_at: float) -> TypeGuard[_Entry]:
 class Workers(Generic[K]):
     """The worker threads. Each takes a key, calls `work` and returns the key to the queue, also after an error.
 
-    `work` returns the seconds until the next tick, or None.
+    `work` returns the seconds until the next tick, or None. `count` is called with the reason of each error that it raises.
     """
 
-    def __init__(self, queue: WorkQueue[K], work: Callable[[K], float | None], threads: int) -> None:
+    def __init__(
+        self,
+        queue: WorkQueue[K],
+        work: Callable[[K], float | None],
+        threads: int,
+        count: Callable[[str], None] = lambda reason: None,
+    ) -> None:
+        self._count = count
         self._queue = queue
         self._work = work
         # daemon threads: a call of an SDK must not keep the process from ending
@@ -242,10 +249,12 @@ class Workers(Generic[K]):
                 after_seconds = self._work(key)
             except CinderbankError as error:
                 delay = self._queue.failed(key)
-                log.warning("%s: %s; next try in %.0f s", key, error.message, delay)
+                self._count(error.reason)
+                log.warning("%s: %s: %s; next try in %.0f s", key, error.reason, error.message, delay)
             except Exception:
                 delay = self._queue.failed(key)
-                log.exception("unexpected error on %s, next try in %.0f s", key, delay)
+                self._count(BrokenInvariant.default_reason)
+                log.exception("%s: %s; next try in %.0f s", key, BrokenInvariant.default_reason, delay)
             else:
                 self._queue.done(key, after_seconds)
 

@@ -297,7 +297,8 @@ class Reconciler(ABC):
             # the same error of a thousand objects every minute would hide new ones
             is_repeated = before.last_error is not None and before.last_error.message == result.error.message
             level = logging.DEBUG if is_repeated or result.error.reason == NO_TRANSFER_SLOT else logging.WARNING
-            log.log(level, "%s: %s", result.step or "blocked", result.error.message, extra=extra)
+            bug = result.error if isinstance(result.error, BrokenInvariant) else None
+            log.log(level, "%s: %s", result.step or "blocked", result.error.message, extra=extra, exc_info=bug)
         elif result.step in SILENT_STEPS:
             log.debug("%s", result.step or "nothing to do", extra=extra)
         else:

@@ -59,7 +59,7 @@ def as_cinderbank_error(error: Exception) -> CinderbankError:
     return BrokenInvariant(
         f"unexpected {type(error).__name__}: {error}. This is a bug in cinderbank and has changed nothing; "
         "please report it with the operator's log of this time"
-    )
+    ).with_traceback(error.__traceback__)
 
 
 def with_error(

@@ -163,15 +163,19 @@ def test_threads_serialise_each_key_and_do_all() -> None:
             if len(done) == 20 and min(done.values()) >= 5:
                 all_done.set()
         if count == 2:
-            raise Unavailable("once more")
+            raise Unavailable("once more", reason="Away")
+        if count == 3 and key == 0:
+            raise KeyError("a bug")
         return 0.0 if count < 5 else None
 
-    workers = Workers(queue, work, threads=6)
+    reasons: list[str] = []
+    workers = Workers(queue, work, threads=6, count=reasons.append)
     workers.start()
     for key in [*range(20)] * 3:
         queue.add(key)
     assert all_done.wait(120)
     assert workers.alive()
+    assert sorted(reasons) == ["Away"] * 20 + ["InternalError"]
     queue.close()
     assert workers.join(120)
 
