@@ -163,7 +163,9 @@ class Inventory:
             if self._policies.get((key.namespace, key.name)) == key:
                 del self._policies[key.namespace, key.name]
             self.deselect(key)
-            return self.waiting_for(key)
+            # A policy repeats a drill that was deleted.
+            policy = self._policies.get((key.namespace, known.policy)) if key.kind == VOLUME_RESTORE else None
+            return self.waiting_for(key) + ((policy,) if policy else ())
 
     def waiting_for(self, on: Key) -> tuple[Key, ...]:
         """Returns the unfinished objects that refer to this one. Thousands of finished ones must not be processed when
@@ -273,7 +275,7 @@ class Inventory:
                 for _, bank in known.references:
                     name = namespace, bank
                     newest[name] = max(known.intact, newest.get(name, known.intact))
-        return {name: is_intact for name, (_, is_intact) in newest.items()}
+        return {name: newest[name][1] for name in self.banks() if name in newest}  # a check may outlive its bank
 
     def copy_lags(self) -> dict[Name, float]:
         """Returns for each BackupBank with spec.copyTo the age in seconds of the oldest backup without a copy."""
@@ -327,7 +329,7 @@ def known_of(raw: Mapping[str, Any]) -> Known:
         policy="" if made is None else sys.intern(metadata["labels"][POLICY_LABEL]),
         made=made,
         figures=_figures(status) if kind == VOLUME_BACKUP_POLICY else {},
-        uncopied_since=_uncopied_since(_mapping(status.get("copies"))),
+        uncopied_since=_uncopied_since(status),
         intact=(str(status.get("completedTime")), _is(status, "Intact") is True)
         if kind == BANK_CHECK and "backupID" not in spec and _has_ended(kind, status)
         else None,
@@ -340,11 +342,14 @@ def _has_ended(kind: str, status: Mapping[str, Any]) -> bool:
     return _mapping(status.get("outcome")).get("final") is True
 
 
-def _uncopied_since(copies: Mapping[str, Any]) -> float | None:
-    if not isinstance(copies.get("missing"), int):
-        return None
-    oldest = time_of(copies.get("oldestMissingTime"))
-    return math.inf if oldest is None else oldest.timestamp()
+def _uncopied_since(status: Mapping[str, Any]) -> float | None:
+    copies = _mapping(status.get("copies"))
+    since = time_of(copies.get("oldestMissingTime"))
+    if since is None and copies.get("reason"):  # while the banks cannot be compared, new backups are not counted
+        since = time_of(_condition(status, "Copied").get("lastTransitionTime"))
+    if since is not None:
+        return since.timestamp()
+    return math.inf if isinstance(copies.get("missing"), int) else None
 
 
 def _references(spec: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

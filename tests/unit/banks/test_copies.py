@@ -494,3 +494,9 @@ def test_the_lag_is_known_for_the_metric() -> None:
     assert since is not None and datetime.fromtimestamp(since, house.clock.now().tzinfo).year == 2025
     house.settle()
     assert known_of(house.raw).uncopied_since == float("inf")
+    house.pass_time(timedelta(hours=1))
+    house.refusal, failing_since = AWAY, house.clock.now().timestamp()
+    for _ in range(2):
+        house.run()
+        assert known_of(house.raw).uncopied_since == failing_since, "nobody knows whether a copy is missing"
+        house.pass_time(timedelta(days=1))

@@ -120,6 +120,7 @@ def test_a_bank_is_as_intact_as_its_last_check_found_it() -> None:
         whole = {"bankRef": {"name": "main"}, **spec}
         known.see(raw(BANK_CHECK, f"c-{day}", f"u-{day}", whole, status))
 
+    bank = known.see(raw(BACKUP_BANK, "main", "b-1")).key
     check(19, "Unknown", phase="Running")
     assert known.banks_intact() == {}
     check(12, "False")
@@ -128,6 +129,8 @@ def test_a_bank_is_as_intact_as_its_last_check_found_it() -> None:
     check(13, "True")
     check(14, "False", backupID="one")
     assert known.banks_intact() == {("team", "main"): True}
+    known.forget(bank)
+    assert known.banks_intact() == {}, "no later check could end its alert"
 
 
 def test_who_needs_another_object_now_is_woken_by_that_one_only() -> None:
