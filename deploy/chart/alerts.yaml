@@ -35,7 +35,7 @@ groups:
     for: 1h
     labels: {severity: warning}
     annotations:
-      summary: A backup in BackupBank {{ $labels.namespace }}/{{ $labels.name }} has had no copy for a day.
+      summary: Copies of BackupBank {{ $labels.namespace }}/{{ $labels.name }} have been missing or failing for a day.
       runbook: docs/alerts.md#cinderbankcopieslate
 
   - alert: CinderbankRPONotMet
@@ -68,7 +68,7 @@ groups:
 
   - alert: CinderbankLeftInCloud
     # Not the last value: an operator that has just started has not counted yet, and says 0.
-    expr: max without (instance, pod) (max_over_time(cinderbank_left_in_cloud[15m])) > 0
+    expr: max without (instance, pod) (max_over_time(cinderbank_left_in_cloud_objects[15m])) > 0
     for: 1d
     labels: {severity: warning}
     annotations:

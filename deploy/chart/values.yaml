@@ -61,3 +61,4 @@ networkPolicy:
 monitoring:
   enabled: false
   labels: {}                         # by which your Prometheus selects them, such as release: prometheus
+  dashboard: false                   # a ConfigMap for Grafana's sidecar; needs no Prometheus Operator

@@ -22,7 +22,7 @@ from prometheus_client import (
     disable_created_metrics,
     generate_latest,
 )
-from prometheus_client.core import GaugeMetricFamily, Metric
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 DURATION_BUCKETS_SECONDS = (
@@ -44,12 +44,12 @@ GAUGES = {
     "bank_intact": (NAMED, "1 if the last BankCheck of the whole bank found no damage, else 0."),
     "bank_copy_lag_seconds": (
         NAMED,
-        "Age of the oldest backup that has no copy in the bank of spec.copyTo; 0 if every backup has one.",
+        "Age of the oldest backup without a copy in the bank of spec.copyTo. If none is known: how long copies have failed, or 0.",
     ),
     "policy_rpo_met": (NAMED, "1 if the newest good backup of every volume is younger than spec.rpo, else 0."),
     "policy_volumes_selected": (NAMED, "Number of volumes that the policy selects."),
     "policy_volumes_covered": (NAMED, "Number of selected volumes with a good backup."),
-    "policy_missed_runs": (NAMED, "Total number of missed runs."),
+    "policy_missed_runs": (NAMED, "Number of missed runs since the policy was created."),
     "policy_last_success_timestamp_seconds": (NAMED, "Unix time at which the last good backup was completed."),
     "policy_drilled": (NAMED, "1 if the last restore drill of every volume got every byte back, else 0."),
     "unprotected_volumes": (
@@ -61,6 +61,8 @@ GAUGES = {
     "build_info": (("version",), "Always 1; the label has the version."),
 }
 """Labels and description of each gauge."""
+ONLY_GROWING = ("policy_missed_runs",)
+"""These are computed like gauges, but for Prometheus they are counters."""
 
 Gauges = Mapping[str, Mapping[Any, float | None]]
 """The values of gauges in GAUGES, by label value (a tuple if there are several). None is left out."""
@@ -83,11 +85,13 @@ class Metrics(Collector):
             "leader", "1 if this operator works; 0 if it stands by, and then most other metrics are missing."
         )
         self.left_in_cloud = self._gauge(
-            "left_in_cloud",
+            "left_in_cloud_objects",
             "Number of objects that were deleted with their namespace and may have left temporary resources in a cloud.",
         )
         self.bytes = self._counter(
-            "bytes", "Bytes of volume data that transfers have processed, by direction (backup, restore).", "direction"
+            "processed_bytes",
+            "Bytes of volume data that transfers have processed, by direction (backup, restore).",
+            "direction",
         )
         self.durations = {
             f"Volume{what.capitalize()}": self._histogram(
@@ -118,6 +122,11 @@ class Metrics(Collector):
             " the cloud asked to wait), shared (not sent, as another one had the answer).",
             "outcome",
         )
+        # Prometheus sees no increase in the first value of a series, so these start at 0.
+        for direction, histogram in zip(("backup", "restore"), self.durations.values(), strict=True):
+            self.bytes.labels(direction)
+            for result in ("Completed", "Failed", "Canceled"):
+                histogram.labels(result)
 
     def _gauge(self, name: str, text: str) -> Gauge:
         self.labels[name] = ()
@@ -150,7 +159,8 @@ class Metrics(Collector):
     def collect(self) -> Iterator[Metric]:
         counted = self._count()
         for name, (labels, text) in GAUGES.items():
-            gauge = GaugeMetricFamily(f"cinderbank_{name}", text, labels=labels)
+            family = CounterMetricFamily if name in ONLY_GROWING else GaugeMetricFamily
+            gauge = family(f"cinderbank_{name}", text, labels=labels)
             for of, value in sorted(counted.get(name, {}).items()):
                 if value is not None:
                     gauge.add_metric(of if isinstance(of, tuple) else (of,), value)
@@ -172,7 +182,7 @@ def metrics_reference() -> str:
             "# Metrics",
             "",
             "The operator serves these at `GET /metrics` in the text format of Prometheus. Counters and",
-            "histograms start at 0 when the operator restarts; gauges are computed at each scrape. The page",
+            "histograms start at 0 when the operator restarts, except that of missed runs. Gauges are computed at each scrape. The page",
             "also has the metrics `process_*` and `python_*` of prometheus_client.",
             "",
             "| metric | type | labels | description |",

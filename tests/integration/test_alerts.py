@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 import subprocess
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
@@ -13,9 +13,9 @@ import yaml
 from cinderbank.metrics import GAUGES, Metrics
 from tests.rig.helm import helm
 from tests.rig.up import up
+from tests.stage.prometheus import CHART, DASHBOARD, RULES
 from tests.stage.required import required_rig
 
-CHART = Path(__file__).resolve().parents[2] / "deploy/chart"
 BANK = 'namespace="shop",name="main"'
 POLICY = 'namespace="shop",name="nightly"'
 A, B = 'instance="a",pod="a"', 'instance="b",pod="b"'
@@ -107,7 +107,10 @@ CASES: dict[str, tuple[str, str, dict[str, str], dict[int, bool]]] = {
     "something stays in a cloud, also while the operator restarts": (
         "CinderbankLeftInCloud",
         "",
-        {f"cinderbank_left_in_cloud{{{A}}}": f"2x1000 0x3 2x{DAY} 0x30", f"cinderbank_left_in_cloud{{{B}}}": "0x3000"},
+        {
+            f"cinderbank_left_in_cloud_objects{{{A}}}": f"2x1000 0x3 2x{DAY} 0x30",
+            f"cinderbank_left_in_cloud_objects{{{B}}}": "0x3000",
+        },
         {DAY - 10: False, DAY + 10: True, 1004 + DAY + 25: False},
     ),
     "the API server refuses a status, until the CRD is right": (
@@ -131,11 +134,6 @@ CASES: dict[str, tuple[str, str, dict[str, str], dict[int, bool]]] = {
 }
 
 
-def alerts() -> dict[str, Any]:
-    [group] = yaml.safe_load((CHART / "alerts.yaml").read_text())["groups"]
-    return {rule["alert"]: rule for rule in group["rules"]}
-
-
 @pytest.fixture(scope="module")
 def promtool() -> str:
     if shutil.which("promtool") is None:
@@ -148,7 +146,7 @@ def check(promtool: str, rules: Path, folder: Path, case: str) -> None:
     """One alert for each object, whatever replicas there are."""
     alert, labels, series, fires = CASES[case]
     firing = f'ALERTS{{alertname="{alert}",alertstate="firing"'
-    told = ",".join(filter(None, [firing, f'severity="{alerts()[alert]["labels"]["severity"]}"', labels]))
+    told = ",".join(filter(None, [firing, f'severity="{RULES[alert]["labels"]["severity"]}"', labels]))
     test = {
         "interval": "1m",
         "input_series": [{"series": name, "values": values} for name, values in series.items()],
@@ -174,7 +172,7 @@ def test_an_alert_fires_and_clears(promtool: str, tmp_path: Path, case: str) -> 
 
 
 def test_every_alert_has_a_case() -> None:
-    assert alerts().keys() == {alert for alert, *_ in CASES.values()}
+    assert RULES.keys() == {alert for alert, *_ in CASES.values()}
 
 
 def test_names_of_metrics_follow_prometheus_conventions(promtool: str) -> None:
@@ -187,9 +185,11 @@ def test_names_of_metrics_follow_prometheus_conventions(promtool: str) -> None:
 def test_the_chart_s_alerts_are_the_rule_file_s(promtool: str, tmp_path: Path) -> None:
     """Only the alert about the operator differs: another one in the cluster does not work for this one."""
     command = [helm(), "template", "cinderbank", CHART, "--namespace", "here", "--set", "monitoring.enabled=true"]
-    command += ["--set", "monitoring.labels.release=prometheus"]
+    command += ["--set", "monitoring.labels.release=prometheus", "--set", "monitoring.dashboard=true"]
     said = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
     found = {each["kind"]: each for each in yaml.safe_load_all(said) if each}
+    assert json.loads(found["ConfigMap"]["data"]["cinderbank.json"]) == DASHBOARD
+    assert found["ConfigMap"]["metadata"]["labels"]["grafana_dashboard"] == "1"
     rule, monitor, service = (found[kind] for kind in ("PrometheusRule", "ServiceMonitor", "Service"))
     assert rule["metadata"]["labels"]["release"] == monitor["metadata"]["labels"]["release"] == "prometheus"
     assert monitor["spec"]["selector"]["matchLabels"].items() <= service["metadata"]["labels"].items()
@@ -197,7 +197,7 @@ def test_the_chart_s_alerts_are_the_rule_file_s(promtool: str, tmp_path: Path) -
         each["name"] for each in service["spec"]["ports"]
     ]
     [group] = rule["spec"]["groups"]
-    assert [each for each in group["rules"] if each != alerts()[each["alert"]]] == group["rules"][:1]
+    assert [each for each in group["rules"] if each != RULES[each["alert"]]] == group["rules"][:1]
     rules = tmp_path / "rules.yaml"
     rules.write_text(yaml.safe_dump(rule["spec"]))
     check(promtool, rules, tmp_path, "the operator is gone, and comes back")

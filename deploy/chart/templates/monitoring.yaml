@@ -23,3 +23,14 @@ spec:
   {{- $ours := printf "cinderbank_leader{namespace=%q}" .Release.Namespace }}
   {{- .Files.Get "alerts.yaml" | replace "cinderbank_leader" $ours | nindent 2 }}
 {{- end }}
+{{- if .Values.monitoring.dashboard }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: cinderbank-dashboard
+  namespace: {{ .Release.Namespace }}
+  labels: {{- merge (include "cinderbank.labels" . | fromYaml) .Values.monitoring.labels (dict "grafana_dashboard" "1") | toYaml | nindent 4 }}
+data:
+  cinderbank.json: | {{- .Files.Get "dashboard.json" | nindent 4 }}
+{{- end }}
