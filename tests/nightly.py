@@ -34,7 +34,7 @@ PARTS: dict[str, list[str]] = {
     "in-cluster": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_in_cluster.py"],
     "devices": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_claim_life.py", "tests/e2e/test_devices.py"],
 }
-NEEDS_RIG = {"shell", "two-sites", "alerts", "in-cluster", "devices"}
+NEEDS_RIG = {"hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
 
 
 def main(chosen: list[str]) -> int:

@@ -4,10 +4,15 @@
 #
 # `freeze` starts a watchdog process, which runs BEFORE, waits for `thaw` or for MAX_FREEZE seconds, and runs AFTER.
 # Requests can be repeated. Each prints the state within two seconds: busy, running, frozen, or "ended [PROBLEM...]".
-request=$1
-shift
-all=$1/cinderbank-hook token=$2 timeout=$4 max_freeze=$5 before=$6 after=$7 ready_line=$8
-here=$all.$token.$3
+
+# The arguments move into the environment. Otherwise a hook such as `pkill -STOP -f shop` would stop its own watchdog.
+if [ $# -gt 1 ]; then
+    export HOOK_SCRIPT="$0" HOOK_FOLDER="$2" HOOK_TOKEN="$3" HOOK_NAME="$4" HOOK_TIMEOUT="$5" HOOK_MAX_FREEZE="$6"
+    export HOOK_BEFORE="$7" HOOK_AFTER="$8" HOOK_READY_LINE="$9"
+    exec sh -c 'eval "$HOOK_SCRIPT"' cinderbank-hook "$1"
+fi
+request=$1 all=$HOOK_FOLDER/cinderbank-hook
+here=$all.$HOOK_TOKEN.$HOOK_NAME
 
 # Uptime, because the date may be changed.
 clock() { read -r now _ </proc/uptime; now=${now%.*}; }
@@ -49,7 +54,7 @@ stop() {
 }
 
 has_exited() { ! alive "$child"; }
-is_ready() { grep -qxF -e "$ready_line" "$here/output"; }
+is_ready() { grep -qxF -e "$HOOK_READY_LINE" "$here/output"; }
 is_ready_or_has_exited() { is_ready || has_exited; }
 
 # finish before|after SECONDS: waits for the command. If it fails, $failure says how.
@@ -66,41 +71,41 @@ finish() {
 
 hold() {
     true >"$here/frozen"
-    within "$max_freeze" has thaw || problem expired
+    within "$HOOK_MAX_FREEZE" has thaw || problem expired
 }
 
 run_before() {
-    sh -ec "$before" &
+    sh -ec 'eval "$HOOK_BEFORE"' &
     child=$!
-    if finish before "$timeout"; then hold; else problem "$failure"; fi
+    if finish before "$HOOK_TIMEOUT"; then hold; else problem "$failure"; fi
 }
 
 # Only the watchdog writes to the command's input, so the session also ends if the watchdog is killed.
 run_session() {
     mkfifo "$here/input"
-    sh -ec "$before" >"$here/output" <"$here/input" &
+    sh -ec 'eval "$HOOK_BEFORE"' >"$here/output" <"$here/input" &
     child=$!
     exec 3>"$here/input"
-    within "$timeout" is_ready_or_has_exited
+    within "$HOOK_TIMEOUT" is_ready_or_has_exited
     if is_ready; then hold; else problem not-ready; fi
     if has frozen && has_exited; then problem released; fi
     exec 3>&-
-    if has frozen; then seconds=$timeout; else seconds=1; fi
+    if has frozen; then seconds=$HOOK_TIMEOUT; else seconds=1; fi
     finish before "$seconds" || problem "$failure"
 }
 
 run_after() {
     for _ in 1 2 3; do
-        sh -ec "$after" &
+        sh -ec 'eval "$HOOK_AFTER"' &
         child=$!
-        finish after "$timeout" && return
+        finish after "$HOOK_TIMEOUT" && return
         sleep 1
     done
     echo "$failure" >>"$here/problem"
 }
 
 detach() {
-    $(command -v setsid) sh -c 'eval "$0"' "$0" "$@" </dev/null >/dev/null 2>>"$here/log" &
+    $(command -v setsid) sh -c 'eval "$HOOK_SCRIPT"' cinderbank-hook "$1" </dev/null >/dev/null 2>>"$here/log" &
     alive $! && echo "$! $started" >"$here/watchdog"
 }
 
@@ -111,7 +116,7 @@ is_watched() {
 # The AFTER of another set would end our freeze. This also deletes the folders of an hour ago.
 is_busy() {
     for other in "$all".*; do
-        case $other in "$all.$token".*) continue ;; esac
+        case $other in "$all.$HOOK_TOKEN".*) continue ;; esac
         read -r over 2>/dev/null <"$other/over" || continue
         if [ "$now" -gt $((over + 3600)) ]; then rm -rf "$other"; fi
         if [ "$now" -le "$over" ] && [ ! -e "$other/ended" ]; then return 0; fi
@@ -124,7 +129,7 @@ is_settled() { has ended || is_frozen; }
 
 case $request in
 watch | recover)
-    if [ "$request" = recover ]; then problem lost; elif [ "$ready_line" ]; then run_session; else run_before; fi
+    if [ "$request" = recover ]; then problem lost; elif [ "$HOOK_READY_LINE" ]; then run_session; else run_before; fi
     run_after
     true >"$here/ended"
     exit 0
@@ -133,7 +138,7 @@ esac
 
 if mkdir -m 755 "$here" 2>/dev/null; then
     clock
-    echo $((now + max_freeze + 5 * timeout + 15)) >"$here/over" || { rm -r "$here"; echo ended no-folder; exit 0; }
+    echo $((now + HOOK_MAX_FREEZE + 5 * HOOK_TIMEOUT + 15)) >"$here/over" || { rm -r "$here"; echo ended no-folder; exit 0; }
     (umask 077; true >"$here/log"; true >"$here/output")
     if [ "$request" = thaw ]; then
         # A freeze request that arrives later finds the folder, and does nothing.
@@ -144,14 +149,14 @@ if mkdir -m 755 "$here" 2>/dev/null; then
         echo busy
         exit 0
     else
-        detach watch "$@"
+        detach watch
     fi
 elif [ ! -d "$here" ]; then
     echo ended no-folder
     exit 0
 elif ! is_watched && ! has ended; then
     true >"$here/thaw"
-    detach recover "$@"
+    detach recover
 fi
 if [ "$request" = thaw ]; then true >"$here/thaw"; fi
 within 1 is_settled

@@ -106,6 +106,14 @@ def test_a_session_that_ends_early_held_nothing(container: Container) -> None:
     assert "too early" in container.result("thaw").message
 
 
+def test_a_command_that_searches_the_processes_does_not_find_its_own_text(container: Container) -> None:
+    word = os.urandom(8).hex()
+    container.define(before=f"echo {word} >word; grep -lsf word /proc/[0-9]*/cmdline >>ran || true")
+    container.ask("freeze")
+    until((container.folder / "cinderbank-hook.A.db/frozen").exists, 120, "the freeze")
+    assert container.ran() == []
+
+
 def test_the_watchdog_is_killed(container: Container) -> None:
     container.define(**SESSION)
     container.result("freeze")
