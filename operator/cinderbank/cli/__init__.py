@@ -20,6 +20,7 @@ USAGE_ERROR = 64
 """EX_USAGE of sysexits.h: the command line or the settings are wrong, and a retry does not help."""
 
 COMMANDS = {
+    "init": ("init", "create the Secrets and the bank of a namespace, and check the cloud"),
     "backup": ("runs", "back up volumes"),
     "restore": ("runs", "show a plan, then restore backups as new volumes"),
     "get": ("look", "list backups, restores, banks, policies and recovery points"),
@@ -27,6 +28,8 @@ COMMANDS = {
     "wait": ("runs", "show the progress of backups and restores until they end"),
     "retry": ("runs", "repeat a failed backup or restore"),
     "cancel": ("runs", "stop a backup or restore"),
+    "doctor": ("doctor", "check the installation, the objects and the cloud"),
+    "support-bundle": ("doctor", "write objects and logs into one file, without secrets"),
     "bank": ("", "inspect and maintain a bank: ls, show, check, export, delete, gc, key, stats"),
     "completion": ("reference", "print the completion script for a shell"),
     "operator": ("", "run the operator: watch VolumeBackups, VolumeRestores and BackupBanks and work on them"),

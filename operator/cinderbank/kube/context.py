@@ -382,15 +382,7 @@ class Banks:
                     reason="SecretKeyMissing",
                 )
         ca_file, ca_version = self._authority(namespace, spec)
-        location = S3Location(
-            endpoint_url=spec.s3.endpoint,
-            bucket=spec.s3.bucket,
-            prefix=spec.s3.prefix or "",
-            region=spec.s3.region or "",
-            addressing=spec.s3.addressing.value.lower(),
-            ca_file=ca_file,
-            insecure_skip_tls_verify=spec.s3.insecure_skip_verify,
-        )
+        location = location_of(spec, ca_file)
         # a Secret that was edited by hand often ends with a line feed
         credentials = S3Credentials(
             secret.data[ACCESS_KEY_ID].decode(errors="replace").strip(),
@@ -443,6 +435,18 @@ class Banks:
         with naming(f"{secret}, {reference.key}"):
             path = authority_file(self._authorities, content)
         return str(path), f"{secret.uid} {secret.resource_version}"
+
+
+def location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
+    return S3Location(
+        endpoint_url=spec.s3.endpoint,
+        bucket=spec.s3.bucket,
+        prefix=spec.s3.prefix or "",
+        region=spec.s3.region or "",
+        addressing=spec.s3.addressing.value.lower(),
+        ca_file=ca_file,
+        insecure_skip_tls_verify=spec.s3.insecure_skip_verify,
+    )
 
 
 def _open(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> OpenBank:

@@ -1,0 +1,231 @@
+"""`cinderbank init`: creates or changes a BackupBank and its Secrets. It tries all credentials before it stores any."""
+
+from __future__ import annotations
+
+import argparse
+import base64
+import os
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from itertools import chain
+from pathlib import Path
+
+import yaml
+
+from cinderbank.bank.bank import find_header
+from cinderbank.bank.crypto import encoded_kek
+from cinderbank.bank.keyring import read_key_file
+from cinderbank.banks.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, BackupBankSpec
+from cinderbank.cli.bank import OK, OUTPUT, SITE_NAME, Option, options
+from cinderbank.cli.cluster import BANK_NAME, CLUSTER, CREDENTIALS, FAILED, SET, cluster_of, command, say
+from cinderbank.cli.doctor import print_findings
+from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec
+from cinderbank.kube.context import CACERT, CLOUDS_YAML, location_of
+from cinderbank.kube.inventory import BACKUP_BANK, Raw
+from cinderbank.kube.kinds import namespace_path, secret_path
+from cinderbank.openstack.session import load_clouds
+from cinderbank.people.advice import is_ready, problems
+from cinderbank.people.clouds import connected, read_cloud
+from cinderbank.people.cluster import CLOUD_ANNOTATION, Cluster, at, title
+from cinderbank.people.doctor import examine_cloud, examine_objects, is_out_of_reach
+from cinderbank.people.specs import merged, with_fields
+from cinderbank.process import secret_files
+from cinderbank.runs.model import API_VERSION
+from cinderbank.s3.http import S3Credentials
+from cinderbank.s3.store import S3Store
+
+VALIDATION_SECONDS = 180.0
+S3_KEYS = {ACCESS_KEY_ID: "AWS_ACCESS_KEY_ID", SECRET_ACCESS_KEY: "AWS_SECRET_ACCESS_KEY"}
+
+Secrets = dict[str, dict[str, bytes]]
+"""The entries to write, by the name of their Secret."""
+
+
+def _file(name: str, text: str) -> Option:
+    return Option(name, type=Path, metavar="FILE", help=text)
+
+
+@options(
+    Option("--site", type=SITE_NAME, help="a name for this site, such as paris-1; no other site may have it"),
+    Option("--endpoint", metavar="URL", help="the S3 store, such as https://s3.example.org"),
+    Option("--bucket", help="the bucket, which must exist"),
+    Option("--prefix", help="a folder in the bucket"),
+    Option("--region", help="the region of the bucket; detected by default"),
+    *(_file(f"--{key}-file", f"the file with this S3 key; by default {name}") for key, name in S3_KEYS.items()),
+    _file("--ca-file", "the CA certificates of the S3 store, if it has a private CA"),
+    _file("--key-file", "encrypt the backups with this key, from `cinderbank bank key generate`; cannot be undone"),
+    Option("--read-only", action="store_true", help="only restore from this bank"),
+    _file("--clouds", "the clouds.yaml; by default where OpenStack's clients look for it"),
+    Option("--cloud", metavar="NAME", help="the cloud in that file; by default OS_CLOUD, or the only one"),
+    SET,
+    BANK_NAME,
+    CREDENTIALS,
+    *CLUSTER,
+    OUTPUT,
+)
+def init(arguments: argparse.Namespace) -> int:
+    """Create the Secrets and the BackupBank of a namespace, then check the cloud.
+    If the bank exists, change only what the options name.
+
+    Examples:
+      cinderbank init --site paris-1 --endpoint https://s3.example.org --bucket backups
+      cinderbank init --clouds clouds.yaml
+    """
+    cluster = cluster_of(arguments)
+    has_banks = any(cluster.all(BACKUP_BANK))
+    name = arguments.bank or (cluster.bank()["metadata"]["name"] if has_banks else "main")
+    old = cluster.get(BACKUP_BANK, name)
+    spec = _spec(arguments, name, old)
+    credentials = arguments.credentials or cluster.credentials(old or {})
+    secrets = merged(
+        _bank_secrets(cluster, arguments, BackupBankSpec.read(spec, "spec"), old),
+        _cloud_secret(cluster, arguments, credentials, is_new=old is None),
+    )
+    _store(cluster, secrets)
+    note = {CLOUD_ANNOTATION: f"{credentials['secretName']}/{credentials['cloudName']}"}
+    bank = _validated(cluster, _put_bank(cluster, old, {"name": name, "annotations": note}, spec))
+    print_findings(chain(examine_objects([bank]), examine_cloud(cluster, cluster.cloud(credentials))), arguments.output)
+    if not is_ready(bank):
+        return FAILED
+    words = ("get", "points") if spec.get("accessMode") == "ReadOnly" else ("backup", "VOLUME", "--wait")
+    say(f"Next: {command(arguments, *words)}")
+    return OK
+
+
+def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
+    if old is None and (
+        missing := [f"--{each}" for each in ("site", "endpoint", "bucket") if not vars(arguments)[each]]
+    ):
+        raise InvalidSpec(f"a new bank needs {' and '.join(missing)}; `cinderbank init --help` has an example")
+    references = {
+        "s3": {
+            "credentialsSecretRef": {"name": f"{name}-s3"},
+            "caSecretRef": arguments.ca_file and {"name": f"{name}-s3"},
+        },
+        "encryption": arguments.key_file and {"keySecretRef": {"name": f"{name}-key"}},
+    }
+    given = {f"s3.{each}": vars(arguments)[each] for each in ("endpoint", "bucket", "prefix", "region")}
+    given |= {"site": arguments.site, "accessMode": "ReadOnly" if arguments.read_only else None}
+    fields = [(path, value) for path, value in given.items() if value is not None]
+    spec = with_fields(BACKUP_BANK, merged(merged({}, references), at(old, "spec") or {}), [*fields, *arguments.set])
+    for path in ("site", "s3.bucket", "s3.prefix"):
+        if at(old, "status.bankID") and (before := at(old, f"spec.{path}")) != at(spec, path):
+            raise InvalidSpec(
+                f"{path} of bank/{name} is {before or ''!r} and cannot be changed; create another bank with --bank NAME"
+            )
+    return spec
+
+
+def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec, old: Raw | None) -> Secrets:
+    name, ca = spec.s3.credentials_secret_ref.name, spec.s3.ca_secret_ref
+    stored, keys = cluster.secret(name) or {}, {}
+    for key, variable in S3_KEYS.items():
+        if path := vars(arguments)[f"{key}-file".replace("-", "_")]:
+            keys[key] = path.read_bytes().strip()
+        else:  # the environment may be meant for another store, so it never replaces keys that work
+            sources = [os.environ.get(variable, "").encode(), stored.get(key, b"")]
+            keys[key] = next(filter(None, reversed(sources) if old and is_ready(old) else sources), b"").strip()
+        if not keys[key]:
+            raise InvalidSpec(f"an S3 key is missing; give --{key}-file or set {variable}", reason="CredentialsMissing")
+    found: Secrets = {name: keys}
+    authorities = ca and (cluster.secret(ca.name) or {}).get(ca.key)
+    if ca and arguments.ca_file:
+        authorities = found.setdefault(ca.name, {})[ca.key] = arguments.ca_file.read_bytes()
+    if spec.encryption and arguments.key_file:
+        kek = read_key_file(arguments.key_file)  # stored under its id, so that it never replaces another key
+        found.setdefault(spec.encryption.key_secret_ref.name, {})[kek.id] = encoded_kek(kek)
+    access_key, secret_key = (each.decode(errors="replace") for each in keys.values())
+    access = S3Credentials(access_key, secret_key, source="--access-key-id-file and --secret-access-key-file")
+    with secret_files({"ca": authorities or b""}) as folder, _unless_out_of_reach():
+        location = location_of(spec, str(folder / "ca") if authorities else None)
+        with closing(S3Store(location, access)) as store:
+            find_header(store)
+    return found
+
+
+def _cloud_secret(
+    cluster: Cluster, arguments: argparse.Namespace, credentials: Mapping[str, str], *, is_new: bool
+) -> Secrets:
+    """Other clouds in the Secret stay."""
+    name, cloud_name = credentials["secretName"], credentials["cloudName"]
+    stored = cluster.secret(name) or {}
+    clouds: Raw = {}
+    with suppress(InvalidSpec):  # a file that nobody can read is replaced
+        clouds = merged(load_clouds(stored.get(CLOUDS_YAML, b"")), {"clouds": {}})["clouds"]
+    if cloud_name in clouds and not (arguments.clouds or arguments.cloud):
+        say(f"Secret {name} already has the cloud {cloud_name}; --clouds replaces it.")
+        return {}
+    cloud = read_cloud(arguments.clouds, arguments.cloud)
+    entry = load_clouds(cloud.clouds_yaml)["clouds"][cloud.name]
+    if is_new and not arguments.credentials and clouds.get(cloud_name, entry) != entry:
+        raise InvalidSpec(
+            f"Secret {name} has other credentials, which may be in use. Add `--credentials {name}/{cloud_name}` to"
+            " replace them, or name another Secret there"
+        )
+    with _unless_out_of_reach(), connected(cloud):
+        pass
+    data = {CLOUDS_YAML: yaml.safe_dump({"clouds": clouds | {cloud_name: entry}}).encode()}
+    others = stored.get(CACERT, b"") if clouds.keys() - {cloud_name} else b""
+    if cloud.authorities and cloud.authorities not in others:
+        data[CACERT] = b"\n".join(filter(None, (others, cloud.authorities)))
+    return {name: data}
+
+
+@contextmanager
+def _unless_out_of_reach() -> Iterator[None]:
+    try:
+        yield
+    except CinderbankError as error:
+        if not is_out_of_reach(error):
+            error.message = f"{error.message.rstrip('.')}. Nothing was changed"
+            raise
+        say(f"No answer from here, but the cluster may reach it: {error.message}")
+
+
+def _store(cluster: Cluster, secrets: Secrets) -> None:
+    with suppress(Conflict, Forbidden):  # it exists, or only an administrator may create it
+        cluster.api.create("/api/v1/namespaces", {"metadata": {"name": cluster.namespace}})
+        say(f"Created namespace {cluster.namespace}.")
+    for name, entries in secrets.items():
+        stored = cluster.secret(name)
+        body = {"data": {key: base64.b64encode(value).decode() for key, value in entries.items()}}
+        if stored is None:
+            cluster.api.create(f"{namespace_path(cluster.namespace)}/secrets", {**body, "metadata": {"name": name}})
+            say(f"Created Secret {name}.")
+        elif not entries.items() <= stored.items():
+            cluster.api.merge_patch(secret_path(cluster.namespace, name), body)
+            say(f"Changed Secret {name}.")
+
+
+def _put_bank(cluster: Cluster, old: Raw | None, metadata: Raw, spec: Raw) -> Raw:
+    if old is not None:
+        path, before = cluster.path(old), old["metadata"]
+        metadata = merged({key: before.get(key) for key in ("labels", "annotations")}, metadata)
+        if at(old, "status.bankID"):
+            changes = [
+                {"op": "test", "path": "/metadata/generation", "value": before["generation"]},
+                {"op": "add", "path": "/metadata/annotations", "value": metadata["annotations"]},
+                {"op": "replace", "path": "/spec", "value": spec},
+            ]
+            return cluster.api.json_patch(path, changes, "cinderbank-init")
+        # It has never worked, so nothing is lost. Only a new object can get another bucket, prefix or site.
+        cluster.api.delete(path, before["uid"], before["resourceVersion"])
+    return cluster.create({"apiVersion": API_VERSION, "kind": BACKUP_BANK, "metadata": metadata, "spec": spec})
+
+
+def _validated(cluster: Cluster, bank: Raw) -> Raw:
+    """Waits until the bank is ready and its catalogue is read, or a new validation has failed."""
+    say(f"Waiting for the operator to validate {title(bank)}.")
+    deadline = time.monotonic() + VALIDATION_SECONDS
+
+    def is_answered(raw: Raw) -> bool:
+        generation = raw["metadata"]["generation"]
+        if at(raw, "status.observedGeneration") != generation:
+            return any(each.reason == "NotSeen" for each in problems(raw))
+        if not is_ready(raw):
+            return raw["status"] != bank.get("status")
+        is_read = at(raw, "status.catalog.observedGeneration") == generation and not at(raw, "status.catalog.pending")
+        return is_read or bool(at(raw, "spec.catalog.suspend"))
+
+    return next(raw for [raw] in cluster.follow([bank]) if is_answered(raw) or time.monotonic() > deadline)

@@ -1,0 +1,257 @@
+"""Checks the installation, the objects of a namespace and its cloud for what stops or slows down backups. Only reads."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Literal
+
+from cinderbank.errors import CinderbankError, Forbidden, Permanent, Unavailable, needs_human
+from cinderbank.facts import QuotaLeft, VolumeFacts
+from cinderbank.jobs.job import JobCloud
+from cinderbank.kube import lease
+from cinderbank.kube.inventory import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw, time_of
+from cinderbank.kube.kinds import HASH_ANNOTATION, RESOURCES, crd_path, schema_hash
+from cinderbank.openstack import limits
+from cinderbank.openstack.cinder import OpenStackCinder
+from cinderbank.openstack.nova import OpenStackNova
+from cinderbank.openstack.session import Connection, parse_cloud
+from cinderbank.people.advice import Problem, explained, is_ready, problems
+from cinderbank.people.clouds import connected
+from cinderbank.people.cluster import WORDS, Cluster, at, title
+from cinderbank.runs.claim import CSI_DRIVER
+
+OURS = "app.kubernetes.io/name=cinderbank"
+DEFAULT_IMAGE_CAP_GIB = 1024
+LEASE_AGE_LIMIT = timedelta(minutes=1)
+"""The Lease is renewed every two seconds. The rest allows for the clock of the user's machine."""
+NAMES_SHOWN = 5
+
+Level = Literal["ok", "note", "warning", "problem"]
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """A problem stops backups now. A warning concerns some of them. A note is a hint, or could not be checked."""
+
+    level: Level
+    topic: str
+    text: str
+
+
+def examine(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
+    """Yields the findings of all checks. Raises only if the API server does not answer or does not know our kinds."""
+    cluster.require_installed()
+    yield from _tried("CRDs", _definitions(cluster))
+    yield from _tried("operator", _operator(cluster))
+    yield from _tried("objects", _objects(cluster))
+    yield from _tried("cloud", _clouds(cluster, bank, credentials))
+
+
+def _tried(topic: str, check: Iterator[Finding]) -> Iterator[Finding]:
+    """The operator may have rights and routes that the user does not have, so a lack of these is only a note."""
+    try:
+        yield from check
+    except CinderbankError as error:
+        if is_out_of_reach(error) or (isinstance(error, Forbidden) and error.message.startswith("Kubernetes")):
+            yield Finding("note", topic, f"Could not be checked from here: {error.message}")
+        else:
+            yield Finding("problem", topic, _text(explained(error.reason, error.message)))
+
+
+def is_out_of_reach(error: CinderbankError) -> bool:
+    return isinstance(error, Unavailable) and not needs_human(error.reason, retryable=True)
+
+
+def _text(problem: Problem) -> str:
+    return f"{problem.reason}: {problem.message.rstrip('.')}. {problem.action}".strip()
+
+
+def _some(names: Sequence[str]) -> str:
+    more = len(names) - NAMES_SHOWN
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
+
+
+# The cluster.
+
+
+def _definitions(cluster: Cluster) -> Iterator[Finding]:
+    others = []
+    for each in RESOURCES:
+        annotations = at(cluster.api.get(crd_path(each.kind)), "metadata.annotations") or {}
+        if annotations.get(HASH_ANNOTATION) != schema_hash(each):
+            others.append(each.kind)
+    if others:
+        text = f"Missing, or of another release than this command: {_some(others)}. Install one release of both."
+        yield Finding("warning", "CRDs", text)
+    else:
+        yield Finding("ok", "CRDs", "They are of the same release as this command.")
+
+
+def operators(cluster: Cluster) -> list[Raw]:
+    """Returns the Deployments of the operators that serve this namespace."""
+    found = []
+    for raw in cluster.api.list_all("/apis/apps/v1/deployments", OURS):
+        namespaces = _setting(raw, "NAMESPACES")
+        if not namespaces or cluster.namespace in namespaces:
+            found.append(raw)
+    return found
+
+
+def _setting(deployment: Raw, name: str) -> list[str]:
+    containers = at(deployment, "spec.template.spec.containers")
+    values = {each["name"]: each.get("value", "") for container in containers for each in container.get("env", ())}
+    return [each.rstrip("/") for each in values.get(f"CINDERBANK_{name}", "").replace(",", " ").split()]
+
+
+def _operator(cluster: Cluster) -> Iterator[Finding]:
+    namespaces = [at(raw, "metadata.namespace") for raw in operators(cluster)]
+    if not namespaces:
+        text = f"No Deployment serves namespace {cluster.namespace}. Add it to `namespaces` of the chart."
+        yield Finding("problem", "operator", text)
+    for namespace in namespaces:
+        found = cluster.api.get(f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{lease.NAME}")
+        holder, renewed_at = at(found, "spec.holderIdentity"), time_of(at(found, "spec.renewTime"))
+        if holder and renewed_at and datetime.now(UTC) - renewed_at < LEASE_AGE_LIMIT:
+            yield Finding("ok", "operator", f"It runs in namespace {namespace}.")
+        else:
+            text = f"It does not run: nobody holds its Lease. `kubectl -n {namespace} describe pods` says why."
+            yield Finding("problem", "operator", text)
+
+
+def _objects(cluster: Cluster) -> Iterator[Finding]:
+    for kind, word in WORDS.items():
+        objects = list(cluster.all(kind))
+        yield from examine_objects(objects)
+        if not objects and kind == BACKUP_BANK:
+            yield Finding("problem", word, f"Namespace {cluster.namespace} has none. Run `cinderbank init`.")
+        if not objects and kind == VOLUME_BACKUP_POLICY:
+            yield Finding("note", word, "There is none, so nothing is backed up on a schedule (docs/policies.md).")
+
+
+def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
+    """Objects of one kind with the same reason share a finding. What has ended is only a warning."""
+    by_reason: dict[tuple[Level, str, str], list[tuple[str, Problem]]] = defaultdict(list)
+    for raw in objects:
+        level: Level = "warning" if at(raw, "status.completionTime") else "problem"
+        for problem in problems(raw):
+            if not problem.passes and problem.reason != "Canceled":
+                by_reason[level, WORDS[raw["kind"]], problem.reason].append((title(raw), problem))
+        if raw["kind"] == BACKUP_BANK and is_ready(raw):
+            how = "encrypted" if at(raw, "status.encryption.encrypted") else "not encrypted"
+            yield Finding("ok", "bank", f"{title(raw)} is ready: {at(raw, 'spec.accessMode')}, {how}.")
+    for (level, word, _), found in by_reason.items():
+        yield Finding(level, word, f"{_some([name for name, _ in found])}: {_text(found[0][1])}")
+
+
+# The cloud.
+
+
+def _clouds(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
+    banks = [cluster.bank(bank)] if bank else cluster.all(BACKUP_BANK)
+    references = [credentials] if credentials else [cluster.credentials(raw) for raw in banks]
+    for cloud in dict.fromkeys(map(cluster.cloud, references)):
+        yield from examine_cloud(cluster, cloud)
+
+
+def examine_cloud(cluster: Cluster, cloud: JobCloud) -> Iterator[Finding]:
+    return _tried("cloud", _cloud(cluster, cloud))
+
+
+def _cloud(cluster: Cluster, cloud: JobCloud) -> Iterator[Finding]:
+    with connected(cloud) as connection:
+        cinder, entry = OpenStackCinder(connection), parse_cloud(cloud.clouds_yaml, cloud.name)
+        volumes = cinder.volumes()
+        size = f"Volumes in the project: {len(volumes)}, with {sum(each.size_gib for each in volumes)} GiB."
+        yield Finding("ok", "cloud", f"The login at {entry.auth_url} works. {size}")
+        yield quota_finding(cinder.quota_left(), limits.snapshots_left(connection), volumes)
+        yield encryption_finding(limits.encrypted_types(connection, cinder.volume_types()), volumes)
+        yield formats_finding(limits.disk_formats(connection))
+        yield size_finding(limits.image_mib_left(connection), volumes)
+        yield from _tried("devices", _devices(cluster, connection, entry.auth_url, bool(entry.endpoint_overrides)))
+
+
+def _larger(volumes: Sequence[VolumeFacts], gib: float) -> str:
+    return _some([f"{each.name or each.id} ({each.size_gib} GiB)" for each in volumes if each.size_gib > gib])
+
+
+def quota_finding(left: QuotaLeft | None, snapshots: int | None, volumes: Sequence[VolumeFacts]) -> Finding:
+    needs = "A running backup needs one snapshot, one volume, and twice the size of its volume."
+    if left is None:
+        return Finding("note", "quota", f"Cinder does not show it. {needs}")
+    counts = {"volumes": left.volumes, "snapshots": snapshots, "GiB": left.gib}
+    text = f"Left: {', '.join(f'{count} {unit}' for unit, count in counts.items() if count is not None) or 'no limit'}."
+    if 0 in counts.values():
+        return Finding("problem", "quota", f"{text} {needs} Free or raise the quota.")
+    if left.gib is not None and (names := _larger(volumes, left.gib / 2)):
+        return Finding("warning", "quota", f"{text} That is too little for {names}. {needs} Free or raise the quota.")
+    return Finding("ok", "quota", text)
+
+
+def encryption_finding(types: Sequence[str], volumes: Sequence[VolumeFacts]) -> Finding:
+    encrypted = [each for each in volumes if each.encrypted]
+    types = sorted({*types, *(each.volume_type for each in encrypted)})
+    needs = "Encrypted volumes need a bank with a key (`init --key-file`) and `--set encryptedVolumes=EscrowKey`."
+    if encrypted:
+        return Finding(
+            "warning", "encryption", f"Cinder encrypts {_larger(encrypted, 0)}; types: {_some(types)}. {needs}"
+        )
+    if types:
+        return Finding("note", "encryption", f"These volume types encrypt: {_some(types)}. {needs}")
+    return Finding("ok", "encryption", "Cinder encrypts no volume of the project.")
+
+
+def formats_finding(formats: Sequence[object] | None) -> Finding:
+    if formats is None:
+        return Finding("note", "formats", "Glance does not show which image formats it accepts.")
+    costs = {
+        "raw": "nearly full and encrypted volumes cannot go through it",
+        "vdi": "backups through it also transfer the unused space",
+        "qcow2": "restores through it also transfer the unused space",
+    }
+    if lacks := [f"Glance refuses {name}, so {cost}." for name, cost in costs.items() if name not in formats]:
+        return Finding("warning", "formats", f"{' '.join(lacks)} Its administrator can change disk_formats.")
+    return Finding("ok", "formats", "Glance accepts raw, vdi and qcow2.")
+
+
+def size_finding(left_mib: int | None, volumes: Sequence[VolumeFacts]) -> Finding:
+    if left_mib is not None and (names := _larger(volumes, left_mib / 1024)):
+        text = f"The image quota has {left_mib} MiB left, which may be too little for {names}. Free or raise it."
+        return Finding("warning", "image size", text)
+    cap = "Glance does not show its image_size_cap. The default is 1 TiB"
+    if names := _larger(volumes, DEFAULT_IMAGE_CAP_GIB):
+        text = f"{cap}, which may be too little for {names}. Ask its administrator, or use devices."
+        return Finding("warning", "image size", text)
+    return Finding("note", "image size", f"{cap}, and no volume is larger.")
+
+
+def _devices(cluster: Cluster, connection: Connection, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
+    deployments, lacks = operators(cluster), []
+    if not any(_setting(raw, "DEVICES") in (["true"], ["True"], ["1"]) for raw in deployments):
+        lacks.append("`devices.enabled` of the chart is not set")
+    if not any(auth_url.rstrip("/") in _setting(raw, "CSI_AUTH_URLS") for raw in deployments):
+        lacks.append(f"CINDERBANK_CSI_AUTH_URLS of the operator does not name {auth_url}")
+    if has_overrides:
+        lacks.append("clouds.yaml overrides an endpoint")
+    nodes = cluster.api.list_all("/apis/storage.k8s.io/v1/csinodes")
+    ids = [each["nodeID"] for raw in nodes for each in at(raw, "spec.drivers") or () if each["name"] == CSI_DRIVER]
+    if not ids:
+        lacks.append(f"no node runs the CSI driver {CSI_DRIVER}")
+    elif not _has_server(connection, ids):
+        lacks.append("the nodes are not servers of this project (see cloudCredentialsRef.nodesCloudName)")
+    if lacks:
+        text = (
+            f"Volumes go through Glance, which is slower than attaching them (docs/transport.md): {'; '.join(lacks)}."
+        )
+        yield Finding("note", "devices", text)
+    else:
+        yield Finding("ok", "devices", "Volumes can be attached to the nodes, which is faster than Glance.")
+
+
+def _has_server(connection: Connection, ids: Sequence[str]) -> bool:
+    try:
+        return any(each.id in ids for each in OpenStackNova(connection).servers())
+    except Permanent:  # a cloud without Nova
+        return False
