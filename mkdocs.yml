@@ -21,6 +21,7 @@ markdown_extensions:
 
 nav:
 - Home: index.md
+- Tutorial: tutorial.md
 - Set up:
   - Install: getting-started.md
   - Set up a bank: banks.md
@@ -42,6 +43,7 @@ nav:
   - Transport: transport.md
   - Security: security.md
 - Reference:
+  - Commands: reference/commands.md
   - Custom resources: reference/custom-resources.md
   - Settings: reference/settings.md
   - Metrics: reference/metrics.md

@@ -27,6 +27,7 @@ PARTS: dict[str, list[str]] = {
     "schedules": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/unit/policy"],
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],
     "shell": ["-m", "pytest", "-q", "--timeout=0", "tests/e2e/test_without_kubernetes.py"],
+    "people": ["-m", "pytest", "-q", "--timeout=0", "tests/e2e/test_commands.py", "tests/e2e/test_failures.py"],
     "two-sites": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_two_sites.py"],
     "sets": ["-m", "pytest", "-q", "--timeout=0", "tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"],
     "hooks": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_hooks.py"],
@@ -34,7 +35,7 @@ PARTS: dict[str, list[str]] = {
     "in-cluster": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_in_cluster.py"],
     "devices": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_claim_life.py", "tests/e2e/test_devices.py"],
 }
-NEEDS_RIG = {"hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
+NEEDS_RIG = {"people", "hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
 
 
 def main(chosen: list[str]) -> int:

@@ -12,12 +12,12 @@ from typing import Any
 
 import pytest
 import yaml
-from tests.e2e.test_claim_life import nodes  # noqa: F401  a fixture
 
 from cinderbank.errors import Permanent
 from cinderbank.kube.claims import ZONE_LABEL
 from cinderbank.runs.intents import UNFINISHED
 from tests.e2e.conftest import Running, Scene
+from tests.e2e.test_claim_life import nodes  # noqa: F401  a fixture
 from tests.e2e.test_encrypted import PIECES, Keys, encrypted_bank, written_volume
 from tests.rig import node
 from tests.rig.up import up

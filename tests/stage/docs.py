@@ -27,6 +27,13 @@ def prepared(folder: Path, site: Site) -> Path:
     return folder
 
 
+def bank_variables(site: Site, prefix: str) -> dict[str, str]:
+    """Return what docs/tutorial.md asks for about the bank."""
+    known = site.stage.environment
+    keys = {"AWS_ACCESS_KEY_ID": known["S3_ACCESS_KEY"], "AWS_SECRET_ACCESS_KEY": known["S3_SECRET_KEY"]}
+    return {**keys, "S3_ENDPOINT": known["S3_ENDPOINT"], "S3_BUCKET": known["S3_BUCKET"], "S3_PREFIX": prefix}
+
+
 def shell(commands: str, folder: Path, *programs: Path, **variables: str) -> str:
     """Run them in the folder, with these programs on PATH. Returns their output; each must succeed."""
     path = os.pathsep.join([*(str(each.parent) for each in programs), os.environ["PATH"]])

@@ -27,7 +27,7 @@ from cinderbank.kube.kinds import namespace_path, secret_path
 from cinderbank.openstack.session import load_clouds
 from cinderbank.people.advice import is_ready, problems
 from cinderbank.people.clouds import connected, read_cloud
-from cinderbank.people.cluster import CLOUD_ANNOTATION, Cluster, at, title
+from cinderbank.people.cluster import CLOUD_ANNOTATION, Cluster, at, condition, title
 from cinderbank.people.doctor import examine_cloud, examine_objects, is_out_of_reach
 from cinderbank.people.specs import merged, with_fields
 from cinderbank.process import secret_files
@@ -120,12 +120,13 @@ def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
 def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec, old: Raw | None) -> Secrets:
     name, ca = spec.s3.credentials_secret_ref.name, spec.s3.ca_secret_ref
     stored, keys = cluster.secret(name) or {}, {}
+    have_worked = old and at(old, "status.bankID") and condition(old, "Ready")["reason"] != "BankCredentialsRefused"
     for key, variable in S3_KEYS.items():
         if path := vars(arguments)[f"{key}-file".replace("-", "_")]:
             keys[key] = path.read_bytes().strip()
         else:  # the environment may be meant for another store, so it never replaces keys that work
             sources = [os.environ.get(variable, "").encode(), stored.get(key, b"")]
-            keys[key] = next(filter(None, reversed(sources) if old and is_ready(old) else sources), b"").strip()
+            keys[key] = next(filter(None, reversed(sources) if have_worked else sources), b"").strip()
         if not keys[key]:
             raise InvalidSpec(f"an S3 key is missing; give --{key}-file or set {variable}", reason="CredentialsMissing")
     found: Secrets = {name: keys}
@@ -201,7 +202,7 @@ def _store(cluster: Cluster, secrets: Secrets) -> None:
 def _put_bank(cluster: Cluster, old: Raw | None, metadata: Raw, spec: Raw) -> Raw:
     if old is not None:
         path, before = cluster.path(old), old["metadata"]
-        metadata = merged({key: before.get(key) for key in ("labels", "annotations")}, metadata)
+        metadata = merged(metadata, {key: before.get(key, {}) for key in ("labels", "annotations")})
         if at(old, "status.bankID"):
             changes = [
                 {"op": "test", "path": "/metadata/generation", "value": before["generation"]},
@@ -224,7 +225,7 @@ def _validated(cluster: Cluster, bank: Raw) -> Raw:
         if at(raw, "status.observedGeneration") != generation:
             return any(each.reason == "NotSeen" for each in problems(raw))
         if not is_ready(raw):
-            return raw["status"] != bank.get("status")
+            return bool(raw["status"] != bank.get("status"))
         is_read = at(raw, "status.catalog.observedGeneration") == generation and not at(raw, "status.catalog.pending")
         return is_read or bool(at(raw, "spec.catalog.suspend"))
 

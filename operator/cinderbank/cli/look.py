@@ -13,10 +13,11 @@ from cinderbank.cli.answers import print_json, print_table
 from cinderbank.cli.bank import OK, OUTPUT, Option, options
 from cinderbank.cli.cluster import CLUSTER, OBJECTS, cluster_of, command, print_labeled, problem_lines, say
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
-from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
+from cinderbank.kube.inventory import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
 from cinderbank.kube.kinds import RESOURCES, events_path
-from cinderbank.people.advice import has_failed, is_ready, problems
-from cinderbank.people.cluster import KINDS, WORDS, Cluster, at, condition, kind_named, title
+from cinderbank.people.advice import activity, explained, has_failed, is_ready, problems
+from cinderbank.people.cluster import KINDS, WORDS, Cluster, at, condition, kind_and_name, kind_named, title
+from cinderbank.people.operators import absence, has_worked_lately
 from cinderbank.runs.model import MESSAGE, REASON, Column
 from cinderbank.runs.status import shown_bytes, shown_seconds
 
@@ -53,6 +54,9 @@ def get(arguments: argparse.Namespace) -> int:
         for raw in sorted(cluster.all(kind, arguments.selector, everywhere=arguments.all_namespaces), key=_moment)
         if (not names or names & _names(raw)) and (not arguments.problems or _needs_attention(raw))
     ]
+    if kinds == [RECOVERY_POINT]:
+        for bank in cluster.all(BACKUP_BANK):
+            say(catalogue_state(bank))
     if missing := names.difference(*map(_names, found)):
         raise SourceGone(f"no {WORDS[kinds[0]]} matches {', '.join(sorted(missing))}")
     if arguments.output == "json":
@@ -74,6 +78,14 @@ def get(arguments: argparse.Namespace) -> int:
     elif count := sum(map(_needs_attention, found)):
         say(f"{count} with a problem: {command(arguments, 'describe', 'NAME')} says what to do.")
     return OK
+
+
+def catalogue_state(bank: Raw) -> str:
+    read_at = time_of(at(bank, "status.catalog.lastSyncTime"))
+    if read_at is None:
+        return f"The catalogue of {title(bank)} is not complete yet."
+    points, backups = (at(bank, f"status.catalog.{each}") or 0 for each in ("recoveryPoints", "backups"))
+    return f"The catalogue has {points} of the {backups} backups that {title(bank)} had {_age(read_at)} ago."
 
 
 def _needs_attention(raw: Raw) -> bool:
@@ -125,8 +137,8 @@ def named_objects(cluster: Cluster, words: Sequence[str], *, by_volume: bool = F
         try:
             found.append(cluster.find(given))
         except SourceGone:
-            word, _, name = given.rpartition("/")
-            kinds = [kind_named(word)] if word else [VOLUME_BACKUP, VOLUME_RESTORE]
+            named, name = kind_and_name(given)
+            kinds = [named] if named else [VOLUME_BACKUP, VOLUME_RESTORE]
             runs = [raw for kind in kinds for raw in cluster.all(kind) if name in _names(raw)]
             if not runs:
                 raise
@@ -149,14 +161,19 @@ def describe(arguments: argparse.Namespace) -> int:
     objects, events = named_objects(cluster, arguments.objects, by_volume=True), []
     with suppress(Forbidden):
         events = sorted(cluster.api.list_all(events_path(cluster.namespace)), key=lambda it: it.get("eventTime") or "")
-    items = []
+    items, absent = [], None
+    with suppress(Forbidden):
+        absent = None if has_worked_lately(cluster) else absence(cluster)
     for number, raw in enumerate(objects):
         own = [each for each in events if at(each, "regarding.uid") == raw["metadata"]["uid"]][-NEWEST:]
         found, step = problems(raw), next_step(raw, arguments)
+        if absent and not at(raw, "status.completionTime"):  # its status may look well, but is old
+            found = [explained("NotSeen", absent), *(each for each in found if each.reason != "NotSeen")]
         items.append({"object": raw, "problems": list(map(asdict, found)), "next": step, "events": own})
         if arguments.output != "json":
             print(end="\n" if number else "")
-            print_labeled([*_facts(raw), *map(_event, own)], width=17)
+            news = [each for each in own if all(each.get("note") != problem.message for problem in found)]
+            print_labeled([*_facts(raw), *map(_event, news)], width=17)
             for problem in found:
                 print()
                 print_labeled(problem_lines(problem), width=17)
@@ -176,15 +193,16 @@ def _facts(raw: Raw) -> Iterator[tuple[str, object]]:
     if raw["kind"] == VOLUME_BACKUP and (progress := at(raw, "status.progress")):
         stored, reused, zero = (shown_bytes(progress[f"bytes{each}"]) for each in ("Stored", "Reused", "Zero"))
         yield "Data:", f"{stored} stored, {reused} unchanged, {zero} of zeros"
-    if catalog := at(raw, "status.catalog"):
-        yield "Catalogue:", f"{catalog.get('recoveryPoints', 0)} of {catalog.get('backups', 0)} backups have a point"
+    if raw["kind"] == BACKUP_BANK:
+        yield "Points:", catalogue_state(raw)
+    yield "No device:", at(raw, "status.noDevice.message")
     for each in at(raw, "status.temporaries") or ():
         yield "Temporary:", f"{each['kind']} {each['id']}"
     for each in at(raw, "status.plan.warnings") or at(raw, "status.placement.warnings") or ():
         yield "Warning:", each["message"]
     ready = condition(raw, "Ready")
     if all(each.reason != ready.get("reason") for each in problems(raw)):
-        yield "State:", ready.get("message")
+        yield "State:", activity(raw)
 
 
 def _event(event: Raw) -> tuple[str, object]:

@@ -10,8 +10,8 @@ from cinderbank.cli.answers import clean, print_json, print_table
 from cinderbank.cli.bank import OK
 from cinderbank.cli.cluster import FAILED, print_labeled, problem_lines, say
 from cinderbank.kube.inventory import VOLUME_RESTORE, Raw, time_of
-from cinderbank.people.advice import is_ready, problems
-from cinderbank.people.cluster import at, condition, title
+from cinderbank.people.advice import activity, is_ready, problems
+from cinderbank.people.cluster import at, title
 
 BAR_CHARACTERS = 20
 
@@ -63,7 +63,7 @@ def _line(raw: Raw, width: int) -> str:
     elif summary := at(raw, "status.progress.summary"):
         text = f"[{'#' * (_percent(raw) * BAR_CHARACTERS // 100):.<{BAR_CHARACTERS}}] {summary}"
     else:
-        text = condition(raw, "Ready").get("message", "")
+        text = activity(raw)
     return f"{title(raw):<{width}}  {at(raw, 'status.phase') or '':<14}  {text}"
 
 

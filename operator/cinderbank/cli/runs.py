@@ -28,12 +28,12 @@ from cinderbank.cli.cluster import (
     problem_lines,
     say,
 )
-from cinderbank.cli.look import named_objects, next_step
+from cinderbank.cli.look import catalogue_state, named_objects, next_step
 from cinderbank.cli.progress import Progress, report
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.people.advice import has_failed, is_ready, is_stalled
-from cinderbank.people.cluster import KINDS, Cluster, at, new, title
+from cinderbank.people.cluster import Cluster, at, kind_and_name, new, title
 from cinderbank.people.plan import Planned, plan, quota_warning, volumes_in
 from cinderbank.people.specs import TIME_EXAMPLES, merged, past_time, with_fields
 from cinderbank.runs import claim
@@ -42,7 +42,8 @@ from cinderbank.runs.model import parse_duration
 
 def _as_of(given: str) -> datetime:
     try:
-        return past_time(given, datetime.now(UTC))
+        # The end of that second: a snapshot time that is copied from a table must select its backup.
+        return past_time(given, datetime.now(UTC)).replace(microsecond=999_999)
     except InvalidSpec as error:
         raise argparse.ArgumentTypeError(error.message) from None
 
@@ -203,6 +204,7 @@ def restore(arguments: argparse.Namespace) -> int:
     if arguments.all:
         if specs:
             raise InvalidSpec("give --all or names, not both")
+        say(catalogue_state(bank))
         for site, volume_id in volumes_in(cluster, bank, arguments.site):
             source = selected(arguments, name, {"site": site, "volumeID": volume_id})
             specs[volume_id] = restore_spec(arguments, source, credentials)
@@ -286,8 +288,8 @@ def restore_spec(arguments: argparse.Namespace, source: Raw, credentials: Raw) -
 
 
 def _source(arguments: argparse.Namespace, bank: str, given: str) -> Raw:
-    word, _, name = given.rpartition("/")
-    reference = {VOLUME_BACKUP: "backupRef", RECOVERY_POINT: "recoveryPointRef"}.get(KINDS.get(word, ""))
+    kind, name = kind_and_name(given)
+    reference = {VOLUME_BACKUP: "backupRef", RECOVERY_POINT: "recoveryPointRef"}.get(kind or "")
     if not reference and not is_backup_id(given):
         return selected(arguments, bank, _volume(given))
     if arguments.as_of or arguments.tag:
@@ -360,6 +362,8 @@ def retry(arguments: argparse.Namespace) -> int:
         spec = with_fields(
             raw["kind"], merged(raw["spec"], {"cancel": None, "server": None, "set": None}), arguments.set
         )
+        if raw["spec"].keys() & {"set", "server"}:
+            say(f"{title(raw)} is repeated as a single volume. To have its server or set, back up all volumes again.")
         bodies.append(new(raw["kind"], at(raw, "metadata.generateName") or at(raw, "metadata.name"), spec))
     return start(cluster, bodies, arguments)
 

@@ -12,13 +12,6 @@ from cinderbank.facts import VolumeTypeFacts
 from cinderbank.openstack.calls import Body, Call, is_uuid, read
 
 
-def snapshots_left(connection: Connection) -> int | None:
-    """None if the number is unlimited or unknown."""
-    call = Call("read", "the limits of this project")
-    found = _shown(connection.block_storage, "/limits", call, "limits", "absolute")
-    return Body(found or {}, call).left("maxTotalSnapshots", "totalSnapshotsUsed")
-
-
 def disk_formats(connection: Connection) -> list[Any] | None:
     """The formats that Glance accepts; None if it does not say."""
     call = Call("read", "the schema of images")

@@ -6,18 +6,21 @@ The advice for each reason is its row in docs/troubleshooting.md. The file of th
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from functools import cache
+from functools import cache, partial
 from importlib.resources import files
 
-from cinderbank.kube.inventory import RECOVERY_POINT, Raw, time_of
-from cinderbank.people.cluster import WORDS, at, condition
+from cinderbank.kube.inventory import BACKUP_BANK, RECOVERY_POINT, Raw, time_of
+from cinderbank.people.cluster import WORDS, at, condition, credentials_of
+from cinderbank.runs.conditions import PHASE_MESSAGES
 
 UNSEEN_LIMIT = timedelta(seconds=30)
 """An operator that runs writes the first status of an object well within this time."""
 
+_INIT = re.compile("`cinderbank init[^`]*")
 _LINK = re.compile(r"\[([^]]+)\]\(([^)#]*)(#[^)]*)?\)")
 
 
@@ -79,7 +82,21 @@ def problems(raw: Raw, now: datetime | None = None) -> list[Problem]:
         is_stalled = (stalled.get("status"), stalled.get("reason")) == ("True", reason)
         if message and (is_stalled or advice(reason, of)):
             found.setdefault(reason, explained(reason, message, of))
-    return list(found.values())
+    return [replace(each, action=_INIT.sub(partial(_aimed_at, raw), each.action)) for each in found.values()]
+
+
+def _aimed_at(raw: Raw, command: re.Match[str]) -> str:
+    """Completes an `init` command, so that it changes the bank or the Secret of this object and no other."""
+    paths = (
+        "spec.bankRef.name",
+        "spec.template.spec.bankRef.name",
+        "spec.source.bank.bankRef.name",
+        "status.resolved.bank",
+    )
+    banks = [at(raw, path) for path in (("metadata.name",) if raw["kind"] == BACKUP_BANK else paths)]
+    cloud = "--clouds" in command[0] and credentials_of(raw)
+    given = {"--bank": next(filter(None, banks), None), "--credentials": cloud, "-n": at(raw, "metadata.namespace")}
+    return " ".join([command[0], *(f"{name} {shlex.quote(value)}" for name, value in given.items() if value)])
 
 
 def _reasons(raw: Raw, now: datetime) -> Iterator[tuple[str, str]]:
@@ -91,6 +108,11 @@ def _reasons(raw: Raw, now: datetime) -> Iterator[tuple[str, str]]:
         yield at(each, "reason"), at(each, "message")
     yield at(raw, "status.maintenance.refusedReason"), at(raw, "status.maintenance.refusedMessage")
     yield "VolumesKept", at(raw, "status.maintenance.keptMessage")
+
+
+def activity(raw: Raw) -> str:
+    """Says what the operator does with the object now, or how it has ended."""
+    return condition(raw, "Ready").get("message") or PHASE_MESSAGES.get(at(raw, "status.phase"), "")
 
 
 def is_ready(raw: Raw) -> bool:

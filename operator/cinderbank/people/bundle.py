@@ -15,7 +15,8 @@ from cinderbank.config import installed_version
 from cinderbank.errors import CinderbankError
 from cinderbank.kube.kinds import PLURALS, events_path, namespace_path
 from cinderbank.people.cluster import Cluster, at
-from cinderbank.people.doctor import OURS, examine, operators
+from cinderbank.people.doctor import examine
+from cinderbank.people.operators import OURS, operators
 from cinderbank.process import REDACTED, redact
 
 LOG_LINES = 10_000

@@ -22,6 +22,7 @@ CLOUD_ANNOTATION = f"{GROUP}/cloud"
 
 NOT_INSTALLED = "cinderbank is not installed in this cluster; docs/tutorial.md says how to install it"
 POLL_SECONDS = 1.0
+_NAME = re.compile("[a-z0-9][a-z0-9.-]*")
 
 WORDS = {each.kind: re.findall("[A-Z][a-z]+", each.kind)[-1].lower() for each in RESOURCES}
 """What the commands call each kind: bank, backup, restore, check, policy, point."""
@@ -44,6 +45,12 @@ def kind_named(word: str) -> str:
     if word.lower() not in KINDS:
         raise InvalidSpec(f"{word!r} is not a kind; there are: {', '.join(WORDS.values())}")
     return KINDS[word.lower()]
+
+
+def kind_and_name(given: str) -> tuple[str | None, str]:
+    """Splits KIND/NAME. Anything else is a name, as that of a volume may contain a slash."""
+    word, _, name = given.partition("/")
+    return (KINDS[word.lower()], name) if name and word.lower() in KINDS else (None, given)
 
 
 def title(raw: Raw) -> str:
@@ -80,7 +87,8 @@ class Cluster:
     def all(self, kind: str, selector: str = "", *, everywhere: bool = False) -> Iterator[Raw]:
         """Yields the objects of one of our kinds. Raises InvalidSpec if the cluster does not know the kind."""
         try:
-            yield from self.api.list_all(collection_path(kind, None if everywhere else self.namespace), selector)
+            path = collection_path(kind, None if everywhere else self.namespace)
+            yield from map(_lean, self.api.list_all(path, selector))
         except SourceGone:
             self.require_installed()
             raise
@@ -90,18 +98,19 @@ class Cluster:
             raise InvalidSpec(NOT_INSTALLED)
 
     def get(self, kind: str, name: str) -> Raw | None:
-        return self.api.get(object_path(kind, self.namespace, name)) if name else None
+        found = self.api.get(object_path(kind, self.namespace, name)) if _NAME.fullmatch(name) else None
+        return found and _lean(found)
 
     def create(self, body: Raw) -> Raw:
-        return self.api.create(collection_path(body["kind"], self.namespace), body)
+        return _lean(self.api.create(collection_path(body["kind"], self.namespace), body))
 
     def path(self, raw: Raw) -> str:
         return object_path(raw["kind"], raw["metadata"]["namespace"], raw["metadata"]["name"])
 
     def find(self, given: str) -> Raw:
         """Returns the object KIND/NAME, or the only object with this NAME. Raises SourceGone, InvalidSpec."""
-        word, _, name = given.rpartition("/")
-        found = [raw for kind in ([kind_named(word)] if word else WORDS) if (raw := self.get(kind, name))]
+        kind, name = kind_and_name(given)
+        found = [raw for each in ([kind] if kind else WORDS) if (raw := self.get(each, name))]
         if len(found) > 1:
             raise InvalidSpec(f"several objects have the name {name!r}; write {' or '.join(map(title, found))}")
         if not found:
@@ -126,11 +135,7 @@ class Cluster:
         if noted := (at(bank, "metadata.annotations") or {}).get(CLOUD_ANNOTATION):
             return credentials_named(noted)
         for kind in (VOLUME_BACKUP_POLICY, VOLUME_BACKUP, VOLUME_RESTORE):
-            references = (
-                at(raw, "spec.cloudCredentialsRef") or at(raw, "spec.template.spec.cloudCredentialsRef")
-                for raw in self.all(kind)
-            )
-            used = sorted({f"{each['secretName']}/{each['cloudName']}" for each in references})
+            used = sorted(set(map(credentials_of, self.all(kind))))
             if len(used) > 1:
                 raise InvalidSpec(
                     f"namespace {self.namespace} uses several clouds; choose one with --credentials: {', '.join(used)}"
@@ -162,10 +167,22 @@ class Cluster:
                 current = [raw if at(raw, "status.completionTime") else self._again(raw) for raw in current]
 
     def _again(self, raw: Raw) -> Raw:
-        found = self.api.get(self.path(raw))
+        found = self.get(raw["kind"], raw["metadata"]["name"])
         if found is None or found["metadata"]["uid"] != raw["metadata"]["uid"]:
             raise SourceGone(f"{title(raw)} was deleted")
         return found
+
+
+def _lean(raw: Raw) -> Raw:
+    """Removes managedFields, as kubectl does. They are half of an object."""
+    raw["metadata"].pop("managedFields", None)
+    return raw
+
+
+def credentials_of(raw: Raw) -> str:
+    """Returns the cloudCredentialsRef of an object as SECRET/CLOUD; empty if its kind has none."""
+    found = at(raw, "spec.cloudCredentialsRef") or at(raw, "spec.template.spec.cloudCredentialsRef")
+    return f"{found['secretName']}/{found['cloudName']}" if found else ""
 
 
 def credentials_named(given: str) -> dict[str, str]:

@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
 from typing import Literal
 
 from cinderbank.errors import CinderbankError, Forbidden, Permanent, Unavailable, needs_human
 from cinderbank.facts import QuotaLeft, VolumeFacts
 from cinderbank.jobs.job import JobCloud
-from cinderbank.kube import lease
-from cinderbank.kube.inventory import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw, time_of
+from cinderbank.kube.inventory import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.kinds import HASH_ANNOTATION, RESOURCES, crd_path, schema_hash
 from cinderbank.openstack import limits
 from cinderbank.openstack.cinder import OpenStackCinder
@@ -21,12 +19,10 @@ from cinderbank.openstack.session import Connection, parse_cloud
 from cinderbank.people.advice import Problem, explained, is_ready, problems
 from cinderbank.people.clouds import connected
 from cinderbank.people.cluster import WORDS, Cluster, at, title
+from cinderbank.people.operators import absence, has_worked_lately, operators, setting
 from cinderbank.runs.claim import CSI_DRIVER
 
-OURS = "app.kubernetes.io/name=cinderbank"
 DEFAULT_IMAGE_CAP_GIB = 1024
-LEASE_AGE_LIMIT = timedelta(minutes=1)
-"""The Lease is renewed every two seconds. The rest allows for the clock of the user's machine."""
 NAMES_SHOWN = 5
 
 Level = Literal["ok", "note", "warning", "problem"]
@@ -90,35 +86,14 @@ def _definitions(cluster: Cluster) -> Iterator[Finding]:
         yield Finding("ok", "CRDs", "They are of the same release as this command.")
 
 
-def operators(cluster: Cluster) -> list[Raw]:
-    """Returns the Deployments of the operators that serve this namespace."""
-    found = []
-    for raw in cluster.api.list_all("/apis/apps/v1/deployments", OURS):
-        namespaces = _setting(raw, "NAMESPACES")
-        if not namespaces or cluster.namespace in namespaces:
-            found.append(raw)
-    return found
-
-
-def _setting(deployment: Raw, name: str) -> list[str]:
-    containers = at(deployment, "spec.template.spec.containers")
-    values = {each["name"]: each.get("value", "") for container in containers for each in container.get("env", ())}
-    return [each.rstrip("/") for each in values.get(f"CINDERBANK_{name}", "").replace(",", " ").split()]
-
-
 def _operator(cluster: Cluster) -> Iterator[Finding]:
-    namespaces = [at(raw, "metadata.namespace") for raw in operators(cluster)]
-    if not namespaces:
-        text = f"No Deployment serves namespace {cluster.namespace}. Add it to `namespaces` of the chart."
-        yield Finding("problem", "operator", text)
-    for namespace in namespaces:
-        found = cluster.api.get(f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{lease.NAME}")
-        holder, renewed_at = at(found, "spec.holderIdentity"), time_of(at(found, "spec.renewTime"))
-        if holder and renewed_at and datetime.now(UTC) - renewed_at < LEASE_AGE_LIMIT:
-            yield Finding("ok", "operator", f"It runs in namespace {namespace}.")
-        else:
-            text = f"It does not run: nobody holds its Lease. `kubectl -n {namespace} describe pods` says why."
-            yield Finding("problem", "operator", text)
+    absent = absence(cluster)
+    if absent is None:
+        yield Finding("ok", "operator", f"It runs, and serves namespace {cluster.namespace}.")
+    elif has_worked_lately(cluster):
+        yield Finding("warning", "operator", f"It has just stopped, or runs outside of the cluster. {absent}")
+    else:
+        yield Finding("problem", "operator", absent)
 
 
 def _objects(cluster: Cluster) -> Iterator[Finding]:
@@ -166,7 +141,7 @@ def _cloud(cluster: Cluster, cloud: JobCloud) -> Iterator[Finding]:
         volumes = cinder.volumes()
         size = f"Volumes in the project: {len(volumes)}, with {sum(each.size_gib for each in volumes)} GiB."
         yield Finding("ok", "cloud", f"The login at {entry.auth_url} works. {size}")
-        yield quota_finding(cinder.quota_left(), limits.snapshots_left(connection), volumes)
+        yield quota_finding(cinder.quota_left(), volumes)
         yield encryption_finding(limits.encrypted_types(connection, cinder.volume_types()), volumes)
         yield formats_finding(limits.disk_formats(connection))
         yield size_finding(limits.image_mib_left(connection), volumes)
@@ -177,11 +152,11 @@ def _larger(volumes: Sequence[VolumeFacts], gib: float) -> str:
     return _some([f"{each.name or each.id} ({each.size_gib} GiB)" for each in volumes if each.size_gib > gib])
 
 
-def quota_finding(left: QuotaLeft | None, snapshots: int | None, volumes: Sequence[VolumeFacts]) -> Finding:
+def quota_finding(left: QuotaLeft | None, volumes: Sequence[VolumeFacts]) -> Finding:
     needs = "A running backup needs one snapshot, one volume, and twice the size of its volume."
     if left is None:
         return Finding("note", "quota", f"Cinder does not show it. {needs}")
-    counts = {"volumes": left.volumes, "snapshots": snapshots, "GiB": left.gib}
+    counts = {"volumes": left.volumes, "snapshots": left.snapshots, "GiB": left.gib}
     text = f"Left: {', '.join(f'{count} {unit}' for unit, count in counts.items() if count is not None) or 'no limit'}."
     if 0 in counts.values():
         return Finding("problem", "quota", f"{text} {needs} Free or raise the quota.")
@@ -193,7 +168,10 @@ def quota_finding(left: QuotaLeft | None, snapshots: int | None, volumes: Sequen
 def encryption_finding(types: Sequence[str], volumes: Sequence[VolumeFacts]) -> Finding:
     encrypted = [each for each in volumes if each.encrypted]
     types = sorted({*types, *(each.volume_type for each in encrypted)})
-    needs = "Encrypted volumes need a bank with a key (`init --key-file`) and `--set encryptedVolumes=EscrowKey`."
+    needs = (
+        "Encrypted volumes need a bank with a key (`init --key-file`), and either devices or"
+        " `--set encryptedVolumes=EscrowKey`."
+    )
     if encrypted:
         return Finding(
             "warning", "encryption", f"Cinder encrypts {_larger(encrypted, 0)}; types: {_some(types)}. {needs}"
@@ -229,9 +207,9 @@ def size_finding(left_mib: int | None, volumes: Sequence[VolumeFacts]) -> Findin
 
 def _devices(cluster: Cluster, connection: Connection, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
     deployments, lacks = operators(cluster), []
-    if not any(_setting(raw, "DEVICES") in (["true"], ["True"], ["1"]) for raw in deployments):
+    if not any(setting(raw, "DEVICES") in (["true"], ["True"], ["1"]) for raw in deployments):
         lacks.append("`devices.enabled` of the chart is not set")
-    if not any(auth_url.rstrip("/") in _setting(raw, "CSI_AUTH_URLS") for raw in deployments):
+    if not any(auth_url.rstrip("/") in setting(raw, "CSI_AUTH_URLS") for raw in deployments):
         lacks.append(f"CINDERBANK_CSI_AUTH_URLS of the operator does not name {auth_url}")
     if has_overrides:
         lacks.append("clouds.yaml overrides an endpoint")

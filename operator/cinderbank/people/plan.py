@@ -44,13 +44,14 @@ class Planned:
     def row(self) -> dict[str, Any]:
         """What the restore would do. Only without a problem."""
         status, target = self.dry_run["status"], at(self.dry_run, "spec.target")
+        claim = at(target, "persistentVolumeClaim.name")
         return {
             "volume": at(status, "source.name") or at(status, "source.volumeID"),
             "site": at(status, "resolved.site"),
             "snapshotAt": time_of(at(status, "resolved.snapshotTime")),
             "backupID": at(status, "resolved.backupID"),
-            "target": at(target, "name") or at(status, "source.name"),
-            "claim": at(target, "persistentVolumeClaim.name"),
+            "target": at(target, "name") or ("(generated)" if claim else at(status, "source.name")),
+            "claim": claim,
             "type": at(status, "placement.volumeType") or "(default)",
             "zone": at(status, "placement.availabilityZone") or "(default)",
             "sizeBytes": at(status, "plan.sizeGiB") << 30,

@@ -13,6 +13,21 @@ import yaml
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.kinds import RESOURCES, structural_schema
 
+_RIVALS = {
+    "source": (
+        "volumeID",
+        "volumeName",
+        "persistentVolumeClaim",
+        "snapshotID",
+        "backupRef",
+        "bank",
+        "recoveryPointRef",
+    ),
+    "bank": ("backupID", "selector"),
+    "selector": ("volumeID", "volumeName"),
+}
+"""Fields that exclude each other, by the name of their parent."""
+
 
 def merged(old: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
     """Returns `old` with these changes, at any depth. None removes a key, as in a JSON Merge Patch."""
@@ -35,10 +50,15 @@ def with_fields(kind: str, spec: Mapping[str, Any], fields: Iterable[tuple[str, 
     found = dict(spec)
     for path, text in fields:
         change = _change(_schema(kind), path.removeprefix("spec."), text, "spec")
-        if text and isinstance(change.get("source"), dict):  # its fields exclude each other
-            found["source"] = {key: value for key, value in found["source"].items() if key in change["source"]}
-        found = merged(found, change)
+        found = merged(found, _without_rivals(change) if text else change)
     return found
+
+
+def _without_rivals(change: Mapping[str, Any], parent: str = "") -> dict[str, Any]:
+    """Returns a change that also removes the fields that cannot be set together with the new one."""
+    rivals = _RIVALS.get(parent, ())
+    inner = {key: _without_rivals(value, key) if isinstance(value, dict) else value for key, value in change.items()}
+    return dict.fromkeys(rivals if change.keys() & rivals else ()) | inner
 
 
 @cache

@@ -1,0 +1,144 @@
+"""The commands for people, from `init` to a volume at the other site."""
+
+from __future__ import annotations
+
+import base64
+import json
+import sys
+import tarfile
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.conftest import Running
+from tests.e2e.test_claims import bound, claim
+from tests.stage.cloud import Content, until
+from tests.stage.docs import bank_variables, blocks, shell
+from tests.stage.operator_process import ROOT
+from tests.stage.person import Person
+
+NAME = "Données / db"
+
+
+@pytest.fixture
+def here(a: Running, tmp_path: Path) -> Person:
+    return Person(a.site, a.namespace("commands"), tmp_path / "a")
+
+
+@pytest.fixture
+def there(b: Running, here: Person, tmp_path: Path) -> Person:
+    return Person(b.site, b.namespace(here.namespace.name), tmp_path / "b")
+
+
+@pytest.fixture
+def volume_id(a: Running) -> Iterator[str]:
+    found = a.site.make_volume(NAME, Content(size_gib=1, used_mib=2))
+    yield found
+    a.site.cloud.delete_volume(found)
+    until(lambda: not a.site.cloud.connection.block_storage.find_volume(found), 240, "the end of the volume")
+
+
+def take_restored(person: Person) -> dict[str, str]:
+    """Return the hash of each restored volume by its name, and delete the volumes."""
+    found = {}
+    for each in person.items("get", "restores"):
+        restored = each["status"]["volumeID"]
+        found[person.site.cloud.volume(restored).name] = person.site.volume_sha256(restored)
+        person.site.cloud.delete_volume(restored)
+    return found
+
+
+def test_from_init_to_a_plan(here: Person, volume_id: str) -> None:
+    here.inits("--bucket", "no-such-bucket", code=66)
+    assert here.namespace.get("secret", "main-s3") is None
+    assert "Glance accepts raw, vdi and qcow2" in here.inits()
+    here.inits("--prefix", "another", code=64)
+
+    good, bad = here.items("backup", NAME, "--wait", "no-such-volume", "--tag", "note=hunter2", code=1)
+    assert (good["status"]["phase"], good["status"]["source"]["volumeID"]) == ("Completed", volume_id)
+    assert f"cinderbank retry backup/{bad['metadata']['name']}" in here.stderr
+    assert [each["metadata"]["uid"] for each in here.items("get", "--problems")] == [bad["metadata"]["uid"]]
+    assert "openstack volume list" in here.runs("describe", "no-such-volume")
+
+    here.runs("restore", NAME, code=1)
+    assert good["status"]["backupID"] in here.stderr and "add --yes" in here.stderr
+    assert here.items("get", "restores") == []
+
+    with tarfile.open(here.runs("support-bundle", here.folder / "bundle.tar.gz").strip()) as bundle:
+        text = b"".join(bundle.extractfile(each).read() for each in bundle)
+    assert b"VolumeNotFound" in text and b"Glance accepts" in text
+    cloud_secret = here.site.cloud.entry["auth"]["application_credential_secret"]
+    for secret in ("hunter2", cloud_secret, here.site.stage.environment["S3_SECRET_KEY"]):
+        assert secret.encode() not in text and base64.b64encode(secret.encode()) not in text
+
+
+@pytest.mark.nightly
+def test_an_earlier_state_comes_back_at_the_other_site(here: Person, there: Person, volume_id: str) -> None:
+    here.inits()
+    [first] = here.items("backup", NAME, "--wait")
+    before = here.site.volume_sha256(volume_id)
+    here.site.stage.rig.site("a").write_volume(volume_id, [(0, b"ransom")])
+    [second] = here.items("backup", volume_id, "--wait")
+
+    there.inits("--read-only", "--prefix", here.namespace.name)
+    [newest] = json.loads(there.runs("restore", NAME, "--dry-run", "-o", "json"))["plan"]
+    assert newest["backupID"] == second["status"]["backupID"]
+    assert "NoBackupFits" in there.runs("restore", NAME, "--as-of", "yesterday 18:00", "--dry-run", code=1)
+    there.runs("restore", NAME, "no-such-volume", "--yes", code=1)
+    # The time as `get` shows it, without the fraction of a second.
+    shown = first["status"]["snapshotTime"][:19].replace("T", " ") + "Z"
+    assert shown in there.runs("get", "points", NAME)
+    there.runs("restore", NAME, "--as-of", shown, "--yes", "--wait")
+    assert take_restored(there) == {NAME: before}
+
+
+@pytest.mark.nightly
+def test_a_claim_comes_back_after_a_canceled_backup_was_repeated(here: Person, there: Person, volume_id: str) -> None:
+    name, data = here.namespace.name, claim("data", "")
+    for person in (here, there):
+        person.site.install_persistent_volumes()
+        person.inits("--prefix", name)
+    spec = {
+        "accessModes": ["ReadWriteOnce"],
+        "capacity": {"storage": "1Gi"},
+        "claimRef": {"namespace": name, "name": "data"},
+        "csi": {"driver": "cinder.csi.openstack.org", "volumeHandle": volume_id},
+    }
+    waiting = here.runs("backup", "--claim", "data").strip()
+    here.runs("retry", waiting, code=64)
+    here.runs("cancel", waiting)
+    assert "Canceled" in here.runs("wait", waiting, code=1)
+    here.namespace.apply(
+        {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec}, data
+    )
+    here.runs("retry", waiting, "--wait")
+    assert "ClaimBound" in here.runs("restore", "--claim", "data", "--dry-run", code=1)
+    there.runs("restore", "--claim", f"{name}/data", "--yes", "--wait")
+    for person in (here, there):
+        person.namespace.delete("pv", bound(person.namespace, "data")["metadata"]["name"])
+        person.namespace.delete("pvc", "data")
+    assert list(take_restored(there).values()) == [here.site.volume_sha256(volume_id)]
+
+
+@pytest.mark.nightly
+def test_the_tutorial_after_the_installation(here: Person, there: Person, volume_id: str, tmp_path: Path) -> None:
+    """test_in_cluster.py runs it from the beginning, at one site."""
+    for name, entry in tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["scripts"].items():
+        (tmp_path / name).write_text(f"#!{sys.executable}\nimport pkgutil\nexit(pkgutil.resolve_name({entry!r})())\n")
+        (tmp_path / name).chmod(0o755)
+    variables = {**bank_variables(here.site, here.namespace.name), "VOLUME": NAME, "OS_CLIENT_CONFIG_FILE": ""}
+
+    def run(person: Person, commands: str) -> str:
+        programs = (tmp_path / "cinderbank", person.namespace.kubectl)
+        return shell(f"exec 2>&1\n{commands}", person.folder, *programs, KUBECONFIG=str(person.kubeconfig), **variables)
+
+    *at_a, at_b = blocks("docs/tutorial.md")[3:]
+    print(run(here, "".join(at_a)), run(there, at_b))
+    expected = here.site.volume_sha256(volume_id)
+    assert (take_restored(here), take_restored(there)) == ({"restored": expected}, {NAME: expected})
+    assert "bank/main" in run(here, "kubectl cinderbank get banks")
+    assert "bank/main" in run(here, "kubectl __complete cinderbank describe ban")
+    tab = "COMP_WORDS=(cinderbank restore --site ''); COMP_CWORD=3; _cinderbank; echo $COMPREPLY"
+    assert run(there, f"source <(cinderbank completion bash); {tab}") == "site-a\n"

@@ -1,0 +1,44 @@
+"""Completion, and progress in a terminal."""
+
+from __future__ import annotations
+
+import sys
+
+import pytest
+
+from cinderbank.cli import main
+from cinderbank.cli.progress import Progress
+
+
+@pytest.mark.parametrize(
+    ("typed", "offered"),
+    [
+        ("re", "restore retry"),
+        ("bank key ", "add generate ls remove"),
+        ("restore db --as", "--as-of"),
+        ("get -o ", "json table wide"),
+        ("get -A po", "point policy"),
+        ("describe --kubeconfig /no/such/file ", ""),
+    ],
+)
+def test_completion(typed: str, offered: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["__complete", *typed.split(" ")]) == 0
+    assert capsys.readouterr().out.split() == offered.split()
+
+
+def test_many_objects_fit_the_terminal(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    monkeypatch.setenv("LINES", "10")
+    monkeypatch.setenv("COLUMNS", "70")
+    waits = {"phase": "Queued", "conditions": [{"type": "Ready", "message": "\x1b]0;title\n" * 20}]}
+    runs = {"phase": "Transferring", "progress": {"percent": 50, "summary": "50 %"}}
+    objects = [
+        {"kind": "VolumeBackup", "metadata": {"name": f"v{n}"}, "status": runs if n == 42 else waits} for n in range(50)
+    ]
+    progress = Progress()
+    progress.show(objects)
+    progress.show(objects)
+    first, second = capsys.readouterr().err.split("\x1b[9F")
+    lines = first.split("\x1b[K\n")[:-1]
+    assert first == second and len(lines) == 9 and all(len(each) < 70 and each.isprintable() for each in lines)
+    assert lines[0] == "backup/v42  Transferring    [##########..........] 50 %"
