@@ -42,6 +42,7 @@ nav:
   - How it works: how-it-works.md
   - Transport: transport.md
   - Security: security.md
+  - Comparison: comparison.md
 - Reference:
   - Commands: reference/commands.md
   - Custom resources: reference/custom-resources.md

@@ -19,6 +19,8 @@ from typing import Any
 
 import pytest
 
+from cinderbank.cli.local import AT_ONCE
+from tests.rig import s3
 from tests.stage.bank_shell import BankShell
 from tests.stage.bucket import Bucket
 from tests.stage.cloud import Content, until
@@ -70,6 +72,9 @@ class Shell:
         [item] = json.loads(self.run(f"{words} -o json")[0])["items"]
         return item["status"]
 
+    def configure(self, **fields: object) -> None:
+        self.bank_file.write_text(json.dumps(json.loads(self.bank_file.read_text()) | fields))
+
     def restored(self) -> list[str]:
         return [each.id for each in self.b.cloud.connection.block_storage.volumes(name=self.name)]
 
@@ -114,7 +119,7 @@ def test_the_same_command_continues_after_kill_9_and_is_refused_before(sh: Shell
 @pytest.mark.nightly
 def test_a_killed_restore_keeps_its_backup_and_makes_one_volume(sh: Shell) -> None:
     sh.run("bank key generate bank.key")
-    sh.bank_file.write_text(json.dumps(json.loads(sh.bank_file.read_text()) | {"keyFiles": ["bank.key"]}))
+    sh.configure(keyFiles=["bank.key"])
     with sh.held(sh.backup, Hold("PUT", "/seals/")):
         pass
     first = sh.status(sh.backup)
@@ -156,6 +161,36 @@ def test_ctrl_c_cleans_up_and_other_ends_leave_that_to_a_later_command(sh: Shell
         ended(process, 130)
     assert sh.left() != []
     assert "VolumeNotFound" in sh.run("backup no-such-volume --bank bank.yaml --cloud a", 1)[1]
+
+
+@pytest.mark.nightly
+def test_a_missing_right_ends_the_command_and_keys_that_only_read_can_restore(sh: Shell, stage: Stage) -> None:
+    rights = {"Effect": "Allow", "Action": ["s3:ListBucket", "s3:GetObject"], "Resource": ["arn:aws:s3:::*"]}
+    keys = s3.restricted_keys(s3.store(stage.rig, s3.MINIO), {"Version": "2012-10-17", "Statement": [rights]})
+    BankShell(sh.folder / "reader", stage.environment, sh.name, "site-a", keys=keys)
+    with sh.held(sh.backup, Hold("PUT", "/chunks/", passing=4)) as process:
+        process.terminate()
+        [wait] = re.findall("To continue: cinderbank (.*)", ended(process, 130)[1])
+    assert "BankAccessDenied" in sh.run(f"{wait} --bank reader/bank.yaml", 75)[1]
+    sh.run(wait)
+
+    sh.configure(accessKeyIDFile="reader/id", secretAccessKeyFile="reader/secret")
+    assert "readOnly: true" in sh.run(sh.restore, 66)[1]
+    sh.configure(readOnly=True)
+    sh.run(sh.restore)
+    sh.assert_restored_once()
+
+
+@pytest.mark.nightly
+def test_two_commands_at_once_begin_one_bank_and_one_has_more_volumes_than_slots(sh: Shell) -> None:
+    others = [sh.a.cloud.make_blank_volume(f"{sh.name}-{number}", 1) for number in range(AT_ONCE + 1)]
+    with sh.started(sh.backup) as process:
+        sh.run(f"backup {' '.join(others)} --bank bank.yaml --cloud a")
+        ended(process, 0)
+    listed = json.loads(sh.run("bank ls --bank bank.yaml -o json")[0])["backups"]
+    assert sorted(each["volumeID"] for each in listed) == sorted([sh.volume_id, *others])
+    for each in others:
+        sh.a.cloud.delete_volume(each)
 
 
 @pytest.mark.nightly

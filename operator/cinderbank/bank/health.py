@@ -145,7 +145,7 @@ def naming_missing_rights(bank: StoredBank) -> Iterator[None]:
             raise
         raise Forbidden(
             f"these S3 keys may read but not write: {error.message}. To back up they need s3:PutObject"
-            " and s3:DeleteObject there; to restore only, set accessMode: ReadOnly",
+            " and s3:DeleteObject there; to restore only, set accessMode: ReadOnly (in a bank file readOnly: true)",
             reason="BankNotWritable",
         ) from error
 

@@ -14,7 +14,7 @@ import signal
 import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
 from cinderbank.bank import catalog
@@ -26,7 +26,7 @@ from cinderbank.cli.cluster import say
 from cinderbank.cli.progress import Progress, report
 from cinderbank.cli.runs import agreed, backup_specs, restore_spec, restore_specs, selected
 from cinderbank.cli.servers import ServerRestore
-from cinderbank.errors import InvalidSpec, SourceGone, Unsupported
+from cinderbank.errors import InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.jobs.job import JobAccess
 from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.local.records import FileRecords, RunFolder
@@ -61,6 +61,8 @@ def _backup(arguments: argparse.Namespace) -> int:
     if not specs:
         raise InvalidSpec("name the volumes to back up; `cinderbank backup --help` has examples")
     with _opened(arguments, creates=True) as (site, folder):
+        if site.bank.read_only:
+            raise InvalidSpec("the bank file has readOnly: true; remove that to back up", reason="BankReadOnly")
         _require_fit(site.bank)
         _clean_up_earlier(site, folder)
         runs = folder.begin([(spec, new(VOLUME_BACKUP, label, spec)) for label, spec in specs.items()])
@@ -73,6 +75,8 @@ def _restore(arguments: argparse.Namespace) -> int:
         raise InvalidSpec("name what to restore, or give --all; `cinderbank bank ls` lists the backups")
     with _opened(arguments) as (site, folder):
         if not arguments.dry_run:
+            with suppress(StoreFull):  # a full store can be read
+                _require_fit(site.bank)
             _clean_up_earlier(site, folder)
         servers = None
         if arguments.server:
@@ -132,11 +136,9 @@ def _opened(arguments: argparse.Namespace, *, creates: bool = False) -> Iterator
 
 
 def _require_fit(bank: StoredBank) -> None:
-    """Tests the store, as the operator does before it writes the first backup."""
+    """Tests the store, as the operator does before it uses a BackupBank."""
     health = validate(bank)
-    if health.capabilities is None:
-        raise InvalidSpec("the bank file has readOnly: true; remove that to back up", reason="BankReadOnly")
-    if not health.capabilities.fit:
+    if health.capabilities is not None and not health.capabilities.fit:
         raise Unsupported("; ".join(health.problems), reason="BankNotConsistent")
 
 
