@@ -51,7 +51,9 @@ def test_a_run_has_one_owner(folder: RunFolder, tmp_path: Path) -> None:
     ("what", "phase", "is_same"),
     [(DB, Phase.COMPLETED, False), (RESTORE, Phase.COMPLETED, True), (RESTORE, Phase.FAILED, False)],
 )
-def test_of_ended_runs_only_a_completed_restore_is_not_repeated(folder, what, phase, is_same) -> None:
+def test_of_ended_runs_only_a_completed_restore_is_not_repeated(
+    folder: RunFolder, what: tuple[Raw, Raw], phase: Phase, is_same: bool
+) -> None:
     [run] = folder.begin([what])
     end(run, phase)
     folder.close()
