@@ -32,10 +32,11 @@ PARTS: dict[str, list[str]] = {
     "sets": ["-m", "pytest", "-q", "--timeout=0", "tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"],
     "hooks": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_hooks.py"],
     "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
+    "servers": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_servers.py"],
     "in-cluster": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_in_cluster.py"],
     "devices": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_claim_life.py", "tests/e2e/test_devices.py"],
 }
-NEEDS_RIG = {"people", "hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
+NEEDS_RIG = {"servers", "people", "hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
 
 
 def main(chosen: list[str]) -> int:
