@@ -98,7 +98,8 @@ class ServerCreator:
         listed = pages(self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=params)
         found = [Body(each, call).needed_text("id") for each in listed if name in (each.get("id"), each.get("name"))]
         if len(found) != 1:
-            raise InvalidSpec(f"this project has {len(found) or 'no'} {kind}s {name!r}; choose one with --{kind}")
+            amount = "more than one" if found else "no"
+            raise InvalidSpec(f"this project has {amount} {kind} {name!r}; choose one with --{kind}")
         return found[0]
 
     def _key_name(self, name: str) -> str:

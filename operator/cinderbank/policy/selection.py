@@ -63,7 +63,7 @@ class Selection:
     servers: tuple[ServerFacts, ...] = ()
     """The servers that selector.servers matches."""
     excluded: frozenset[VolumeId] = frozenset()
-    """The volumes that `exclude` matches."""
+    """The volumes that `exclude` matches, and our temporary ones, which may be attached to a server that is a node."""
 
     def server_of(self, volume_id: VolumeId) -> ServerFacts | None:
         """The first selected server that has this volume."""
@@ -77,10 +77,9 @@ def select(
     chosen, excluded = [], []
     for volume in volumes:
         present.add(volume.id)
-        is_passing = _is_ours(volume) or volume.status in PASSING_STATUSES
-        if exclude.matches(volume):
+        if _is_ours(volume) or exclude.matches(volume):
             excluded.append(volume.id)
-        elif not is_passing and include.matches(volume):
+        elif volume.status not in PASSING_STATUSES and include.matches(volume):
             chosen.append(volume)
     return Selection(
         tuple(sorted(chosen, key=lambda each: each.id)),

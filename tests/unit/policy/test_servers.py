@@ -9,7 +9,8 @@ import pytest
 from cinderbank.errors import Unavailable
 from cinderbank.facts import ServerFacts
 from cinderbank.policy.selection import RUN_LABEL, VOLUME_LABEL
-from tests.unit.policy.children import volume_id
+from cinderbank.runs.intents import BACKUP_TAG
+from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.test_work import BACKUPS, HOUR, House
 
 DB = ServerFacts(volume_id(101), "db-1", "p", volume_ids=(volume_id(1), volume_id(2)), metadata={"tier": "gold"})
@@ -42,6 +43,14 @@ def test_a_server_brings_all_its_volumes(selector: dict[str, Any], expected: dic
 
 def test_an_excluded_volume_is_marked_in_the_description() -> None:
     [child] = with_servers(selector=OF_DB | {"exclude": {"volumeNames": ["v2"]}}, trigger="now").children()
+    assert [each["excluded"] for each in child["spec"]["server"]["volumes"]] == [False, True]
+
+
+def test_a_set_does_not_need_our_temporary_volume_on_a_node() -> None:
+    house = with_servers(selector=OF_DB)
+    house.clouds.found[1] = volume(2, metadata={BACKUP_TAG: "another"})
+    house.days(1)
+    [child] = house.children()
     assert [each["excluded"] for each in child["spec"]["server"]["volumes"]] == [False, True]
 
 
