@@ -35,6 +35,7 @@ nav:
   - Restore a volume: restore.md
   - Recover a lost site: disaster-recovery.md
 - Operate:
+  - Use the web page: ui.md
   - Troubleshoot: troubleshooting.md
   - Act on an alert: alerts.md
   - Work without Kubernetes: bank-cli.md

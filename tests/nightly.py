@@ -25,6 +25,7 @@ PARTS: dict[str, list[str]] = {
     "interleavings": ["-m", "pytest", "-q", "--timeout=0", "-n", "auto", "tests/crash/bank/test_interleaving.py"],
     "memory": ["-m", "pytest", "-q", "--timeout=0", "tests/unit/transfer/test_memory.py"],
     "schedules": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/unit/policy"],
+    "ui": ["-m", "pytest", "-q", "-s", "tests/e2e/test_ui.py"],
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],
     "shell": ["-m", "pytest", "-q", "--timeout=0", "tests/e2e/test_without_kubernetes.py"],
     "people": ["-m", "pytest", "-q", "--timeout=0", "tests/e2e/test_commands.py", "tests/e2e/test_failures.py"],
@@ -36,7 +37,7 @@ PARTS: dict[str, list[str]] = {
     "in-cluster": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_in_cluster.py"],
     "devices": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_claim_life.py", "tests/e2e/test_devices.py"],
 }
-NEEDS_RIG = {"servers", "people", "hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
+NEEDS_RIG = {"ui", "servers", "people", "hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
 
 
 def main(chosen: list[str]) -> int:

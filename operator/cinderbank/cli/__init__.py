@@ -30,6 +30,7 @@ COMMANDS = {
     "cancel": ("runs", "stop a backup or restore"),
     "doctor": ("doctor", "check the installation, the objects and the cloud"),
     "support-bundle": ("doctor", "write objects and logs into one file, without secrets"),
+    "ui": ("ui", "serve a web page on localhost that shows volumes and problems, and starts restores"),
     "bank": ("", "inspect and maintain a bank: ls, show, check, export, delete, gc, key, stats"),
     "completion": ("reference", "print the completion script for a shell"),
     "operator": ("", "run the operator: watch VolumeBackups, VolumeRestores and BackupBanks and work on them"),

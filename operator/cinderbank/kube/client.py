@@ -14,7 +14,7 @@ import re
 import ssl
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
@@ -64,6 +64,11 @@ class KubeApi:
         self._timeout = (connect_timeout_seconds, read_timeout_seconds)
         self.before_write: Callable[[], None] = lambda: None
 
+    @property
+    def address(self) -> str:
+        """Host and port of the API server."""
+        return str(urllib3.util.parse_url(self._client.configuration.host).netloc)
+
     def get(self, path: str) -> dict[str, Any] | None:
         """Returns the object, or None if it does not exist (404)."""
         try:
@@ -76,17 +81,32 @@ class KubeApi:
 
         Also raises SourceGone if reading takes so long that the server drops the list's continue token.
         """
+        for page in self.pages(path, label_selector):
+            yield from page.get("items", ())
+
+    def pages(self, path: str, label_selector: str = "") -> Iterator[dict[str, Any]]:
+        """Like `list_all`, but yields the pages. Their metadata has the resourceVersion for `watch`."""
         first = [("limit", str(LIST_CHUNK))]
         if label_selector:
             first.append(("labelSelector", label_selector))
         query = first
         while True:
             page = self._request("GET", path, query=query)
-            yield from page.get("items", ())
+            yield page
             token = page.get("metadata", {}).get("continue")
             if not token:
                 return
             query = [*first, ("continue", token)]
+
+    def watch(self, path: str, version: str, seconds: int) -> Iterator[tuple[str, dict[str, Any]]]:
+        """Yields type and object of each event of a collection after this resourceVersion, bookmarks included. Ends
+        after `seconds`. Also raises SourceGone if the version is too old."""
+        query = {"watch": "1", "allowWatchBookmarks": "1", "resourceVersion": version, "timeoutSeconds": str(seconds)}
+        with self._response("GET", path, query=list(query.items()), timeout=(seconds, 2 * seconds)) as lines:
+            for event in map(json.loads, lines):
+                if event["type"] == "ERROR":
+                    raise error_of(event["object"]["code"], json.dumps(event["object"]).encode(), "GET", path)
+                yield event["type"], event["object"]
 
     def has_any(self, path: str, label_selector: str) -> bool:
         """True if any object of the collection matches `label_selector`."""
@@ -189,7 +209,12 @@ class KubeApi:
         parsed: dict[str, Any] = json.loads(self._send(method, path, **options))
         return parsed
 
-    def _send(
+    def _send(self, method: str, path: str, **options: Any) -> bytes:
+        with self._response(method, path, **options) as response:
+            return response.data
+
+    @contextmanager
+    def _response(
         self,
         method: str,
         path: str,
@@ -198,7 +223,8 @@ class KubeApi:
         body: Any = None,
         content_type: str | None = None,
         accept: str = JSON,
-    ) -> bytes:
+        timeout: tuple[float, float] | None = None,
+    ) -> Iterator[urllib3.HTTPResponse]:
         headers = {"Accept": accept}
         if content_type is not None:
             headers["Content-Type"] = content_type
@@ -208,15 +234,14 @@ class KubeApi:
             )
             if method != "GET":
                 self.before_write()
-            response = self._client.call_api(*request, _request_timeout=self._timeout)
-            data: bytes = response.response.data
+            response = self._client.call_api(*request, _request_timeout=timeout or self._timeout).response
+            if response.status >= 400:
+                raise error_of(response.status, response.data, method, path)
+            yield response
         except (urllib3.exceptions.HTTPError, ApiException, OSError) as error:
             raise Unavailable(
                 f"Kubernetes API: {method} {path}: no answer ({type(error).__name__})", reason="KubernetesUnavailable"
             ) from error
-        if response.status >= 400:
-            raise error_of(response.status, data, method, path)
-        return data
 
 
 def connect(connect_timeout_seconds: float, read_timeout_seconds: float, pool_size: int) -> KubeApi:

@@ -1,0 +1,1 @@
+"""The web page of `cinderbank ui`, and the local server behind it."""

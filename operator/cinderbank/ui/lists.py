@@ -1,0 +1,343 @@
+"""Decides what the page lists: backups, volumes and how well they are protected, runs, problems, banks. Pure functions."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+from datetime import UTC, datetime
+from typing import Any
+
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.inventory import (
+    BACKUP_BANK,
+    BANK_CHECK,
+    RECOVERY_POINT,
+    VOLUME_BACKUP,
+    VOLUME_BACKUP_POLICY,
+    VOLUME_RESTORE,
+    Name,
+)
+from cinderbank.people.advice import activity, problems
+from cinderbank.people.cluster import WORDS, at
+from cinderbank.runs.model import parse_duration
+from cinderbank.runs.record import TERMINAL_PHASES
+from cinderbank.ui.mirror import Item, unix_time
+
+Row = dict[str, Any]
+
+RUN_KINDS = (VOLUME_BACKUP, VOLUME_RESTORE, BANK_CHECK)
+LATE_SECONDS = 900
+"""An operator that works is never this late with a scheduled run, and a sync of a catalogue never takes this long."""
+OBJECTS_OF_A_PROBLEM = 3
+
+STATES = {
+    "No backup": "bad",
+    "Too old": "bad",
+    "Last backup failed": "warning",
+    "Policy not running": "warning",
+    "No policy": "warning",
+    "Protected": "good",
+    "Other site": "neutral",
+}
+"""The states of a volume with their severity, in the order of the list. docs/ui.md explains them."""
+
+
+@dataclass(frozen=True, slots=True)
+class Lists:
+    rows: Mapping[str, list[Row]]
+    counts: Mapping[str, int]
+    notes: list[str]
+    """Which volumes and backups the lists may lack."""
+
+    def page(self, name: str, search: str, start: int, size: int) -> Row:
+        """Returns a part of the rows that contain every word of `search`. A `start` beyond the end gives the last part."""
+        rows = self.rows[name]
+        for word in search.lower().split():
+            rows = [row for row in rows if word in " ".join([v for v in row.values() if type(v) is str]).lower()]
+        if name == "problems":
+            rows = _grouped(rows, size if search else OBJECTS_OF_A_PROBLEM)
+        start = max(0, min(start, (len(rows) - 1) // size * size))
+        return {"total": len(rows), "start": start, "rows": rows[start : start + size]}
+
+
+def lists_of(items: Iterable[Item], now: float) -> Lists:
+    of: dict[str, list[Item]] = defaultdict(list)
+    for item in items:
+        if not (item.raw and at(item.raw, "spec.dryRun")):
+            of[item.kind].append(item)
+    backups = _backups(of)
+    volumes = [_volume_row(key, volume, now) for key, volume in _volumes(of, backups).items()]
+    volumes.sort(key=lambda row: (list(STATES).index(row["state"]), at(row, "newest.time") or 0, row["volume"]))
+    runs = sorted((_run_row(item) for kind in RUN_KINDS for item in of[kind]), key=_run_order)
+    rows = {
+        "volumes": volumes,
+        "backups": backups,
+        "activity": runs,
+        "running": [row for row in runs if row["running"]],
+        "problems": list(_problems(of, now)),
+        "banks": [_bank_row(item) for item in of[BACKUP_BANK]],
+    }
+    severities = Counter(row["severity"] for row in volumes)
+    without_policy = sum(at(policy.raw, "status.unprotected.count") or 0 for policy in of[VOLUME_BACKUP_POLICY])
+    counts = {
+        "protected": severities["good"],
+        "atRisk": max(severities["bad"] + severities["warning"], without_policy),
+        "otherSites": severities["neutral"],
+        "running": len(rows["running"]),
+        "problems": len(_grouped(rows["problems"], 0)),
+    }
+    return Lists(rows, counts, list(_notes(of)))
+
+
+# Backups
+
+
+def _backups(of: Mapping[str, list[Item]]) -> list[Row]:
+    """One row for each backup in each bank, the newest first. A VolumeBackup says how it was made; only its
+    RecoveryPoint says whether it is still intact."""
+
+    def by_place(items: Iterable[Item]) -> dict[tuple[str, ...], Item]:
+        return {(item.namespace, item.bank, item.site, item.volume_id, item.backup_id): item for item in items}
+
+    made = by_place(item for item in of[VOLUME_BACKUP] if item.ready and item.phase != "Deleting")
+    points = by_place(item for item in of[RECOVERY_POINT] if item.reason != "Pending")
+    own_sites = {(bank.namespace, bank.site) for bank in of[BACKUP_BANK]}
+    catalogued_until = dict(_complete_catalogues(of[BACKUP_BANK], points.values()))
+    rows = []
+    for key, item in (points | made).items():
+        if point := points.get(key):
+            fault = "" if point.ready else point.reason
+        else:
+            fault = "BackupLost" if 0 < item.ended_at < catalogued_until.get((item.namespace, item.bank), 0) else ""
+        rows.append(
+            {
+                "namespace": item.namespace,
+                "name": item.name if key in made else "",
+                "volume": item.volume_name,
+                "volumeID": item.volume_id,
+                "backupID": item.backup_id,
+                "bank": item.bank,
+                "site": item.site,
+                "own": key in made or (item.namespace, item.site) in own_sites,
+                "policy": item.policy,
+                "time": item.snapshot_at,
+                "sizeGiB": item.size_gib,
+                "fault": fault,
+            }
+        )
+    return sorted(rows, key=lambda row: (row["time"], row["name"]), reverse=True)
+
+
+def _complete_catalogues(banks: Sequence[Item], points: Iterable[Item]) -> Iterator[tuple[Name, float]]:
+    """Yields each bank that has a RecoveryPoint for every backup, and up to which time that holds."""
+    seen = Counter((point.namespace, point.bank) for point in points)
+    for bank in banks:
+        name, spec = (bank.namespace, bank.name), at(bank.raw, "spec.catalog") or {}
+        is_limited = spec.get("maxEntries") == 0 or any((spec.get("selector") or {}).values())
+        is_current = at(bank.raw, "status.catalog.observedGeneration") == at(bank.raw, "metadata.generation")
+        if is_current and not is_limited and at(bank.raw, "status.catalog.backups") == seen[name]:
+            yield name, unix_time(at(bank.raw, "status.catalog.lastSyncTime")) - LATE_SECONDS
+
+
+# Volumes
+
+
+@dataclass(slots=True)
+class Volume:
+    name: str = ""
+    backups: list[Row] = field(default_factory=list)
+    """The newest first."""
+    made_by: dict[str, float] = field(default_factory=dict)
+    """Each policy that has tried to back it up, with the time of its newest completed backup or 0."""
+    policies: list[Item] = field(default_factory=list)
+    """The policies that select it now."""
+    failed_at: float = 0
+    """When the newest failed backup was created."""
+
+
+def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row]) -> dict[Name, Volume]:
+    """Returns each volume that any object names, by namespace and id."""
+    volumes: dict[Name, Volume] = defaultdict(Volume)
+    for item in sorted((each for each in of[VOLUME_BACKUP] if each.volume_id), key=lambda each: each.created_at):
+        volume = volumes[item.namespace, item.volume_id]
+        volume.name = item.volume_name or volume.name
+        volume.made_by[item.policy] = item.snapshot_at if item.ready else volume.made_by.get(item.policy, 0)
+        if item.phase == "Failed":
+            volume.failed_at = item.created_at
+    for row in backups:
+        volume = volumes[row["namespace"], row["volumeID"]]
+        volume.name = volume.name or row["volume"]
+        volume.backups.append(row)
+    for policy in of[VOLUME_BACKUP_POLICY]:
+        for path in ("status.volumes", "status.unprotected.volumes"):
+            for each in at(policy.raw, path) or ():
+                volume = volumes[policy.namespace, each["volumeID"]]
+                volume.name = volume.name or each.get("name", "")
+        for key in _selected(policy, volumes):
+            volumes[key].policies.append(policy)
+    return volumes
+
+
+def _selected(policy: Item, volumes: Mapping[Name, Volume]) -> set[Name]:
+    """A status names only the 20 volumes with the oldest backups. So the other selected volumes are those whose newest
+    backup by this policy is at least as new as that of the 20th."""
+    listed = at(policy.raw, "status.volumes") or []
+    found = {(policy.namespace, each["volumeID"]) for each in listed}
+    if 0 < len(listed) < (at(policy.raw, "status.volumesSelected") or 0):
+        since = unix_time(listed[-1].get("recoveryPoint"))
+        ours = ((key, volume) for key, volume in volumes.items() if key[0] == policy.namespace)
+        found |= {key for key, volume in ours if volume.made_by.get(policy.name, -1) >= since}
+    return found
+
+
+def _volume_row(key: Name, volume: Volume, now: float) -> Row:
+    # Another site may write a backup with the id of one of our volumes. That does not protect the volume.
+    is_own = bool(volume.policies or volume.made_by) or any(row["own"] for row in volume.backups)
+    backups = [row for row in volume.backups if row["own"] or not is_own]
+    good = [row for row in backups if not row["fault"]]
+    if not good:
+        state = "No backup"
+    elif not is_own:
+        state = "Other site"
+    elif any(now - good[0]["time"] > _rpo_seconds(policy) for policy in volume.policies):
+        state = "Too old"
+    elif max(volume.failed_at, backups[0]["time"]) > good[0]["time"]:
+        state = "Last backup failed"
+    elif not volume.policies:
+        state = "No policy"
+    else:
+        state = "Protected" if any(_is_running(policy, now) for policy in volume.policies) else "Policy not running"
+    return {
+        "namespace": key[0],
+        "volumeID": key[1],
+        "volume": volume.name,
+        "state": state,
+        "severity": STATES[state],
+        "policy": ", ".join(policy.name for policy in volume.policies),
+        "site": good[0]["site"] if good else "",
+        "backups": len({row["backupID"] for row in good}),
+        "newest": good[0] if good else None,
+    }
+
+
+def _rpo_seconds(policy: Item) -> float:
+    with suppress(InvalidSpec):  # the policy has none, or reports the wrong value itself
+        return parse_duration(at(policy.raw, "spec.rpo") or "", "spec.rpo").total_seconds()
+    return math.inf
+
+
+def _is_running(policy: Item, now: float) -> bool:
+    is_late = unix_time(at(policy.raw, "status.nextRunTime")) < now - LATE_SECONDS
+    return policy.ready and not at(policy.raw, "spec.suspend") and not is_late
+
+
+def _notes(of: Mapping[str, list[Item]]) -> Iterator[str]:
+    for policy in of[VOLUME_BACKUP_POLICY]:
+        name, status = f"{policy.namespace}/{policy.name}", at(policy.raw, "status") or {}
+        uncovered = status.get("volumesSelected", 0) - status.get("volumesCovered", 0)
+        for count, listed, lack in (
+            (at(status, "unprotected.count") or 0, at(status, "unprotected.volumes") or (), "a policy"),
+            (uncovered, status.get("volumes", ()), "a backup"),
+        ):
+            if count > len(listed):
+                yield f"Policy {name} has found {count} volumes without {lack}, and names only {len(listed)} of them."
+    for bank in of[BACKUP_BANK]:
+        name = f"{bank.namespace}/{bank.name}"
+        if at(bank.raw, "status.catalog.pending"):
+            yield f"The catalogue of bank {name} is still being read."
+        elif count := at(bank.raw, "status.catalog.leftOut"):
+            yield (
+                f"The catalogue of bank {name} leaves out the {count} oldest backups. They are missing here unless"
+                " they have a VolumeBackup. Raise `spec.catalog.maxEntries` to see them."
+            )
+    without = {each.namespace for each in of[BACKUP_BANK]} - {each.namespace for each in of[VOLUME_BACKUP_POLICY]}
+    if without:
+        names = ", ".join(sorted(without)[:5]) + (", ..." if len(without) > 5 else "")
+        yield f"Only a policy finds volumes that were never backed up. There is none in namespace {names}."
+
+
+# Runs, problems and banks
+
+
+def _word(item: Item) -> str:
+    return "drill" if item.raw and at(item.raw, "spec.drill") is True else WORDS[item.kind]
+
+
+def _run_row(item: Item) -> Row:
+    row = {
+        "what": _word(item),
+        "namespace": item.namespace,
+        "name": item.name,
+        "volume": item.volume_name or item.volume_id,
+        "phase": item.phase,
+        "running": item.phase not in TERMINAL_PHASES,
+        "time": item.ended_at or item.created_at,
+    }
+    if item.raw:
+        row["message"] = activity(item.raw)
+        row["percent"] = at(item.raw, "status.progress.percent")
+        row["progress"] = at(item.raw, "status.progress.summary")
+    return row
+
+
+def _run_order(row: Row) -> tuple[Any, ...]:
+    """What runs comes first. A restore or a transfer must not be hidden behind a thousand queued backups."""
+    if row["running"]:
+        return 0, row["what"] != "restore", not row.get("percent"), row["time"], row["name"]
+    return 1, -row["time"], row["name"]
+
+
+def _problems(of: Mapping[str, list[Item]], now: float) -> Iterator[Row]:
+    """Yields the problems of banks first, as they cause others. Leaves out runs that were canceled, only wait, or were
+    repeated with success."""
+    succeeded = (item for kind in RUN_KINDS for item in of[kind] if item.ready)
+    succeeded_at = {
+        task: item.created_at for item in sorted(succeeded, key=lambda each: each.created_at) for task in _tasks(item)
+    }
+    for kind in (BACKUP_BANK, VOLUME_RESTORE, VOLUME_BACKUP, BANK_CHECK, RECOVERY_POINT, VOLUME_BACKUP_POLICY):
+        for item in sorted((each for each in of[kind] if each.raw), key=lambda each: -each.created_at):
+            has_ended = item.phase in TERMINAL_PHASES
+            if item.phase == "Canceled" or (has_ended and succeeded_at.get(_tasks(item)[0], 0) > item.created_at):
+                continue
+            for problem in problems(item.raw or {}, datetime.fromtimestamp(now, UTC)):
+                if not (problem.passes and kind in RUN_KINDS and item.phase != "Failed"):
+                    about = {"namespace": item.namespace, "name": item.name, "volume": item.volume_name}
+                    yield {"what": _word(item), "time": item.ended_at, **about, **asdict(problem)}
+
+
+def _tasks(item: Item) -> list[tuple[Any, ...]]:
+    """Returns the descriptions of what a run does, the most exact first. A repeated run has the same."""
+    if item.kind == VOLUME_BACKUP:
+        subjects = [item.volume_id or at(item.raw, "spec.source.volumeID"), item.volume_name]
+    elif item.kind == BANK_CHECK:
+        subjects = [(item.backup_id, at(item.raw, "spec.level"))]
+    else:
+        subjects = [item.backup_id]
+    return [(item.namespace, _word(item), item.bank, each) for each in list(filter(None, subjects)) or [item.name]]
+
+
+def _grouped(rows: Iterable[Row], most_objects: int) -> list[Row]:
+    """A thousand backups that fail for one reason are one problem."""
+    groups: dict[tuple[str, str, str], list[Row]] = defaultdict(list)
+    for row in rows:
+        groups[row["reason"], row["meaning"], row["action"]].append(row)
+    return [
+        {"reason": reason, "meaning": meaning, "action": action, "count": len(found), "objects": found[:most_objects]}
+        for (reason, meaning, action), found in groups.items()
+    ]
+
+
+def _bank_row(item: Item) -> Row:
+    return {
+        "namespace": item.namespace,
+        "name": item.name,
+        "site": item.site,
+        "fault": "" if item.ready else item.reason,
+        "backups": at(item.raw, "status.counts.backups"),
+        "stored": at(item.raw, "status.counts.stored"),
+        "copyTo": at(item.raw, "spec.copyTo.name"),
+        "uncopied": at(item.raw, "status.copies.missing"),
+    }

@@ -1,0 +1,61 @@
+// What the lists and the restore dialog share: requests, elements, and the formats of times and sizes.
+
+export const find = (selector) => document.querySelector(selector);
+
+/** Calls an action of ui/actions.py. Throws an Error with a message for the user. */
+export async function call(action, request, secret = localStorage.token) {
+  let response, answer;
+  try {
+    response = await fetch(`api/${action}`, {
+      method: "POST",
+      headers: { Authorization: `Bearer ${secret}` },
+      body: JSON.stringify(request),
+      signal: action === "view" ? AbortSignal.timeout(15_000) : null,
+    });
+    answer = await response.json();
+  } catch {
+    throw new Error("The command `cinderbank ui` does not answer. If it has ended, start it and open its link.");
+  }
+  if (!response.ok) throw new Error(answer.error);
+  return answer;
+}
+
+/** Makes an element such as "p.muted". An object sets attributes. A string becomes a text node, never HTML. */
+export function el(selector, ...contents) {
+  const [tag, ...classes] = selector.split(".");
+  const element = document.createElement(tag);
+  element.classList.add(...classes);
+  for (const content of contents.flat(Infinity).filter(Boolean)) {
+    if (content.constructor !== Object) element.append(content);
+    else for (const [name, value] of Object.entries(content)) element.setAttribute(name, value);
+  }
+  return element;
+}
+
+/** Shows `words` as code. Only for our own texts: a command in a hostile message must not look like advice. */
+export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? el("code", part) : part));
+
+export const notice = (severity, ...contents) => el(`div.notice.${severity}`, contents);
+export const whatToDo = ({ action }) => action && el("p", el("b", "What to do: "), prose(action));
+export const joined = (...parts) => parts.filter(Boolean).join(" · ");
+export const number = (value) => value?.toLocaleString("en") ?? "–";
+
+export function size(bytes) {
+  const power = Math.min(4, Math.floor(Math.log2(bytes || 1) / 10));
+  return `${Number((bytes / 1024 ** power).toFixed(1))} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+const DATE = new Intl.DateTimeFormat("en-GB", {
+  year: "numeric", month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short",
+});
+
+export const date = (unixTime) => (unixTime ? DATE.format(unixTime * 1000) : "an unknown time");
+
+export function age(unixTime) {
+  if (!unixTime) return "–";
+  const minutes = Math.floor((Date.now() / 1000 - unixTime) / 60);
+  if (minutes < -5) return "in the future";
+  if (minutes < 1) return "just now";
+  if (minutes < 120) return `${minutes} min ago`;
+  return minutes < 48 * 60 ? `${Math.floor(minutes / 60)} hours ago` : `${Math.floor(minutes / 1440)} days ago`;
+}

@@ -1,0 +1,153 @@
+"""Serves the page on the loopback address, to the one who has started the command.
+
+| against | defence |
+|---|---|
+| other users of the machine | Each action needs a token. A browser gets it for the code in the printed link. |
+| a link that was seen in `ps` or a history | A code works once. |
+| other servers on localhost | The token is no cookie: browsers send cookies to every port of a host. |
+| other web pages | Host must be a loopback name (DNS rebinding), and Origin this page. No CORS, no frames. |
+| hostile texts | The page inserts only text nodes, and its policy lets the browser refuse everything else. |
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import secrets
+import threading
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from datetime import datetime
+from http.server import BaseHTTPRequestHandler
+from importlib.resources import files
+from socketserver import ThreadingTCPServer
+from typing import Any
+
+from cinderbank.banks.recovery_point import shown_text
+from cinderbank.errors import CinderbankError, InvalidSpec, Retryable
+
+FILES = {
+    "/": ("index.html", "text/html"),
+    "/page.css": ("page.css", "text/css"),
+    "/page.js": ("page.js", "text/javascript"),
+    "/parts.js": ("parts.js", "text/javascript"),
+    "/restore.js": ("restore.js", "text/javascript"),
+    "/icon.svg": ("icon.svg", "image/svg+xml"),
+}
+HEADERS = {
+    "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self';"
+    " connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none';"
+    " require-trusted-types-for 'script'; trusted-types 'none'",
+    "Cross-Origin-Opener-Policy": "same-origin",
+    "Cross-Origin-Resource-Policy": "same-origin",
+    "X-Content-Type-Options": "nosniff",
+    "Cache-Control": "no-store",
+}
+LONGEST_TEXT = 2000
+
+_LOOPBACK = re.compile(r"(127\.0\.0\.1|localhost|\[::1\])(:[0-9]+)?")
+"""With any port: an SSH tunnel may begin at another one."""
+
+
+class Server(ThreadingTCPServer):  # HTTPServer would wait for DNS at its start
+    """Answers POST /api/NAME with the action of that name. `announce` gets a link at once, and a new one whenever a link
+    was used. Raises InvalidSpec if the port cannot be used."""
+
+    allow_reuse_address = daemon_threads = True
+    request_queue_size = 64
+
+    def __init__(
+        self, port: int, actions: Mapping[str, Callable[[object], object]], announce: Callable[[str], None]
+    ) -> None:
+        try:
+            super().__init__(("127.0.0.1", port), _Handler)
+        except (OSError, OverflowError) as error:
+            raise InvalidSpec(f"--port {port} cannot be used ({error}); leave it out to get a free one") from None
+        self.actions = {f"/api/{name}": action for name, action in actions.items()}
+        self.token = secrets.token_urlsafe(32)
+        self._announce = announce
+        self._lock = threading.Lock()
+        self._new_link()
+
+    def _new_link(self) -> None:
+        self._code = secrets.token_urlsafe(18)
+        self._announce(f"http://127.0.0.1:{self.server_address[1]}/#code={self._code}")
+
+    def redeem(self, code: bytes) -> bool:
+        """True if this is the code of the newest link, which then becomes invalid."""
+        with self._lock:
+            is_valid = secrets.compare_digest(code, self._code.encode())
+            if is_valid:
+                self._new_link()
+            return is_valid
+
+
+class _Handler(BaseHTTPRequestHandler):
+    server: Server
+    timeout = 30
+
+    def handle(self) -> None:
+        with suppress(ConnectionError):  # the tab was closed
+            super().handle()
+
+    def log_message(self, format: str, *args: Any) -> None:
+        """Anybody can send requests, and must not be able to write to the terminal."""
+
+    def do_GET(self) -> None:
+        if not self._is_local():
+            self._send(403, "text/plain", b"Open the link that `cinderbank ui` has printed.")
+        elif found := FILES.get(self.path.partition("?")[0]):
+            self._send(200, found[1], (files(__package__) / "page" / found[0]).read_bytes())
+        else:
+            self._send(404, "text/plain", b"There is no such page.")
+
+    def do_POST(self) -> None:
+        status, answer = self._act()
+        self._send(status, "application/json", json.dumps(_shown(answer)).encode())
+
+    def _is_local(self) -> bool:
+        host = self.headers.get("Host", "")
+        return bool(_LOOPBACK.fullmatch(host)) and self.headers.get("Origin") in (None, f"http://{host}")
+
+    def _act(self) -> tuple[int, object]:
+        length = self.headers.get("Content-Length", "0")
+        if not re.fullmatch("[0-9]{1,4}", length):
+            return 413, {"error": "A request must be shorter than 10,000 bytes."}
+        body = self.rfile.read(int(length))
+        if not self._is_local():
+            return 403, {"error": "The request comes from another site."}
+        secret = self.headers.get("Authorization", "").removeprefix("Bearer ").encode()
+        if self.path == "/api/login" and self.server.redeem(secret):
+            return 200, {"token": self.server.token}
+        if not secrets.compare_digest(secret, self.server.token.encode()):
+            return 401, {"error": "Open the newest link that `cinderbank ui` has printed. Each link works once."}
+        try:
+            action, request = self.server.actions[self.path], json.loads(body)
+        except (KeyError, ValueError, RecursionError):
+            return 400, {"error": "The action is unknown, or the request is not JSON."}
+        try:
+            return 200, action(request)
+        except CinderbankError as error:
+            return 503 if isinstance(error, Retryable) else 422, {"error": error.message}
+
+    def _send(self, status: int, media_type: str, body: bytes) -> None:
+        self.send_response(status)
+        content = {"Content-Type": f"{media_type}; charset=utf-8", "Content-Length": str(len(body))}
+        for name, value in (HEADERS | content).items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(body)
+
+
+def _shown(value: object) -> object:
+    """Shortens all texts and replaces invisible characters, with which one name could look like another."""
+    match value:
+        case str() if len(value) > LONGEST_TEXT or not value.isprintable():
+            return shown_text(value.replace("\n", " "), LONGEST_TEXT)
+        case dict():
+            return {name: _shown(each) for name, each in value.items()}
+        case list():
+            return [_shown(each) for each in value]
+        case datetime():
+            return value.timestamp()
+    return value

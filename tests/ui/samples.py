@@ -1,0 +1,111 @@
+"""Objects with a status, for tests without an operator. Times are given in hours before NOW."""
+
+from __future__ import annotations
+
+import uuid
+import zlib
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from cinderbank.facts import VolumeId
+from cinderbank.policy.selection import POLICY_LABEL, RUN_LABEL, VOLUME_LABEL, child_name, run_label
+from tests.stage.namespace import GROUP, Object
+from tests.stage.site import CREDENTIALS
+
+NOW = datetime.now(UTC).replace(microsecond=0)
+MAIN = {"name": "main"}
+HOSTILE = '<img src=x onerror="document.title=1"><script>document.title=1</script>\u202e`rm -rf`' + "W" * 150
+
+
+def ago(hours: float) -> str:
+    return (NOW - timedelta(hours=hours)).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def volume_id(volume: str) -> VolumeId:
+    return VolumeId(str(uuid.uuid5(uuid.NAMESPACE_DNS, volume)))
+
+
+def backup_id(volume: str, hours: float) -> str:
+    return f"01KAPZ5J3V{zlib.crc32(volume.encode()):08X}{int(hours * 60):08X}"
+
+
+def condition(kind: str, reason: str, message: str, *, holds: bool) -> Object:
+    return {"type": kind, "status": str(holds), "reason": reason, "message": message, "lastTransitionTime": ago(0)}
+
+
+def sample(kind: str, name: str, hours: float, spec: Object, status: Object, fault: str = "", text: str = "") -> Object:
+    """Ready, unless `fault` gives a reason."""
+    ready = condition("Ready", fault or "Completed", text or "a message", holds=not fault)
+    return {
+        "apiVersion": GROUP,
+        "kind": kind,
+        "metadata": {"name": name, "uid": name, "namespace": "shop", "creationTimestamp": ago(hours), "generation": 1},
+        "spec": spec,
+        "status": {"observedGeneration": 1, "conditions": [ready], **status},
+    }
+
+
+def backup(
+    volume: str, hours: float, *, policy: str = "nightly", fault: str = "", text: str = "", **status: Any
+) -> Object:
+    run_at, of = NOW - timedelta(hours=hours), volume_id(volume)
+    spec = {"source": {"volumeID": of}, "cloudCredentialsRef": CREDENTIALS, "bankRef": MAIN}
+    if "phase" not in status:
+        status |= {"phase": "Failed" if fault else "Completed", "completionTime": ago(hours - 0.05)}
+    status |= {"backupID": backup_id(volume, hours), "site": "paris", "snapshotTime": ago(hours)}
+    status["source"] = {"volumeID": of, "name": volume, "sizeGiB": 200}
+    found = sample("VolumeBackup", child_name(policy or "once", of, run_at), hours, spec, status, fault, text)
+    if policy:
+        found["metadata"]["labels"] = {POLICY_LABEL: policy, VOLUME_LABEL: of, RUN_LABEL: run_label(run_at)}
+    return found
+
+
+def running(volume: str, percent: int) -> Object:
+    progress = {
+        "percent": percent,
+        "summary": f"{percent} %  212 MiB/s  ETA {(100 - percent) // 6}m",
+        "rateBytesPerSecond": 212 << 20,
+        **{f"bytes{each}": 0 for each in ("Total", "Processed", "Stored", "Reused", "Zero")},
+    }
+    text = "moving the data between image and bank"
+    return backup(volume, 0.1, fault="Transferring", text=text, phase="Transferring", progress=progress)
+
+
+def point(volume: str, hours: float, *, site: str = "paris", fault: str = "") -> Object:
+    spec = {"bankRef": MAIN, "backupID": backup_id(volume, hours), "site": site, "volumeID": volume_id(volume)}
+    status = {"volumeName": volume, "snapshotTime": ago(hours), "sizeGiB": 200}
+    return sample("RecoveryPoint", f"main-{backup_id(volume, hours).lower()}", hours, spec, status, fault)
+
+
+def listed(volumes: dict[str, float | None]) -> list[Object]:
+    return [
+        {"volumeID": volume_id(name), "name": name, **({} if hours is None else {"recoveryPoint": ago(hours)})}
+        for name, hours in volumes.items()
+    ]
+
+
+def policy(volumes: dict[str, float | None], *, suspend: bool = False, fault: str = "", **status: Any) -> Object:
+    """`volumes` has the age of the newest backup of each volume."""
+    template = {"spec": {"cloudCredentialsRef": CREDENTIALS, "bankRef": MAIN}}
+    spec = {"schedule": "@daily", "selector": {"volumeNames": ["*"]}, "template": template, "rpo": "26h"}
+    status = {"volumes": listed(volumes), "volumesSelected": len(volumes), "nextRunTime": ago(-20), **status}
+    return sample("VolumeBackupPolicy", "nightly", 999, {**spec, "suspend": suspend}, status, fault)
+
+
+def bank(**status: Any) -> Object:
+    s3 = {"endpoint": "https://s3.example.org", "bucket": "backups", "credentialsSecretRef": {"name": "bank"}}
+    return sample("BackupBank", "main", 999, {"s3": s3, "site": "paris"}, status)
+
+
+def shop() -> list[Object]:
+    """A namespace with some of everything."""
+    ages = {"search-index": 48.1, "orders-db": 24.1, "uploads": 24.1, "web-root": 0.1}
+    quota = "Cinder refused the snapshot: maximum number of snapshots allowed (10) exceeded"
+    return [
+        bank(counts={"backups": 28, "stored": "1.2 TiB"}),
+        policy({**ages}, unprotected={"count": 1, "volumes": listed({"invoices": None})}),
+        *(backup(volume, hours + 24 * day) for volume, hours in ages.items() for day in range(7)),
+        backup("search-index", 24.1, fault="QuotaExceeded", text=quota),
+        running("orders-db", 64),
+        running("uploads", 23),
+    ]

@@ -1,0 +1,93 @@
+"""Tests what the page says about volumes and problems."""
+
+from __future__ import annotations
+
+import pytest
+
+from cinderbank.ui.lists import Lists, lists_of
+from cinderbank.ui.mirror import item_of
+from tests.stage.namespace import Object
+from tests.ui.samples import MAIN, NOW, ago, backup, bank, condition, listed, point, policy, running, sample, shop
+
+
+def lists(*objects: Object) -> Lists:
+    return lists_of(map(item_of, objects), NOW.timestamp())
+
+
+def synced(hours: float, backups: int) -> Object:
+    return bank(catalog={"observedGeneration": 1, "lastSyncTime": ago(hours), "backups": backups})
+
+
+DB, GOOD = policy({"db": 2}), backup("db", 2)
+STATES = {
+    "recent": ("Protected", DB, GOOD, backup("db", 9, fault="VolumeBusy"), running("db", 5)),
+    "old": ("Too old", DB, backup("db", 27)),
+    "failed since": ("Last backup failed", DB, GOOD, backup("db", 1, fault="VolumeBusy")),
+    "never": ("No backup", policy({"db": None}), running("db", 5)),
+    "not selected": ("No backup", policy({}, unprotected={"count": 1, "volumes": listed({"db": None})})),
+    "damaged": ("No backup", DB, GOOD, point("db", 2, fault="DamageFound")),
+    "newest damaged": ("Last backup failed", DB, GOOD, point("db", 2, fault="DamageFound"), backup("db", 9)),
+    "gone from the bank": ("No backup", DB, GOOD, synced(1, 0)),
+    "newer than the catalogue": ("Protected", DB, GOOD, synced(3, 0)),
+    "left out of the catalogue": ("Protected", DB, GOOD, synced(1, 1)),
+    "by hand": ("No policy", backup("db", 2, policy="")),
+    "no longer selected": ("No policy", policy({"other": 2}), GOOD),
+    "beyond the listed": ("Protected", policy({"other": 3}, volumesSelected=2), GOOD),
+    "would be listed": ("No policy", policy({"other": 1}, volumesSelected=2), GOOD),
+    "suspended": ("Policy not running", policy({"db": 2}, suspend=True), GOOD),
+    "blocked": ("Policy not running", policy({"db": 2}, fault="SecretNotFound"), GOOD),
+    "no operator": ("Policy not running", policy({"db": 2}, nextRunTime=ago(1)), GOOD),
+    "only in the bank": ("No policy", bank(), point("db", 2)),
+    "of another site": ("Other site", bank(), point("db", 2, site="oslo")),
+    "claimed by another site": ("Too old", bank(), DB, backup("db", 27), point("db", 1, site="oslo")),
+}
+
+
+@pytest.mark.parametrize("case", STATES)
+def test_the_state_of_a_volume(case: str) -> None:
+    state, *objects = STATES[case]
+    assert [row["state"] for row in lists(*objects).rows["volumes"] if row["volume"] == "db"] == [state]
+
+
+def check(hours: float, level: str, *, intact: bool) -> Object:
+    found = sample("BankCheck", f"check-{hours}", hours, {"bankRef": MAIN, "level": level}, {"phase": "Completed"})
+    found["status"]["conditions"] += [] if intact else [condition("Intact", "DamageFound", "lost", holds=False)]
+    return found
+
+
+@pytest.mark.parametrize(
+    ("objects", "reasons"),
+    [
+        ([GOOD, backup("db", 1, fault="VolumeBusy")], ["VolumeBusy"]),
+        ([GOOD, backup("db", 3, fault="VolumeBusy")], []),
+        ([GOOD, backup("other", 3, fault="VolumeBusy")], ["VolumeBusy"]),
+        ([GOOD, backup("db", 3, fault="QuotaExceeded", phase="Pending")], ["QuotaExceeded"]),
+        ([check(2, "Full", intact=False), check(1, "Full", intact=True)], []),
+        ([check(2, "Full", intact=False), check(1, "Manifest", intact=True)], ["DamageFound"]),
+        ([{**GOOD, "status": {}}], ["NotSeen"]),
+        ([sample("VolumeRestore", "plan", 1, {"dryRun": True}, {"phase": "Failed"}, "VolumeTypeNotFound")], []),
+    ],
+)
+def test_what_is_a_problem(objects: list[Object], reasons: list[str]) -> None:
+    assert [row["reason"] for row in lists(*objects).rows["problems"]] == reasons
+
+
+def test_one_reason_is_one_problem() -> None:
+    found = lists(*(backup(f"db-{number}", 1, fault="QuotaExceeded") for number in range(30)))
+    [problem] = found.page("problems", "", 0, 50)["rows"]
+    assert (problem["count"], len(problem["objects"])) == (30, 3)
+    assert "raise the quota" in problem["action"]
+
+
+def test_search_and_pages() -> None:
+    found = lists(*shop(), point("uploads", 24.1))
+    page = found.page("backups", "PARIS upload", 999, 5)
+    assert (page["total"], page["start"], len(page["rows"])) == (7, 5, 2)
+    assert found.page("backups", "nothing", 5, 5) == {"total": 0, "start": 0, "rows": []}
+
+
+def test_it_says_what_it_cannot_list() -> None:
+    found = lists(policy({}, unprotected={"count": 70, "volumes": listed({"db": None})}), bank(catalog={"leftOut": 9}))
+    assert found.counts["atRisk"] == 70
+    assert "70 volumes without a policy" in found.notes[0]
+    assert "the 9 oldest backups" in found.notes[1]
