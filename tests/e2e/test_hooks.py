@@ -11,11 +11,11 @@ import pytest
 
 from tests.e2e.conftest import Running
 from tests.e2e.test_policy import children, policy
-from tests.rig.up import up
 from tests.stage.cloud import until
 from tests.stage.databases import Database, allow_hooks, database, sample_hooks
+from tests.stage.devices import nodes
 from tests.stage.namespace import Namespace, Object, Refused, condition
-from tests.stage.site import Stage, backup
+from tests.stage.site import OPERATOR_NAMESPACE, Stage, backup
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.nightly]
 
@@ -30,10 +30,11 @@ PAUSE = {
 
 
 @pytest.fixture(scope="module")
-def volumes(a: Running) -> Iterator[list[str]]:
-    up(only=("node",))
+def volumes(stage: Stage, a: Running) -> Iterator[list[str]]:
+    a.site.namespace(OPERATOR_NAMESPACE).run("scale", "deployment", "--all", "--replicas=0")
     found = [a.site.cloud.make_blank_volume(f"hooks-{number}", 1) for number in range(3)]
-    yield found
+    with nodes(stage):
+        yield found
     assert a.site.cloud.temporaries() == []
     for each in found:
         a.site.cloud.delete_volume(each)
