@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: b418ffd28b82214f
+    cinderbank.io/schema-hash: 87db4fbc832fb295
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -801,6 +801,10 @@ spec:
               project:
                 description: 'The OpenStack project in which the temporary resources are: its id, region
                   and Keystone.'
+                type: string
+                maxLength: 1024
+              nodesProject:
+                description: The project of the cluster's nodes, if a volume is moved there to be attached.
                 type: string
                 maxLength: 1024
               source:

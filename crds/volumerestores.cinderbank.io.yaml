@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: dab969bf1df264e5
+    cinderbank.io/schema-hash: ed5cc2735c9cba95
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -739,6 +739,10 @@ spec:
               project:
                 description: 'The OpenStack project in which the temporary resources are: its id, region
                   and Keystone.'
+                type: string
+                maxLength: 1024
+              nodesProject:
+                description: The project of the cluster's nodes, if a volume is moved there to be attached.
                 type: string
                 maxLength: 1024
               source:

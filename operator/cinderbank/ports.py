@@ -167,8 +167,8 @@ class Devices(Protocol):
     """The claim and the PersistentVolume by which the job of one object gets a volume as a block device."""
 
     @property
-    def is_other_project(self) -> bool:
-        """True if the cluster's nodes are in another project than the object's volumes."""
+    def other_project(self) -> str | None:
+        """The project of the cluster's nodes, if it is not that of the object's volumes."""
 
     def cinder(self) -> Cinder:
         """The volumes of the project of the nodes."""

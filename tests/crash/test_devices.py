@@ -13,6 +13,7 @@ import pytest
 from cinderbank.backup.steps import EncryptedVolumes
 from cinderbank.errors import Forbidden, OutcomeUnknown, OverQuota, Unavailable, Unsupported
 from cinderbank.restore.placement import Wanted
+from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.intents import ENCRYPTION_TAG, UNFINISHED
 from cinderbank.runs.record import Phase, Timeouts, Transport
 from tests.builders import BACKUP_ID
@@ -46,7 +47,7 @@ def finish(simulation: Any) -> Any:
 
     def check() -> None:
         for volume in simulation.cloud.volumes.values():
-            assert volume.content == "data" or (volume.name != "db" and UNFINISHED in volume.metadata)
+            assert volume.content == "data" or volume.name.startswith("cinderbank-")
 
     run(simulation, each=check)
     assert simulation.stored.record.memory.outcome.final
@@ -146,6 +147,26 @@ def test_an_outage_of_nova_does_not_fail_a_requested_device(kind: str) -> None:
 def test_glance_attaches_nothing(kind: str) -> None:
     simulation = site(kind, transport=Transport.GLANCE)
     assert assert_done(kind, simulation).no_device is None and "CreateDevice" not in simulation.steps
+
+
+@pytest.mark.parametrize("cluster", CLUSTERS)
+def test_somebody_removes_the_mark_of_the_unfinished_volume(cluster: str) -> None:
+    simulation = site("restore", cluster)
+    run(simulation, until=lambda it: "StartTransfer" in it.steps)
+    [volume] = simulation.cloud.volumes.values()
+    del volume.metadata[UNFINISHED]
+    assert_done("restore", simulation)
+
+
+@pytest.mark.parametrize("step", ["CreateVolume", "MoveVolume", "StartTransfer", "Detached", "FinishVolume", "Finish"])
+def test_an_emptied_status_loses_no_finished_volume_and_leaves_no_other(step: str) -> None:
+    simulation = site("restore", "other project")
+    run(simulation, until=lambda it: step in it.steps)
+    simulation.stored.change(replace(simulation.stored.record, memory=RestoreMemory()))
+    simulation.transfers.attempts.clear()
+    assert finish(simulation).outcome.reason == "Restored"
+    left = [(each.name, each.project) for each in simulation.cloud.volumes.values()]
+    assert left == [("db", "")] * (2 if step.startswith("Finish") else 1)
 
 
 def test_a_drill_finds_a_difference() -> None:

@@ -26,8 +26,8 @@ class FakeDevices:
     attachments: int = 0
 
     @property
-    def is_other_project(self) -> bool:
-        return bool(self.project)
+    def other_project(self) -> str | None:
+        return self.project or None
 
     def cinder(self) -> FakeCinder:
         return FakeCinder(self.cloud, self.project)

@@ -286,7 +286,7 @@ def sealing(o: BackupObserved) -> Step | None:
 
 def transfer(o: BackupObserved) -> Step | None:
     if o.memory.transport is Transport.DEVICE:
-        step = not_attached(o, is_needed=known(o.memory.source).encrypted)
+        step = not_attached(o, intents.TRANSFER, is_needed=known(o.memory.source).encrypted)
     else:
         step = clean_device(o, o.volumes) or not_readable(o, _upload(o))
     return step or transfer_step(o)

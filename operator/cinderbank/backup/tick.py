@@ -118,7 +118,7 @@ def _with_source(seen: BackupObserved, context: TickContext) -> BackupObserved:
     seen = replace(seen, keeps_secrets=context.bank.keeps_secrets())
     encryption = context.cinder.volume_encryption(source.id)
     if seen.request.encrypted_volumes is EncryptedVolumes.REENCRYPT:
-        seen = with_check(seen, context, source.availability_zone, is_needed=True)
+        seen = with_check(seen, context, source.availability_zone, is_needed=True, is_encrypted=True)
     elif encryption is not None and seen.keeps_secrets:
         # Check that the key can be read before anything is created.
         context.key_manager.read_secret(encryption.key_id)

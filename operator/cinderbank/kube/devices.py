@@ -39,8 +39,9 @@ class KubeDevices:
     """Opens the project of spec.cloudCredentialsRef.nodesCloudName, if that is set."""
 
     @property
-    def is_other_project(self) -> bool:
-        return self._nodes_cloud().project != self.cloud.project
+    def other_project(self) -> str | None:
+        project = self._nodes_cloud().project
+        return None if project == self.cloud.project else project
 
     def cinder(self) -> Cinder:
         return self._nodes_cloud().cinder

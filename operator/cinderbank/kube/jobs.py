@@ -204,8 +204,8 @@ class KubeJobs:
         why = " ".join(str(waiting[each]) for each in ("reason", "message") if waiting.get(each))
         why = why or f"see kubectl -n {self._namespace} describe job {name}"
         if volume_id := job["metadata"].get("annotations", {}).get(VOLUME_ID):
-            why = seen.waiting = self._attach_problem(pod, volume_id) or why
-        if time.monotonic() - seen.since > START_SECONDS:
+            seen.waiting = self._attach_problem(pod, volume_id) or why  # spec.timeouts.attach limits this
+        elif time.monotonic() - seen.since > START_SECONDS:
             seen.ended = JobFailed("PodNotStarted", f"the Pod of Job {name} has not started: {why}", retryable=True)
         return True
 

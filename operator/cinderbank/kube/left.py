@@ -22,6 +22,7 @@ from cinderbank.kube.kinds import namespace_path
 from cinderbank.kube.records import KubeEvents
 from cinderbank.ports import Cinder, Clock, Glance
 from cinderbank.runs import intents
+from cinderbank.runs.device import OFFERED
 from cinderbank.runs.model import GROUP
 from cinderbank.runs.rules import still_there
 
@@ -82,7 +83,13 @@ class LeftInCloud:
             "images": images,
             "since": self._clock.now().isoformat(),
         }
-        about = {"name": f"left-{uid}", "namespace": self._namespace, "labels": {LABEL: "true"}}
+        self._keep(f"left-{uid}", data)
+        if nodes_project := status.get("nodesProject"):  # its volume may have been moved there
+            self._keep(f"left-{uid}-nodes", {**data, "project": nodes_project})
+
+    def _keep(self, name: str, data: Mapping[str, str]) -> None:
+        tag, images = data["tag"], data["images"]
+        about = {"name": name, "namespace": self._namespace, "labels": {LABEL: "true"}}
         message = (
             f"{data['object']} was deleted with its namespace before its clean-up in the cloud was done. Project:"
             f" {data['project']}. Left, perhaps: {data['resources']}; volumes and snapshots with metadata {tag or '(none)'};"
@@ -124,6 +131,7 @@ class LeftInCloud:
         snapshots = cinder.snapshots_tagged(key, value) if key else ()
         images = still_there(image for name in data["images"].split() for image in glance.images_named(name))
         deletes = [partial(glance.delete_image, each.id) for each in images]
+        deletes += [partial(cinder.withdraw_offer, each.id) for each in volumes if each.status == OFFERED]
         deletes += [partial(cinder.delete_volume, each.id) for each in volumes]
         deletes += [partial(cinder.delete_snapshot, each.id) for each in snapshots if not volumes]
         for delete in deletes:

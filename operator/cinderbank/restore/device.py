@@ -3,7 +3,7 @@
     empty volume, marked as unfinished ─► attach ─► write, flush ─► detach ─► (back into its project) ─► name it
 
 Cinder calls the volume `available` from the start. So until all of it is written and it is detached, it has a name of
-its own and the tag UNFINISHED. A volume with that tag is never handed over, whatever the status of the restore says.
+its own and the tag UNFINISHED. A volume with either is never handed over, whatever the status of the restore says.
 A drill attaches its volume a second time and compares it, so that no cache of the first attachment answers.
 """
 
@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from cinderbank.errors import ResourceFailed
 from cinderbank.facts import Device, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, VolumeId
 from cinderbank.restore.drill import StartComparison, believed
 from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, StartTransfer, require_backup
@@ -58,13 +57,28 @@ class FinishVolume(Effect):
 
 def as_unfinished(o: RestoreObserved, wanted: CreateVolume) -> CreateVolume:
     """The empty volume to create. It has only our tags, so that nobody selects it by the metadata of its source."""
-    name = wanted.name if o.request.drill else f"cinderbank-restore-{o.identity.uid}-unfinished"
+    name = wanted.name if o.request.drill else _unfinished_name(o)
     tags = {key: value for key, value in wanted.metadata.items() if key.startswith(intents.TAG_PREFIX)}
     return replace(wanted, name=name, metadata={**tags, UNFINISHED: "true"})
 
 
+def _unfinished_name(o: RestoreObserved) -> str:
+    return f"cinderbank-restore-{o.identity.uid}-unfinished"
+
+
 def unfinished(o: RestoreObserved) -> list[VolumeFacts]:
-    return [each for each in o.volumes if UNFINISHED in each.metadata]
+    """Either mark is enough, because others may change names and metadata."""
+    return [each for each in o.volumes if UNFINISHED in each.metadata or each.name == _unfinished_name(o)]
+
+
+def with_own_volumes(o: RestoreObserved) -> RestoreObserved:
+    """Excludes finished volumes that this run has not written: a copy, or the result from before its status was emptied.
+    They may be in use, so they must be neither overwritten nor deleted."""
+    if o.memory.transport is not Transport.DEVICE or o.request.drill:
+        return o
+    written = intents.find(o.memory, intents.WRITTEN)
+    own = {*(each.id for each in unfinished(o)), None if written is None else written.resource_id}
+    return replace(o, volumes=[each for each in o.volumes if each.id in own])
 
 
 def given_up(o: RestoreObserved) -> Step | None:
@@ -83,7 +97,7 @@ def write_stage(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -
         return detach(o, [volume]) or Detached()
     if o.request.drill:
         return _job(o, volume, intents.COMPARE)
-    if UNFINISHED not in volume.metadata:
+    if volume not in unfinished(o) and volume.id not in o.moved:
         return None
     return detach(o, [volume]) or (MoveVolume(volume) if volume.id in o.moved else FinishVolume(volume.id, wanted))
 
@@ -92,12 +106,6 @@ def _job(o: RestoreObserved, volume: VolumeFacts, step: str) -> Step:
     """Start the Job that writes (TRANSFER) or compares (COMPARE) the volume, wait for it, and take its result."""
     begun, job, compares = intents.find(o.memory, step), o.transfer, step == intents.COMPARE
     if isinstance(job, JobAbsent):
-        if UNFINISHED not in volume.metadata:
-            raise ResourceFailed(
-                f"volume {volume.id} is not written yet, and somebody has removed its metadata {UNFINISHED}."
-                " Create a new VolumeRestore",
-                reason="VolumeFailed",
-            )
         device = device_of(o, volume)
         if not isinstance(device, Device):
             return device
@@ -106,7 +114,7 @@ def _job(o: RestoreObserved, volume: VolumeFacts, step: str) -> Step:
         return CancelTransfer()  # it works on another volume
     if not isinstance(job, TransferSucceeded):
         is_needed = bool(o.memory.required_encryption) or o.memory.content_format in REFUSED_AS_RAW
-        return not_attached(o, is_needed=is_needed) or transfer_step(o) or CancelTransfer()
+        return not_attached(o, step, is_needed=is_needed) or transfer_step(o) or CancelTransfer()
     if job.compared != compares:
         return CancelTransfer()
     if compares:

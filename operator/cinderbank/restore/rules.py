@@ -220,7 +220,7 @@ def _second_volumes(o: RestoreObserved) -> list[VolumeFacts]:
         volume
         for volume in o.volumes
         if volume.id != o.memory.created_volume_id
-        and (intents.UNFINISHED in volume.metadata or (proven and volume.image_metadata.get("image_id") == proven))
+        and (volume in unfinished(o) or (proven and volume.image_metadata.get("image_id") == proven))
     ]
 
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 from cinderbank.errors import Unavailable
 from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
 from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind
+from cinderbank.restore.device import with_own_volumes
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import mark_of, with_secrets
 from cinderbank.restore.placement import Offered, Survey, over_quota
@@ -58,9 +59,9 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
     request, memory, uid = seen.request, seen.memory, seen.identity.uid
     seen = replace(seen, transfer=context.transfers.observe())
     # Nothing exists before its intent; see the tick of a backup.
-    if cleaning or intents.find(memory, intents.VOLUME):
+    if cleaning or intents.find(memory, intents.VOLUME) or memory.transport is Transport.DEVICE:
         seen = replace(seen, volumes=context.cinder.volumes_tagged(intents.RESTORE_TAG, uid))
-        seen = with_device(seen, context, intents.RESTORE_TAG, uid)
+        seen = with_own_volumes(with_device(seen, context, intents.RESTORE_TAG, uid))
     if memory.transport is not Transport.DEVICE:
         seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
     if request.drill:
@@ -92,8 +93,9 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
         return seen
     seen = replace(seen, found=description)
     if description.encryption is None:
-        is_needed = intents.ENCRYPTION_TAG in description.tags or description.content_format in REFUSED_AS_RAW
-        seen = with_check(seen, context, request.wanted.availability_zone, is_needed=is_needed)
+        is_encrypted, zone = intents.ENCRYPTION_TAG in description.tags, request.wanted.availability_zone
+        is_needed = is_encrypted or description.content_format in REFUSED_AS_RAW
+        seen = with_check(seen, context, zone, is_needed=is_needed, is_encrypted=is_encrypted)
     if not (seen.identity.has_finalizer or request.dry_run):
         return seen  # the finalizer comes first
     cinder = context.cinder

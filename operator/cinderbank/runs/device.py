@@ -23,13 +23,14 @@ from cinderbank.runs.steps import Effect, Step, TickContext, Wait, owner_of
 
 ATTACHED = frozenset({"reserved", "attaching", "in-use", "detaching"})
 OFFERED = "awaiting-transfer"
+NOT_MOVED = "an encrypted volume is not moved into the project of the nodes"
 SLOW_DETACH_SECONDS = 120.0
 
 
 # What a tick observes.
 
 
-def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bool) -> L:
+def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bool, is_encrypted: bool = False) -> L:
     """Adds whether a volume of this zone can be attached. `is_needed` is true if Glance cannot do the work: then an
     outage is raised, and does not decide."""
     asked = seen.request.transport
@@ -37,6 +38,8 @@ def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bo
         return seen
     try:
         context.devices.check(zone)
+        if is_encrypted and context.devices.other_project:
+            raise Unsupported(NOT_MOVED, reason="VolumeTransferRefused")
     except CinderbankError as error:
         if isinstance(error, Retryable) and (is_needed or asked is Transport.DEVICE):
             raise
@@ -49,11 +52,12 @@ def with_device(seen: L, context: TickContext, key: str, value: str) -> L:
     devices = context.devices
     if devices is None:
         return seen
-    if seen.memory.transport is Transport.DEVICE and seen.memory.outcome is None:
-        seen = replace(seen, must_move=devices.is_other_project)
-    if intents.find(seen.memory, intents.DEVICE):
-        seen = replace(seen, device=devices.observe())
-    if not intents.find(seen.memory, intents.MOVE):
+    memory = seen.memory
+    if memory.transport is Transport.DEVICE:
+        memory = replace(memory, nodes_project=memory.nodes_project or devices.other_project)
+    if memory.transport is Transport.DEVICE or intents.find(memory, intents.DEVICE):
+        seen = replace(seen, memory=memory, device=devices.observe())
+    if memory.nodes_project is None:
         return seen
     moved = {each.id: each for each in devices.cinder().volumes_tagged(key, value)}
     # A volume that came back between the two lists is in neither of them.
@@ -176,35 +180,28 @@ def device_of(o: Observed, volume: VolumeFacts) -> Device | Step:
         return Wait(poll_seconds(age), "Attaching", f"PersistentVolumeClaim {found.name} is not bound yet")
     if step := detach(o, [volume]):
         return step
-    if not o.must_move or volume.id in o.moved:
+    if o.memory.nodes_project is None or volume.id in o.moved:
         return CreateDevice(volume)
     if volume.encrypted:
-        return GiveUpDevice("VolumeTransferRefused", "an encrypted volume is not moved into the project of the nodes")
+        return GiveUpDevice("VolumeTransferRefused", NOT_MOVED)
     return MoveVolume(volume)
 
 
-def not_attached(o: Observed, *, is_needed: bool) -> Step | None:
-    """What follows if the Job did not get a usable device. If nothing else can do the work, a Job that has not started
+def not_attached(o: Observed, step: str, *, is_needed: bool) -> Step | None:
+    """What follows if the Job of `step` did not get a usable device. If nothing else can do the work, a Job that has not started
     is tried again, up to `retry_limit` times."""
-    limit, age = o.request.timeouts.attach, min(age_seconds(o, each) for each in _begun_jobs(o))
-    match o.transfer:
-        case JobFailed(reason="DeviceUnusable", message=message):
-            return GiveUpDevice("DeviceUnusable", message)
-        case JobFailed(reason="PodNotStarted", message=message):
-            pass
-        case JobRunning(waiting=waiting) if waiting:
-            if age <= limit.total_seconds():
-                return Wait(max(poll_seconds(age), 1.0), "Attaching", f"the Job has not started yet: {waiting}")
-            message = f"the Job has not started within spec.timeouts.attach ({limit}): {waiting}"
-        case _:
-            return None
+    job, limit = o.transfer, o.request.timeouts.attach
+    if isinstance(job, JobFailed) and job.reason == "DeviceUnusable":
+        return GiveUpDevice(job.reason, job.message)
+    if not isinstance(job, JobRunning) or not job.waiting:
+        return None
+    age = age_seconds(o, step)
+    if age <= limit.total_seconds():
+        return Wait(max(poll_seconds(age), 1.0), "Attaching", f"the Job has not started yet: {job.waiting}")
+    message = f"the Job has not started within spec.timeouts.attach ({limit}): {job.waiting}"
     if is_needed or o.request.transport is Transport.DEVICE:
         return counted(o, Retryable(message, reason="AttachFailed"))
     return GiveUpDevice("AttachFailed", message)
-
-
-def _begun_jobs(o: Observed) -> list[str]:
-    return [each for each in (intents.TRANSFER, intents.COMPARE) if intents.find(o.memory, each)] or [intents.DEVICE]
 
 
 def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
@@ -231,6 +228,6 @@ def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
 
 def clean_device(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
     """Detach the volumes, and delete those in the project of the nodes. None if nothing of a device is left."""
-    if not (intents.find(o.memory, intents.DEVICE) or intents.find(o.memory, intents.MOVE)):
+    if not (o.device or o.memory.nodes_project or intents.find(o.memory, intents.DEVICE)):
         return None
     return detach(o, volumes) or delete_volumes(o, [each for each in volumes if each.id in o.moved])

@@ -175,6 +175,8 @@ class Memory:
 
     project: str | None = None
     """The OpenStack project in which the run creates its resources."""
+    nodes_project: str | None = None
+    """Set if a volume has to be moved into this project before it can be attached."""
     backup_id: BackupId | None = None
     site: str | None = None
     """The site that wrote the backup. For a backup this is our own site."""
@@ -246,8 +248,6 @@ class Observed(Record):
     can_attach: bool = False
     """True if the volume can be used as a device. Observed only until a transport is chosen."""
     device: DeviceFacts | None = None
-    must_move: bool = False
-    """True if a volume has to be moved into the project of the nodes before it can be attached."""
     moved: frozenset[VolumeId] = frozenset()
     """Those of `volumes` that are in the project of the nodes."""
 

@@ -250,6 +250,8 @@ class RunStatus(ApiModel):
     """Site that wrote the backup (spec.site of its BackupBank)."""
     project: Word | None = None
     """The OpenStack project in which the temporary resources are: its id, region and Keystone."""
+    nodes_project: Word | None = None
+    """The project of the cluster's nodes, if a volume is moved there to be attached."""
     source: SourceVolume | None = None
     """The backed-up volume, as it was at that time."""
     claim: ClaimStatus | None = Field(alias="persistentVolumeClaim", default=None)
