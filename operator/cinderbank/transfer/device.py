@@ -17,7 +17,7 @@ import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 
 import numpy as np
@@ -59,7 +59,10 @@ class BlockDevice:
     def buffer(self) -> memoryview:
         """Return this thread's buffer of one chunk. A mapping is aligned as O_DIRECT needs it."""
         if not hasattr(self._local, "buffer"):
-            self._local.buffer = memoryview(mmap.mmap(-1, self._chunk_bytes, mmap.MAP_PRIVATE))
+            mapping = mmap.mmap(-1, self._chunk_bytes, mmap.MAP_PRIVATE)
+            with suppress(OSError):  # a request has a limited number of pages, so large ones make fewer requests
+                mapping.madvise(mmap.MADV_HUGEPAGE)
+            self._local.buffer = memoryview(mapping)
         buffer: memoryview = self._local.buffer
         return buffer
 

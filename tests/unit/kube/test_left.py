@@ -16,6 +16,7 @@ from cinderbank.kube.left import PATIENCE, LeftInCloud
 from cinderbank.kube.records import KubeEvents, StatusWriter
 from cinderbank.kube.runs import BackupReconciler
 from cinderbank.metrics import Metrics
+from cinderbank.runs.intents import BACKUP_TAG
 from tests.fakes.bank import FakeBank
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.clock import FakeClock, FakeIdentities
@@ -200,3 +201,15 @@ def test_what_was_cleaned_up_has_left_nothing_but_unanswered_requests(step: str,
     house = House()
     noted_restore(house, "Failed", final=True, step=step)
     assert house.kube.names(NOTES) == notes
+
+
+def test_a_volume_that_was_offered_or_moved_to_the_nodes_is_deleted_too() -> None:
+    house = House()
+    projects = {name: (FakeCinder(house.cloud, name), house.clients.glance) for name in ("own", "nodes")}
+    for name in projects:
+        house.cloud.add_volume(name, project=name, status="awaiting-transfer", metadata={BACKUP_TAG: "id"})
+    left = LeftInCloud(house.kube, "system", house, house.clock, lambda: projects, house.counts.append)  # type: ignore[arg-type]
+    status = {"backupID": "id", "project": "own", "nodesProject": "nodes", "intents": [{"step": "volume"}]}
+    left.keep({**house.kube.objects[PATH], "status": status})
+    house.clock.advance(left.clean())
+    assert house.temporaries() == []
