@@ -3103,7 +3103,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 87db4fbc832fb295
+    cinderbank.io/schema-hash: 34430985adc1fd0e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4241,7 +4241,7 @@ spec:
                       type: boolean
                 maxItems: 32
               manifestDigest:
-                description: Digest of the backup's manifest in the bank, sha256:<hex>. It is set once
+                description: Digest of the backup's manifest in the bank, `sha256:<hex>`. It is set once
                   the backup is committed.
                 type: string
                 maxLength: 128

@@ -82,11 +82,17 @@ class Shell:
         [restored] = self.restored()
         assert self.b.volume_sha256(restored) == self.a.volume_sha256(self.volume_id)
 
+    def temporaries(self) -> list[str]:
+        """Those of the runs that have written to this bank. Operators of earlier tests work in the same projects."""
+        runs = [key.rpartition("/")[2] for key in self.gate.done("PUT", "/intents/")]
+        found = [*self.a.cloud.temporaries(), *self.b.cloud.temporaries()]
+        return [each for each in found if any(run in each for run in runs)]
+
     def left(self) -> list[object]:
         """Everything temporary: in both clouds, in the bank, and on this machine."""
         intents = [key for key in self.bucket.keys(self.name) if "/intents/" in key]
         files = [*self.folder.rglob("run.json"), *self.folder.rglob("job.json")]
-        return [*self.a.cloud.temporaries(), *self.b.cloud.temporaries(), *intents, *files]
+        return [*self.temporaries(), *intents, *files]
 
 
 def ended(process: subprocess.Popen[str], code: int) -> tuple[str, str]:
@@ -110,7 +116,7 @@ def sh(tmp_path: Path, stage: Stage, gate: Gate) -> Iterator[Shell]:
 def test_the_same_command_continues_after_kill_9_and_is_refused_before(sh: Shell) -> None:
     with sh.held(sh.backup, Hold("PUT", "/chunks/", passing=4)):
         assert "AlreadyRunning" in sh.run(sh.backup, 75)[1]
-    assert len(sh.a.cloud.temporaries()) > 0
+    assert sh.temporaries() != []
     assert sh.status(sh.backup)["transferAttempt"] == 2
     sh.run(sh.restore)
     sh.assert_restored_once()

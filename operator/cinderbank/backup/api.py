@@ -100,7 +100,7 @@ class VolumeBackupStatus(RunStatus):
     memory = BackupMemory
 
     manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
-    """Digest of the backup's manifest in the bank, sha256:<hex>. It is set once the backup is committed."""
+    """Digest of the backup's manifest in the bank, `sha256:<hex>`. It is set once the backup is committed."""
     base_id: BackupULID | None = Field(alias="baseBackupID", default=None)
     """Id of the earlier backup of this volume whose unchanged data is shared; progress.bytesReused says how much. That
     backup can be deleted at any time without affecting this one."""
