@@ -150,7 +150,7 @@ def test_the_store_has_lost_a_chunk(user: Reader, volume: str, stage: Stage) -> 
     chunk = next(key for key in bucket.keys(prefix) if "/chunks/" in key)
     bucket.client.remove_object(bucket.name, f"{prefix}/{chunk}")
     user.namespace.apply(restore("db", backup_id=backup_id, target={"name": "back"}))
-    user.reads("restore/db", "BackupDamaged", "1 of 2 checked chunks are missing", "the lost parts then become zeros")
+    user.reads("restore/db", "BackupDamaged", "1 of 256 checked chunks are missing", "the lost parts then become zeros")
     user.follows("retry", "--set", user.finds("Or set `(.+?)`"), "--wait")
     assert "Check the file systems before you use them" in user.stderr
     user.take_restored()
