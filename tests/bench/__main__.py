@@ -58,14 +58,13 @@ def _run(options: Options, progress: Progress) -> list[str]:
         for name in options.parts:
             progress.say(f"part {name} begins")
             began = progress.seconds
-            bench = Bench(name, options, progress)
+            bench = Bench(name, options, progress, lambda result: _report(options, progress, {result.part: result}))
             try:
                 RUN[name](bench, stage)
             except Exception:
                 traceback.print_exc()
                 failed.append(name)
-            if bench.has_results:
-                _report(options, progress, {name: bench.result()})
+            bench.save()
             progress.say(f"part {name} took {progress.seconds - began:.0f} s")
     return failed
 

@@ -14,6 +14,7 @@ from tests.bench.calibration import calibrate
 from tests.bench.cost import Watch, machine_cpu_seconds
 from tests.bench.machine import describe
 from tests.bench.measurement import Measurement, PartResult
+from tests.bench.names import PROCESS_BEGAN, PROCESS_ENDED
 from tests.bench.options import Options
 from tests.rig.paths import CLONE
 from tests.rig.progress import Progress
@@ -34,7 +35,10 @@ class Done:
 class Bench:
     """Collects the measurements of a part."""
 
-    def __init__(self, part: str, options: Options, progress: Progress) -> None:
+    def __init__(
+        self, part: str, options: Options, progress: Progress, save: Callable[[PartResult], None] = lambda _: None
+    ) -> None:
+        self._save = save
         self.part = part
         self.options = options
         self.say = progress.say
@@ -63,13 +67,16 @@ class Bench:
             return False
         self._loads.append(os.getloadavg()[0])
         watched_cpu = watched.cpu_seconds if done.cpu_seconds is None else done.cpu_seconds
+        stages = dict(done.stages)
+        if stages and watched.seen_at:
+            stages |= {PROCESS_BEGAN: watched.seen_at[0] - began, PROCESS_ENDED: watched.seen_at[-1] - began}
         row = replace(
             about,
             seconds=round(seconds, 3),
             mover_cpu_seconds=round(watched_cpu, 2),
             machine_cpu_seconds=round(machine_cpu_seconds() - machine, 2),
             peak_mib=round(watched.peak_mib, 1),
-            stages={name: round(at, 2) for name, at in done.stages.items()},
+            stages={name: round(at, 2) for name, at in sorted(stages.items(), key=lambda each: each[1])},
             api_writes=done.api_writes,
             counts=done.counts,
         )
@@ -90,9 +97,10 @@ class Bench:
         except Exception as error:
             self.say(f"could not clean up: {type(error).__name__}: {error}"[:ERROR_CHARS])
 
-    @property
-    def has_results(self) -> bool:
-        return bool(self._rows)
+    def save(self) -> None:
+        """Write the results so far, if there are any. Call it when nothing else is under way."""
+        if self._rows:
+            self._save(self.result())
 
     def note(self, row: Measurement) -> None:
         """What was measured in another way."""

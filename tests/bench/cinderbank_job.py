@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 import os
-import selectors
-import subprocess
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from typing import Any
 
+from cinderbank.kube.jobs import JOB_FOLDER
 from tests.bench.bench import Done
 from tests.bench.cinder_backup_job import delete_volumes
 from tests.bench.cost import Watch
-from tests.bench.names import OWN
 from tests.stage.bucket import Bucket
-from tests.stage.cloud import until
-from tests.stage.namespace import TERMINAL, Namespace, condition
+from tests.stage.namespace import TERMINAL, Object, condition, phase_of
 from tests.stage.operator_process import OperatorProcess
 from tests.stage.site import Site, backup, restore
 
@@ -24,26 +21,29 @@ LIMIT_SECONDS = 1800
 
 
 class JobFailed(Exception):
-    """The custom resource came to another end than `Completed`; says its status."""
+    """The custom resource did not complete, or used another transport."""
 
 
 class CinderbankJob:
-    """Backups and restores of one volume in a namespace and on a bank prefix of their own."""
+    """Backups and restores of one volume in the operator's namespace, on a bank prefix of their own."""
 
     def __init__(
         self,
         site: Site,
         operator: OperatorProcess,
-        tool: str = OWN,
+        tool: str,
+        transport: str,
         around: Callable[[], AbstractContextManager[object]] = nullcontext,
     ) -> None:
-        """`around`: what holds from `begin` to `end`."""
+        """The transport Auto must choose Device. `around`: what holds from `begin` to `end`."""
         self.tool = tool
+        self._transport = transport
         self._around = around
         self._held = ExitStack()
         self._site = site
         self._operator = operator
-        self._namespace: Namespace | None = None
+        self._here = site.namespace(operator.settings["CINDERBANK_NAMESPACES"])
+        self._prefix = ""
         self._volume_id = ""
         self._backup_id = ""
         self._restored: list[str] = []
@@ -66,34 +66,27 @@ class CinderbankJob:
             self._held = held.pop_all()
 
     def _make_bank(self, volume_id: str) -> None:
-        name = f"bench-{os.urandom(4).hex()}"
+        self._prefix = f"bench-{os.urandom(4).hex()}"
         self._volume_id = volume_id
-        self._namespace = self._site.namespace(name)
-        self._site.furnish(self._namespace, prefix=name)
+        self._site.furnish(self._here, prefix=self._prefix, maintenance={"suspend": True})
 
         def is_ready(found: dict[str, Any]) -> bool:
             return condition(found, "Ready").get("status") == "True"
 
-        self._namespace.wait("bank", "main", is_ready, seconds=120)
+        self._here.wait("bank", "main", is_ready, seconds=120)
 
     def full(self) -> Done:
-        done = self._backup("full", {"incremental": "Full"})
-        found = self._here.get("vbk", "full")
-        assert found is not None
-        self._backup_id = found["status"]["backupID"]
+        done, status = self._run(backup("full", source={"volumeID": self._volume_id}, incremental="Full"))
+        self._backup_id = status["backupID"]
         return done
 
     def incremental(self) -> Done:
-        return self._backup("incremental", {})
+        return self._run(backup("incremental", source={"volumeID": self._volume_id}))[0]
 
     def restore(self) -> Done:
         """Of the full backup, into a new volume at the same site."""
-        began = time.monotonic()
-        self._here.apply(restore("back", backup_id=self._backup_id, target={"name": "bench-back"}))
-        done = follow(self._here, "vrs", "back", began)
-        found = self._here.get("vrs", "back")
-        assert found is not None
-        self._restored.append(found["status"]["volumeID"])
+        done, status = self._run(restore("back", backup_id=self._backup_id, target={"name": "bench-back"}))
+        self._restored.append(status["volumeID"])
         return done
 
     @property
@@ -104,70 +97,44 @@ class CinderbankJob:
         """Remove what was made: objects, restored volumes, the bank's prefix."""
         with self._held:
             delete_volumes(self._site.cloud, self._restored)
-            here = self._here
             for kind in ("vrs", "vbk", "bank"):
-                here.run("delete", kind, "--all", "--wait=true", "--timeout=50s")
+                self._here.run("delete", kind, "--all", "--wait=true", "--timeout=50s")
             bucket = Bucket(self._site.stage.environment)
-            remove_all(bucket, f"{here.name}/")
-            self._namespace = None
-            until(lambda: not self._site.cloud.temporaries(), 240, "our temporaries gone")
+            remove_all(bucket, f"{self._prefix}/")
 
     def watch(self) -> Watch:
-        """The transfer processes, which are children of the operator's."""
+        """The transfer processes: children of the operator, or in a Pod."""
         process = self._operator.process
         assert process is not None
-        return Watch(lambda look: look.parent == process.pid and is_transfer(look.pid))
+        if self._operator.settings.get("CINDERBANK_JOB_RUNNER") == "kubernetes":
+            return Watch(lambda look: _has_argument(look.pid, f"{JOB_FOLDER}/job.json"))
+        return Watch(lambda look: look.parent == process.pid and _has_argument(look.pid, "/transfer-"))
 
-    @property
-    def _here(self) -> Namespace:
-        assert self._namespace is not None, "begin() comes first"
-        return self._namespace
+    def _run(self, body: Object) -> tuple[Done, Object]:
+        """Also returns the final status."""
+        kind, name, began = body["kind"], body["metadata"]["name"], time.monotonic()
+        body["spec"]["transport"] = self._transport
+        self._here.apply(body)
+        stages: dict[str, float] = {}
 
-    def _backup(self, name: str, spec: Mapping[str, Any]) -> Done:
-        began = time.monotonic()
-        self._here.apply(backup(name, source={"volumeID": self._volume_id}, **spec))
-        return follow(self._here, "vbk", name, began)
+        def has_ended(found: Object) -> bool:
+            stages.setdefault(phase_of(found) or "Pending", time.monotonic() - began)
+            return phase_of(found) in TERMINAL
+
+        status = self._here.wait(kind, name, has_ended, seconds=LIMIT_SECONDS)["status"]
+        if status["phase"] != "Completed":
+            raise JobFailed(f"{kind} {name} is {status['phase']}: {status.get('outcome')}")
+        if self._transport == "Auto" and status["transport"] != "Device":
+            raise JobFailed(f"{kind} {name} used no device: {status.get('noDevice')}")
+        return Done(stages), status
 
 
-def is_transfer(pid: int) -> bool:
+def _has_argument(pid: int, text: str) -> bool:
     with suppress(OSError), open(f"/proc/{pid}/cmdline", "rb") as file:
-        return b"/transfer-" in file.read()
+        return text.encode() in file.read()
     return False
 
 
 def remove_all(bucket: Bucket, prefix: str) -> None:
     for item in bucket.client.list_objects(bucket.name, prefix=prefix, recursive=True):
         bucket.client.remove_object(bucket.name, item.object_name or "")
-
-
-def follow(namespace: Namespace, kind: str, name: str, began: float) -> Done:
-    """Watches the phases until `Completed`; JobFailed at any other end, or after LIMIT_SECONDS.
-
-    One `kubectl get --watch`: a poll every half second would cost a tenth of the machine.
-    """
-    command = [
-        str(namespace.kubectl), "--kubeconfig", str(namespace.kubeconfig), "-n", namespace.name,
-        "get", kind, name, "--watch", "-o", 'jsonpath={.status.phase}{"\\n"}',
-    ]  # fmt: skip
-    stages: dict[str, float] = {}
-    deadline = began + LIMIT_SECONDS
-    with (
-        subprocess.Popen(command, stdout=subprocess.PIPE, text=True, bufsize=1) as watching,
-        selectors.DefaultSelector() as selector,
-    ):
-        assert watching.stdout is not None
-        try:
-            selector.register(watching.stdout, selectors.EVENT_READ)
-            while selector.select(max(0.0, deadline - time.monotonic())):
-                line = watching.stdout.readline()
-                phase = line.strip()
-                if phase:
-                    stages.setdefault(phase, time.monotonic() - began)
-                if phase in TERMINAL or not line:
-                    break
-        finally:
-            watching.kill()
-    if "Completed" not in stages:
-        status = (namespace.get(kind, name) or {}).get("status")
-        raise JobFailed(f"{kind} {name}: phases {list(stages)}; {status}")
-    return Done(stages)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import re
 import threading
+import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple
@@ -55,6 +56,9 @@ class Watch(threading.Thread):
         self._last: dict[tuple[int, int], float] = {}
         self._peak_kib = 0
         self._began_ticks = uptime_ticks()
+        self._others: set[str] = set()
+        self.seen_at: list[float] = []
+        """time.monotonic() of each look that found a process."""
 
     def __enter__(self) -> Watch:
         self.look()
@@ -84,17 +88,21 @@ class Watch(threading.Thread):
         """Look now, beside the looks at intervals."""
         peaks_kib = 0
         for entry in self._among():
-            if entry.isdigit():
+            if entry.isdigit() and entry not in self._others:
                 try:
                     peaks_kib += self._look_at(Path("/proc", entry))
                 except (OSError, ValueError, LookupError):
                     continue  # it ended while it was looked at
         self._peak_kib = max(self._peak_kib, peaks_kib)
+        if peaks_kib:
+            self.seen_at.append(time.monotonic())
 
     def _look_at(self, process: Path) -> int:
         """The peak of a process that is chosen, in KiB; 0 of any other."""
         found = Look.parse((process / "stat").read_text())
         if not self._chosen(found):
+            if found.start_ticks < self._began_ticks - TICKS_PER_SECOND:  # a younger one may still exec
+                self._others.add(process.name)
             return 0
         key = (found.pid, found.start_ticks)
         if key not in self._first:

@@ -25,14 +25,19 @@ class Ratio:
     own: str = names.OWN
 
 
-_PLACES = (("", names.OWN, names.BY_HAND), ("_on_ceph", names.OWN_ON_CEPH, names.BY_HAND_ON_CEPH))
-"""Where Glance keeps its images: in files, or on the Ceph of the volumes."""
+_TRANSPORTS = (
+    ("", names.OWN, names.BY_HAND, names.VOLUMES),
+    ("_device", names.OWN, names.BY_HAND, names.VOLUMES),
+    ("_glance", names.OWN_GLANCE, names.BY_HAND, names.ON_CEPH | names.ON_NFS),
+    ("_on_ceph", names.OWN_ON_CEPH, names.BY_HAND_ON_CEPH, names.ON_CEPH),
+)
+"""A name without a transport is that of Auto. Auto chooses Device, so one measurement serves both."""
 
 RATIOS: dict[str, Ratio] = {
     **{
-        f"{case}_{short}{place}_vs_cinder_backup{suffix}": Ratio("peers", action, case, peer, own)
-        for place, own, _ in _PLACES
-        for case in names.USED_PERCENT
+        f"{case}_{short}{transport}_vs_cinder_backup{suffix}": Ratio("peers", action, case, peer, own)
+        for transport, own, _, cases in _TRANSPORTS
+        for case in cases
         for short, action in (
             ("backup", names.FULL),
             ("restore", names.RESTORE),
@@ -41,9 +46,9 @@ RATIOS: dict[str, Ratio] = {
         for peer, suffix in ((names.ZLIB, ""), (names.ZSTD, "_zstd"))
     },
     **{
-        f"{case}_restore{place}_vs_glance_by_hand": Ratio("peers", names.RESTORE, case, by_hand, own)
-        for place, own, by_hand in _PLACES
-        for case in names.USED_PERCENT
+        f"{case}_restore{transport}_vs_glance_by_hand": Ratio("peers", names.RESTORE, case, by_hand, own)
+        for transport, own, by_hand, _ in _TRANSPORTS
+        for case in names.ON_CEPH
     },
     # The one of the volume that most volumes are like.
     "incremental_unchanged_vs_cinder_backup": Ratio("peers", names.INCREMENTAL, "sparse", names.ZLIB),
@@ -74,12 +79,22 @@ HEADLINES = (
     "full_restore_vs_glance_by_hand",
     "full_restore_on_ceph_vs_cinder_backup",
     "incremental_unchanged_vs_cinder_backup",
+    "large_backup_vs_cinder_backup",
+    "large_restore_vs_cinder_backup",
     "data_path_vs_curl",
     "data_path_vs_restic",
     "data_path_vs_borg",
     PEAK_RSS,
 )
 """What the report begins with; the other figures are in the JSON."""
+
+TARGETS: dict[int, dict[str, tuple[float, float]]] = {
+    5: {names.FULL: (2, 2), names.INCREMENTAL: (1, 1), names.RESTORE: (2, 2)},
+    50: {names.INCREMENTAL: (1, 1)},
+    100: {names.FULL: (1.5, 1), names.INCREMENTAL: (1, 1), names.RESTORE: (1, 1)},
+}
+"""Percent of the volume that is used -> action -> the least ratios of Device against zlib and zstd."""
+TARGET_PEAK_MIB = 200
 
 NOT_RUN = "part {} has not been run"
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -10,6 +11,7 @@ from contextlib import contextmanager
 from tests.bench.options import Options
 from tests.rig.paths import CLONE
 from tests.rig.rig import Rig, RigIsDown
+from tests.stage import devices
 from tests.stage.operator_process import OperatorProcess
 from tests.stage.site import Site, Stage
 
@@ -23,7 +25,7 @@ GROUPS = {
     "backups": (),
     "jobs": ("kubernetes",),
 }
-# Nothing is measured there, and two cores are few.
+# Only `peers` measures there, and two cores are few.
 IDLE = ("site-b.", "cluster-b.")
 
 
@@ -40,7 +42,7 @@ def ground(options: Options) -> Iterator[Stage | None]:
         words = [word for group in groups for word in ("--only", group)]
         _rig("up", *words)
         rig = Rig.open()
-        if not was_up:
+        if not was_up and "peers" not in options.parts:
             _stop_idle(rig)
         yield Stage(rig)
     finally:
@@ -49,9 +51,14 @@ def ground(options: Options) -> Iterator[Stage | None]:
 
 
 @contextmanager
-def running_operator(site: Site) -> Iterator[OperatorProcess]:
-    site.install()
-    operator = site.operator()
+def running_operator(site: Site, on_node: bool = False) -> Iterator[OperatorProcess]:
+    """It serves one new namespace. `on_node`: its transfers are Jobs, and may use devices."""
+    settings = {"CINDERBANK_NAMESPACES": f"bench-{os.urandom(4).hex()}"}
+    if on_node:
+        settings |= devices.enable(site)
+    else:
+        site.install()
+    operator = site.operator(settings)
     try:
         operator.start()
         yield operator

@@ -36,7 +36,7 @@ def run(bench: Bench, stage: Stage) -> None:
             bench.say(f"making a volume, {case}")
             used_gib = size_gib * percent / 100
             about = Measurement("", OWN, case, size_gib=size_gib, used_gib=used_gib)
-            job = CinderbankJob(site, operator)
+            job = CinderbankJob(site, operator, OWN, "Glance")
             volume_id = site.cloud.make_volume("bench-growth", content(size_gib, percent))
             try:
                 job.begin(volume_id)

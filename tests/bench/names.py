@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 FULL, INCREMENTAL, RESTORE = "backup", "incremental, nothing changed", "restore"
 STORE, READ_BACK = "image into the bank", "bank to /dev/null"
 PEAK = "peak memory of a backup"
@@ -23,6 +25,8 @@ AS_PROCESSES, AS_JOBS = "as processes", "as Kubernetes Jobs"
 """Part `jobs`."""
 
 OWN = "cinderbank"
+OWN_GLANCE = "cinderbank, Glance"
+"""Part `peers`, where OWN is `transport: Auto` and must choose Device."""
 OWN_ENCRYPTED = "cinderbank, encrypted"
 ZLIB, ZSTD = "cinder-backup zlib", "cinder-backup zstd"
 BY_HAND = "Glance by hand"
@@ -31,8 +35,22 @@ OWN_ON_CEPH, BY_HAND_ON_CEPH = "cinderbank, Glance in Ceph", "Glance by hand, in
 """The same at a site whose Glance keeps its images on the Ceph of the volumes, of clone format 2."""
 CURL, RCLONE, RESTIC, BORG = "curl | curl", "rclone rcat", "restic", "borg, local folder"
 
-USED_PERCENT = {"sparse": 5, "half": 50, "full": 100}
-"""The volumes of part `peers`."""
+PROCESS_BEGAN, PROCESS_ENDED = "process began", "process ended"
+"""Stages beside the phases: when the transfer's process was first and last seen."""
+
+
+class Volume(NamedTuple):
+    site: str
+    size_gib: int
+    used_percent: int
+
+
+ON_CEPH = {"sparse": Volume("a", 4, 5), "half": Volume("a", 2, 50), "full": Volume("a", 2, 100)}
+ON_NFS = {"nfs_sparse": Volume("b", 2, 5), "nfs_half": Volume("b", 1, 50), "nfs_full": Volume("b", 1, 100)}
+LARGE = "large"
+"""Shows the speed beside the fixed cost. It does not go through Glance, which takes too long."""
+VOLUMES = {**ON_CEPH, LARGE: Volume("a", 8, 100), **ON_NFS}
+"""The cases of part `peers`."""
 RANDOM, HALF_COMPRESSIBLE = "random", "half compressible"
 """The images of part `path`."""
 BY_SIZE, BY_USE = "by size", "by use"

@@ -1,10 +1,11 @@
 """Part `peers`: compares complete backups and restores with cinder-backup, in alternating turns.
 
-Ours comes twice: where Glance keeps its images in files, and where it has them on the Ceph of the volumes.
+The results are saved after each turn, and the most important turns come first, so a run may be interrupted.
 """
 
 from __future__ import annotations
 
+import os
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,24 +13,24 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from tests.bench import names
 from tests.bench.bench import Bench
 from tests.bench.by_hand_job import ByHandJob
-from tests.bench.cinder_backup_job import CinderBackupJob
+from tests.bench.cinder_backup_job import CinderBackupJob, delete_volumes
 from tests.bench.cinderbank_job import CinderbankJob
-from tests.bench.ground import SITE, running_operator
+from tests.bench.ground import running_operator
 from tests.bench.measurement import Measurement
-from tests.bench.names import BY_HAND_ON_CEPH, FULL, INCREMENTAL, OWN_ON_CEPH, RESTORE, USED_PERCENT
+from tests.bench.names import BY_HAND_ON_CEPH, FULL, INCREMENTAL, OWN_ON_CEPH, RESTORE
 from tests.rig.openstack.cinder_backup import COMPRESSIONS
 from tests.rig.openstack.images_on_ceph import empty_trash, images_on_ceph, parent_of
+from tests.stage import devices
 from tests.stage.cloud import MIB, Content
 from tests.stage.site import Site, Stage
 
-Job = CinderbankJob | CinderBackupJob
+Job = CinderbankJob | CinderBackupJob | ByHandJob
 
 SEED = 7
-SIZES_GIB = {"sparse": 4, "half": 2, "full": 2}
-COMPARED = ("sparse", "full")
-"""What the first round restores of these is compared with the source: the one travels as qcow2, the other raw."""
+QUICK = ("sparse", "nfs_sparse")
 
 
 def content(size_gib: int, used_percent: int, seed: int = SEED) -> Content:
@@ -38,42 +39,58 @@ def content(size_gib: int, used_percent: int, seed: int = SEED) -> Content:
 
 
 def run(bench: Bench, stage: Stage) -> None:
-    site = stage.site(SITE)
-    quick = bench.options.quick
-    on_ceph = partial(_on_ceph, bench, site)
-    volumes: dict[str, str] = {}
-    sizes_gib = {"sparse": 1, "full": 1} if quick else SIZES_GIB
+    if [site.backend for site in stage.rig.sites] != ["rbd", "nfs"]:
+        raise ValueError("the report says Ceph for site a and NFS for site b, but this rig has other back ends")
+    with devices.nodes(stage):
+        for letter, cases in (("a", [*names.ON_CEPH, names.LARGE]), ("b", [*names.ON_NFS])):
+            site = stage.site(letter)
+            with running_operator(site, on_node=True) as operator:
+                auto = CinderbankJob(site, operator, names.OWN, "Auto")
+                glance = CinderbankJob(site, operator, names.OWN_GLANCE, "Glance")
+                peers = [CinderBackupJob(site, compression) for compression in COMPRESSIONS]
+                bench.say(f"site {letter}: backups and a restore that are not measured")
+                with _volume(bench, site, content(1, 5)) as volume_id:
+                    auto.warm_up(volume_id)
+                    for peer in peers:
+                        peer.warm_up(volume_id)
+                for case in cases:
+                    _compare(bench, site, case, [auto, *peers] if case == names.LARGE else [auto, *peers, glance])
+        _limits_of_glance(bench, stage.site("a"))
+
+
+def _limits_of_glance(bench: Bench, site: Site) -> None:
+    """Glance with its images in the Ceph of the volumes, and Glance without cinderbank."""
+    with running_operator(site, on_node=True) as operator:
+        on_ceph = partial(_on_ceph, bench, site)
+        own = CinderbankJob(site, operator, OWN_ON_CEPH, "Glance", on_ceph)
+        for case in ("full", "sparse", "half"):
+            _compare(bench, site, case, [ByHandJob(site), own, ByHandJob(site, BY_HAND_ON_CEPH, on_ceph)])
+
+
+def _compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
+    """All rounds with one volume."""
+    if bench.options.quick and case not in QUICK:
+        return
+    volume = names.VOLUMES[case]
+    held = content(1 if bench.options.quick else volume.size_gib, volume.used_percent)
+    bench.say(f"making volume {case}: {held.size_gib} GiB, {volume.used_percent} % of it used")
+    with _volume(bench, site, held) as volume_id:
+        sha256 = "" if case == names.LARGE else site.volume_sha256(volume_id)
+        for turn in range(bench.options.rounds):
+            for job in jobs[turn % len(jobs) :] + jobs[: turn % len(jobs)]:
+                about = Measurement("", job.tool, case, turn, size_gib=held.size_gib, used_gib=held.used_mib / 1024)
+                os.sync()  # the next tool must not pay for what the last one has written
+                _turn(bench, site, job, about, volume_id, held, sha256 if turn == 0 else "")
+                bench.save()
+
+
+@contextmanager
+def _volume(bench: Bench, site: Site, held: Content) -> Iterator[str]:
+    volume_id = site.make_volume("bench", held)
     try:
-        for case, size_gib in sizes_gib.items():
-            percent = USED_PERCENT[case]
-            bench.say(f"making volume {case}: {size_gib} GiB, {percent} % of it used")
-            volumes[case] = site.cloud.make_volume(f"bench-{case}", content(size_gib, percent))
-        with running_operator(site) as operator:
-            bench.say("a backup and a restore that are not measured")
-            CinderbankJob(site, operator).warm_up(volumes["full"])
-            peers = [CinderBackupJob(site, compression) for compression in COMPRESSIONS]
-            for peer in peers:
-                bench.say(f"waiting until Cinder knows {peer.tool}")
-                peer.warm_up(volumes["sparse"])
-            sha256 = {case: site.volume_sha256(volumes[case]) for case in COMPARED}
-            jobs: list[Job] = [
-                CinderbankJob(site, operator),
-                CinderbankJob(site, operator, OWN_ON_CEPH, on_ceph),
-                *peers,
-            ]
-            by_hand = [ByHandJob(site), ByHandJob(site, BY_HAND_ON_CEPH, on_ceph)]
-            for turn in range(bench.options.rounds):
-                for case, volume_id in volumes.items():
-                    expected = sha256.get(case, "") if turn == 0 else ""
-                    for job in jobs[turn % len(jobs) :] + jobs[: turn % len(jobs)]:
-                        about = _about(job, case, turn, sizes_gib[case])
-                        _turn(bench, site, job, about, volume_id, expected)
-                    for hand in by_hand:
-                        about = _about(hand, case, turn, sizes_gib[case])
-                        _by_hand(bench, site, hand, about, expected)
+        yield volume_id
     finally:
-        for volume_id in volumes.values():
-            bench.tidy(partial(site.cloud.delete_volume, volume_id))
+        bench.tidy(partial(delete_volumes, site.cloud, [volume_id]))
 
 
 @contextmanager
@@ -98,46 +115,28 @@ def _warm_up(site: Site) -> None:
     site.cloud.connection.image.delete_image(image)
 
 
-def _about(job: Job | ByHandJob, case: str, turn: int, size_gib: int) -> Measurement:
-    used_gib = size_gib * USED_PERCENT[case] / 100
-    return Measurement("", job.tool, case, turn, size_gib=size_gib, used_gib=used_gib)
-
-
-def _turn(bench: Bench, site: Site, job: Job, about: Measurement, volume_id: str, sha256: str) -> None:
+def _turn(bench: Bench, site: Site, job: Job, about: Measurement, volume_id: str, held: Content, sha256: str) -> None:
     """One tool with one volume: full backup, another one, restore. A failure ends the turn alone."""
-    bench.calibrate()
     try:
-        job.begin(volume_id)
+        if isinstance(job, ByHandJob):
+            job.begin(held)
+        else:
+            job.begin(volume_id)
     except Exception as error:
-        bench.failed(_as(about, FULL), error)
+        bench.failed(_as(about, RESTORE if isinstance(job, ByHandJob) else FULL), error)
         return
     try:
-        if not bench.measure(_as(about, FULL), job.full, job.watch()):
-            return
-        bench.measure(_as(about, INCREMENTAL), job.incremental, job.watch())
+        if not isinstance(job, ByHandJob):
+            if not bench.measure(_as(about, FULL), job.full, job.watch()):
+                return
+            bench.measure(_as(about, INCREMENTAL), job.incremental, job.watch())
         if bench.measure(_as(about, RESTORE), job.restore, job.watch()):
             _check(bench, site, job, about, sha256)
     finally:
         bench.tidy(job.end)
 
 
-def _by_hand(bench: Bench, site: Site, job: ByHandJob, about: Measurement, sha256: str) -> None:
-    """The restore alone. A failure ends the turn alone."""
-    bench.calibrate()
-    size_gib = int(about.size_gib or 0)
-    try:
-        job.begin(content(size_gib, USED_PERCENT[about.case]))
-    except Exception as error:
-        bench.failed(_as(about, RESTORE), error)
-        return
-    try:
-        if bench.measure(_as(about, RESTORE), job.restore, job.watch()):
-            _check(bench, site, job, about, sha256)
-    finally:
-        bench.tidy(job.end)
-
-
-def _check(bench: Bench, site: Site, job: Job | ByHandJob, about: Measurement, sha256: str) -> None:
+def _check(bench: Bench, site: Site, job: Job, about: Measurement, sha256: str) -> None:
     """Whether the restored volume has that SHA-256, and is the clone that the report calls it.
 
     ValueError when not, which ends the part; nothing is looked at without a SHA-256.
@@ -145,7 +144,11 @@ def _check(bench: Bench, site: Site, job: Job | ByHandJob, about: Measurement, s
     if not sha256:
         return
     if site.volume_sha256(job.restored_volume) != sha256:
-        raise ValueError(f"{job.tool} restored other bytes: no time of it means anything")
+        error = ValueError(f"{job.tool} restored other bytes: no time of it means anything")
+        bench.failed(_as(about, RESTORE), error)
+        raise error
+    if about.case not in names.ON_CEPH:
+        return
     parent = parent_of(site.stage.rig.site(site.letter), job.restored_volume)
     bench.say(f"{job.tool}: the restored volume is the same, cloned from {parent or 'nothing'}")
     raw_on_ceph = job.tool in (OWN_ON_CEPH, BY_HAND_ON_CEPH) and about.case == "full"

@@ -21,34 +21,40 @@ PARTS_PROSE = {
     "peers": """
 ## The whole job, against cinder-backup with its S3 driver
 
-The same volume on Ceph RBD, the same S3 server, the same machine, by turns; which one begins changes
-from round to round. Ours: from `kubectl apply` until the object is `Completed`, which includes snapshot,
-clone, image, transfer and the removal of all three. Theirs: from the request until backup (and volume)
-are `available`, looked at every 0.25 s. `zlib` is how Cinder ships it. What ours does more: it takes a
-consistent copy of a volume that may be in use, and keeps it where Cinder's database is not needed.
-Ours runs with `transport: Auto`, and each turn begins with an empty bank: the first backup of a volume goes
-through Glance as VDI whatever is in it, which is the dearer way for a full one; the second goes by the first.
+The same volume, S3 server and machine, by turns; which tool begins changes from round to round. `cinderbank` is
+`transport: Auto`, which chooses `Device` here. `cinderbank, Glance` is `transport: Glance`, which Auto uses where it
+cannot attach volumes. In benchmarks.json their ratios have `_device` and `_glance` in the name.
 
-Where ours is slower, Glance is why. For an incremental backup both read and hash the whole volume (of cinder-backup's
-drivers, the one for Ceph asks what has changed; the one for S3 does not). But cinder-backup reads the volume directly,
-while our bytes go through Cinder, Glance's hashes and Glance's store. It also writes a restore into the new volume
-directly. That is the price of needing nothing at either site but the public APIs.
+Our time is from `kubectl apply` until the object is `Completed`. It includes the snapshot, the temporary volume, the
+start of a Job on a real node, and all clean-up. cinder-backup's time is from the request until backup and volume are
+`available`, looked at every 0.25 s. `zlib` is how Cinder ships it. The volume is detached, so cinder-backup reads it
+without a snapshot. For an incremental backup both read and hash the whole volume: of cinder-backup's drivers, the one
+for Ceph asks what has changed, and the one for S3 does not.
 
-How often a restore of a full volume is written depends on where Glance keeps its images. It travels raw: as qcow2 it
+**Expect Device to be faster than Glance for a volume with several GiB of data, and slower for a nearly empty one.**
+
+- Device has a fixed cost. The kubelet reports which volumes it uses only every 10 s (`nodeStatusUpdateFrequency`, left
+  at its default). The Pod's start and the detach each wait for that, so two equal runs can differ by 10 s or more.
+- Glance has a cost for each byte, which goes through Cinder, Glance's hashes and Glance's store. Each turn begins with
+  an empty bank, so the first backup travels as VDI, which is the slower format for a full volume.
+
+The rig has no hypervisor. A device on Ceph is a loop device over FUSE and librbd, which reads more slowly than librbd
+alone, as cinder-backup uses it. The NFS share is a local folder, and there Cinder copies a snapshot to make a volume of it.
+
+How often a restore of a full volume through Glance is written depends on where Glance keeps its images. It travels raw: as qcow2 it
 would be longer than the volume, which Cinder refuses.
 
-- `cinderbank`: Glance keeps its images in files. It is written twice: into Glance, and by Cinder from there into
+- `cinderbank, Glance`: Glance keeps its images in files. It is written twice: into Glance, and by Cinder from there into
   the new volume.
 - `cinderbank, Glance in Ceph`: Glance's images lie in the Ceph of the volumes, as in most clouds on Ceph. It is
   written once, into Glance; Cinder clones it. These rows are of Ceph's clone format 2
   (`require_min_compat_client` mimic or later). Only raw images are cloned: sparse and half volumes travel as
   qcow2, which Cinder converts there too.
 
-`Glance by hand` and `Glance by hand, in Ceph` are that price alone, at the same two: an image that lies ready as a
+`Glance by hand` and `Glance by hand, in Ceph` are the cost of Glance alone, at the same two: an image that lies ready as a
 file is uploaded and a volume made of it, with no bank, no check and no operator. No restore through Glance can be
 faster.
-CPU s and peak MiB are those of our transfer process and of the cinder-backup service. In figures from before
-2026-12-18 the 0.7 s CPU of our process's start are missing, as it then waited for its job.
+CPU s and peak MiB are those of our transfer process and of the cinder-backup service.
 """,
     "path": """
 ## The data path alone
@@ -62,7 +68,7 @@ hash that Glance has; its time includes the start of Python.
     "growth": """
 ## Growth
 
-One backup and one restore for each: the curve counts here, not the point.
+One backup and one restore for each, through Glance: the curve counts here, not the point.
 """,
     "memory": """
 ## Memory
@@ -109,15 +115,15 @@ nodes. CPU s and peak MiB are of the operator alone.
 HOW = """
 ## How it was measured
 
-- The rig of the tests: real Keystone, Glance, Cinder (RBD on one Ceph OSD), etcd, kube-apiserver, MinIO,
+- The rig of the tests: real Keystone, Glance, Cinder (RBD on one Ceph OSD), Nova, Kubernetes, MinIO,
   all on this one machine and its one disk. They share its cores with what is measured, so absolute
   times mean little elsewhere; ratios of the same run mean more.
-- Volumes hold random, incompressible data in pieces of 1 MiB, scattered with a fixed seed, made through
-  a Glance image. Text in images is words by Zipf's law (some 4 : 1 by zstd); no piece comes twice.
-- Medians over the rounds, with the least and the most. The first round restores a sparse and a full volume with
-  every tool and compares the bytes with the source.
-- Before the first round ours and cinder-backup make a backup that is not measured, and ours a restore: whatever
-  comes first pays for Ceph's first writes to its disk, which can double its time.
+- Volumes hold random, incompressible data in pieces of 1 MiB, scattered with a fixed seed.
+  Text in images is words by Zipf's law (some 4 : 1 by zstd); no piece comes twice.
+- Medians over the rounds, with the least and the most. In the first round, every restored volume but the large one is
+  compared with the source.
+- Before the first round ours and cinder-backup make a small backup that is not measured, and ours a restore. So the
+  node has the image, and the services are warm.
 - Glance is switched between files and Ceph, and warmed up, outside of the times.
 - CPU is user and system time. Ours and cinder-backup's is read from /proc ten times a second; that of a
   pipe of commands is what wait4 says. `machine's CPU s` is all processes together, without niced ones.

@@ -6,16 +6,18 @@ import json
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict
+from itertools import pairwise, product
 from pathlib import Path
 from typing import Any
 
 from tests.bench import names
-from tests.bench.figures import HEADLINES, PEAK_RSS, RATIOS, Results, figures, noise
+from tests.bench.figures import HEADLINES, PEAK_RSS, RATIOS, TARGET_PEAK_MIB, TARGETS, Results, figures, noise
 from tests.bench.measurement import Measurement, PartResult, Summary, summary
 from tests.bench.prose import HEAD, HOW, PARTS_PROSE, WHERE
 
 NONE = "–"
 REASON_CHARS = 160
+ACTIONS = (names.FULL, names.INCREMENTAL, names.RESTORE)
 
 
 def read(folder: Path) -> dict[str, PartResult]:
@@ -102,19 +104,84 @@ def _run_row(name: str, result: PartResult, every: Mapping[str, Any]) -> Sequenc
 
 
 def _peers(result: PartResult) -> str:
-    blocks = []
-    for case, percent in names.USED_PERCENT.items():
-        tools = (
-            names.OWN, names.OWN_ON_CEPH, names.ZLIB, names.ZSTD,
-            names.BY_HAND, names.BY_HAND_ON_CEPH,
-        )  # fmt: skip
-        actions = (names.FULL, names.INCREMENTAL, names.RESTORE)
-        if all(row.case != case for row in result.measurements):
+    rows = result.measurements
+    tools = (
+        names.OWN,
+        names.OWN_GLANCE,
+        names.OWN_ON_CEPH,
+        names.ZLIB,
+        names.ZSTD,
+        names.BY_HAND,
+        names.BY_HAND_ON_CEPH,
+    )
+    blocks = [_targets(rows), _device_seconds(rows)]
+    for case, volume in names.VOLUMES.items():
+        if first := next((row for row in rows if row.case == case), None):
+            backend = "NFS" if case in names.ON_NFS else "Ceph"
+            blocks.append(f"### `{case}`: {first.size_gib} GiB on {backend}, {volume.used_percent} % used")
+            blocks.append(_costs(rows, case, ACTIONS, tools))
+    return "\n\n".join(filter(None, [*blocks, _stages(rows)]))
+
+
+def _targets(rows: Sequence[Measurement]) -> str:
+    """Device beside Glance, and against its targets."""
+    lines = []
+    for (case, volume), action in product(names.VOLUMES.items(), ACTIONS):
+        device, glance, *peers = (
+            summary(rows, action, tool, case) for tool in (names.OWN, names.OWN_GLANCE, names.ZLIB, names.ZSTD)
+        )
+        if device is None:
             continue
-        blocks.append(f"### {case.capitalize()}: {percent} % used")
-        blocks.append(_costs(result.measurements, case, actions, tools))
-    blocks.append(_stages(result.measurements))
-    return "\n\n".join(blocks)
+        faster = NONE if glance is None else "Device" if device.median < glance.median else "Glance"
+        line = [case, action, _median(device), _median(glance), faster]
+        for peer, least in zip(peers, TARGETS[volume.used_percent].get(action, (0, 0)), strict=True):
+            ratio = None if peer is None else peer.median / device.median
+            line += [_number(ratio, 2), f"{least}: {_verdict(ratio >= least)}" if ratio and least else NONE]
+        lines.append(line)
+    if not lines:
+        return "Device has not been measured."
+    head = (
+        "volume",
+        "action",
+        "Device s",
+        "Glance s",
+        "faster",
+        "Device against zlib",
+        "target",
+        "against zstd",
+        "target",
+    )
+    peak = max(row.peak_mib or 0 for row in rows if row.tool == names.OWN)
+    return (
+        f"### Which is faster, and the targets\n\n{table(head, lines, right=(2, 3, 5, 7))}\n\n"
+        f"The highest peak memory of a Job with a device was {peak:.0f} MiB. The target is {TARGET_PEAK_MIB} at most:"
+        f" {_verdict(0 < peak <= TARGET_PEAK_MIB)}."
+    )
+
+
+def _verdict(is_met: bool) -> str:
+    return "met" if is_met else "**missed**"
+
+
+def _device_seconds(rows: Sequence[Measurement]) -> str:
+    """The first round, in four intervals that add up to the whole."""
+    lines = []
+    for row in rows:
+        if (row.tool, row.round) == (names.OWN, 0) and names.PROCESS_BEGAN in row.stages:
+            began, ended, total = (row.stages[each] for each in (names.PROCESS_BEGAN, names.PROCESS_ENDED, "Completed"))
+            prepared = min(began, *(row.stages.get(each, began) for each in ("Queued", "Transferring")))
+            seconds = [later - earlier for earlier, later in pairwise((0, prepared, began, ended, total))]
+            lines.append((row.case, row.action, *map(_number, (*seconds, total))))
+    head = (
+        "volume",
+        "action",
+        "snapshot, new volume",
+        "attach, start the Pod",
+        "the Job's process",
+        "detach, clean up",
+        "total",
+    )
+    return f"### Where the seconds of Device go\n\n{table(head, lines, right=range(2, 7))}" if lines else ""
 
 
 def _path(result: PartResult) -> str:
@@ -249,12 +316,12 @@ def _stages(rows: Iterable[Measurement]) -> str:
     lines = [
         (row.case, row.action, row.tool,
          ", ".join(f"{name} {at:.1f}" for name, at in row.stages.items()))
-        for tool in (names.OWN, names.OWN_ON_CEPH)
+        for tool in (names.OWN_GLANCE, names.OWN_ON_CEPH)
         for row in every
         if row.tool == tool and row.round == 0 and row.stages
     ]  # fmt: skip
     head = ("volume", "action", "tool", "seconds until a phase was seen")
-    return f"### Where our time goes\n\n{table(head, lines)}" if lines else ""
+    return f"### Where the seconds of Glance go\n\n{table(head, lines)}" if lines else ""
 
 
 def _median(found: Summary | None) -> str:

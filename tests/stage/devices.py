@@ -13,6 +13,7 @@ from cinderbank.kube.jobs import TEMPLATE
 from tests.rig import devices, node
 from tests.rig.up import up
 from tests.stage import image
+from tests.stage.operator_process import ROOT
 from tests.stage.site import OPERATOR_NAMESPACE, Site, Stage
 
 
@@ -39,6 +40,13 @@ def install(site: Site) -> dict[str, str]:
     system.run("patch", "podtemplate", TEMPLATE, "--patch", json.dumps(change))
     auth_url = site.stage.rig.site(site.letter).auth_url
     return {"CINDERBANK_JOB_RUNNER": "kubernetes", "CINDERBANK_CSI_AUTH_URLS": auth_url}
+
+
+def enable(site: Site) -> dict[str, str]:
+    """Like `install`, and the operator may attach volumes to its Jobs."""
+    settings = install(site)
+    site.namespace(OPERATOR_NAMESPACE).run("apply", "--server-side", "-f", str(ROOT / "deploy/devices.yaml"))
+    return {**settings, "CINDERBANK_DEVICES": "true"}
 
 
 @contextmanager

@@ -1,6 +1,6 @@
-"""Starts cinder-backup with its S3 driver at site A, for comparison in `make bench`.
+"""Starts cinder-backup with its S3 driver at both sites, for comparison in `make bench`.
 
-An optional part: `up` brings it up only when it is named. There are two services, one for each
+An optional part: `up` brings it up only when it is named. A site has two services, one for each
 compression, and a backup chooses one by its availability zone. What the driver needs beside Cinder
 (boto3) has a folder of its own, so that the environment of the sites is the same with and without.
 """
@@ -8,6 +8,7 @@ compression, and a backup chooses one by its availability zone. What the driver 
 from __future__ import annotations
 
 import os
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
     from tests.rig.rig import Rig
 
 NAME = "cinder-backup"
-SITE = "a"
 BUCKET = "cinder-backup"
 COMPRESSIONS = ("zlib", "zstd")
 """zlib is Cinder's default; each is also the name of an availability zone of backups."""
@@ -32,21 +32,21 @@ COMPRESSIONS = ("zlib", "zstd")
 PACKAGES = installation.Extra(NAME)
 
 
-def service_name(compression: str) -> str:
-    return f"site-{SITE}.{NAME}-{compression}"
+def service_name(site: str, compression: str) -> str:
+    return f"site-{site}.{NAME}-{compression}"
 
 
 def services(rig: Rig) -> list[Service]:
-    return [_service(rig.site(SITE), compression) for compression in COMPRESSIONS]
+    return [_service(site, compression) for site in rig.sites for compression in COMPRESSIONS]
 
 
 def before_start(rig: Rig) -> None:
     store = s3.store(rig, s3.chosen())
     store.make_bucket(BUCKET)
-    for compression in COMPRESSIONS:
+    for site, compression in product(rig.sites, COMPRESSIONS):
         render(
-            "cinder-backup.conf", _settings(rig.site(SITE), compression),
-            SITE=SITE, COMPRESSION=compression, BUCKET=BUCKET, ENDPOINT=store.endpoint,
+            "cinder-backup.conf", _settings(site, compression),
+            SITE=site.letter, COMPRESSION=compression, BUCKET=BUCKET, ENDPOINT=store.endpoint,
             ACCESS_KEY=store.keys.access_key, SECRET_KEY=store.keys.secret_key,
         )  # fmt: skip
 
@@ -54,7 +54,7 @@ def before_start(rig: Rig) -> None:
 def part() -> Part:
     return Part(
         NAME,
-        needs=(f"site-{SITE}", "s3"),
+        needs=("site-a", "site-b", "s3"),
         services=services,
         prepare=PACKAGES.install,
         before_start=before_start,
@@ -64,13 +64,13 @@ def part() -> Part:
 
 
 def _service(site: Site, compression: str) -> Service:
-    name = service_name(compression)
+    name = service_name(site.letter, compression)
     environment = service_environment(site)
     modules = os.pathsep.join([environment["PYTHONPATH"], str(PACKAGES.folder(site.rig))])
 
     def ready() -> bool:
         began = site.rig.supervisor.started_at(name)
-        host = f"rig-{SITE}-{compression}"
+        host = f"rig-{site.letter}-{compression}"
         return began is not None and fresh_service(site, NAME, began, host)
 
     return Service(

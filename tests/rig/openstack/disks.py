@@ -1,7 +1,8 @@
 """Makes a block device of a volume, as QEMU does for its guest. nova-compute runs this (drivers/rig_compute.py).
 
 The device is a loop device. A raw file on NFS is its backing file. Of any other volume (RBD, qcow2, LUKS),
-qemu-storage-daemon makes a file with FUSE first: not every kernel has rbd, nbd or dm-crypt.
+qemu-storage-daemon makes a file with FUSE first: not every kernel has rbd, nbd or dm-crypt. Unlike a virtio disk,
+such a device takes FALLOC_FL_PUNCH_HOLE as a discard, which may leave the old bytes. BLKZEROOUT works.
 """
 
 from __future__ import annotations

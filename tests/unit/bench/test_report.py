@@ -110,16 +110,14 @@ def test_what_is_called_on_ceph_is_ours_on_ceph(name: str, action: str, case: st
     assert RATIOS[name] == Ratio("peers", action, case, peer, names.OWN_ON_CEPH)
 
 
-def test_the_names_beside_ceph_are_those_of_before() -> None:
+def test_the_names_without_a_transport_are_those_of_auto() -> None:
     shorts = ("backup", "restore", "incremental_unchanged")
     expected = {
         *(f"{case}_{short}_vs_cinder_backup{suffix}"
-          for case in names.USED_PERCENT for short in shorts for suffix in ("", "_zstd")),
-        *(f"{case}_restore_vs_glance_by_hand" for case in names.USED_PERCENT),
+          for case in names.ON_CEPH for short in shorts for suffix in ("", "_zstd")),
+        *(f"{case}_restore_vs_glance_by_hand" for case in names.ON_CEPH),
         "incremental_unchanged_vs_cinder_backup",
     }  # fmt: skip
-    found = {name for name, ratio in RATIOS.items() if ratio.part == "peers"}
-    assert {name for name in found if "_on_ceph_" not in name} == expected
     assert {RATIOS[name].own for name in expected} == {names.OWN}
 
 
@@ -141,6 +139,18 @@ def test_a_place_of_images_has_rows_and_phases_of_its_own(tmp_path: Path) -> Non
     assert "| restore | Glance by hand | 4.0 |" in text
     assert "| restore | Glance by hand, in Ceph | 3.0 |" in text
     assert "| sparse | backup | cinderbank, Glance in Ceph | Imaging 0.5 |" in text
+
+
+def test_device_is_compared_with_glance_and_with_its_targets() -> None:
+    stages = {"Cloning": 1, "Transferring": 2, names.PROCESS_BEGAN: 5, names.PROCESS_ENDED: 6, "Completed": 10}
+    device = replace(backup(names.OWN, 10)[0], stages=stages, peak_mib=201)
+    others = [*backup(names.OWN_GLANCE, 5), *backup(names.ZLIB, 20), *backup(names.ZSTD, 19)]
+    results = {"peers": part("peers", device, *others)}
+    values, text = figures(results)[0], report.markdown(results)
+    assert [values[f"sparse_backup{each}_vs_cinder_backup"] for each in ("", "_device", "_glance")] == [2, 2, 4]
+    assert "| sparse | backup | 10.0 | 5.0 | Glance | 2.00 | 2: met | 1.90 | 2: **missed** |" in text
+    assert "201 MiB. The target is 200 at most: **missed**" in text
+    assert "| sparse | backup | 2.0 | 3.0 | 1.0 | 4.0 | 10.0 |" in text
 
 
 def test_noise() -> None:
@@ -201,7 +211,6 @@ def test_the_report(tmp_path: Path) -> None:
     assert "| `sparse_backup_vs_cinder_backup` | 2.00 |" in text
     assert "| backup | cinderbank | 20.0 | 10.0..30.0 | 107 | 1.0 | 2.0 | 80.0 |" in text
     assert "- cinder-backup zlib, backup, round 3: refused: 400 no" in text
-    assert "| sparse | backup | cinderbank | Imaging 0.5 |" in text
     assert "a \\| b" in text
     assert "curl \\| curl" in text
     assert "restic: 0.14" in text
