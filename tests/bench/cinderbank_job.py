@@ -12,6 +12,7 @@ from cinderbank.kube.jobs import JOB_FOLDER
 from tests.bench.bench import Done
 from tests.bench.cinder_backup_job import delete_volumes
 from tests.bench.cost import Watch
+from tests.rig import node
 from tests.stage.bucket import Bucket
 from tests.stage.namespace import TERMINAL, Object, condition, phase_of
 from tests.stage.operator_process import OperatorProcess
@@ -107,8 +108,9 @@ class CinderbankJob:
         process = self._operator.process
         assert process is not None
         if self._operator.settings.get("CINDERBANK_JOB_RUNNER") == "kubernetes":
-            return Watch(lambda look: _has_argument(look.pid, f"{JOB_FOLDER}/job.json"))
-        return Watch(lambda look: look.parent == process.pid and _has_argument(look.pid, "/transfer-"))
+            cgroup, job = node.cgroup(self._site.cluster.ports, self._site.letter), f"{JOB_FOLDER}/job.json"
+            return Watch(lambda look: _has(look.pid, "cmdline", job) and _has(look.pid, "cgroup", cgroup))
+        return Watch(lambda look: look.parent == process.pid and _has(look.pid, "cmdline", "/transfer-"))
 
     def _run(self, body: Object) -> tuple[Done, Object]:
         """Also returns the final status."""
@@ -129,8 +131,8 @@ class CinderbankJob:
         return Done(stages), status
 
 
-def _has_argument(pid: int, text: str) -> bool:
-    with suppress(OSError), open(f"/proc/{pid}/cmdline", "rb") as file:
+def _has(pid: int, name: str, text: str) -> bool:
+    with suppress(OSError), open(f"/proc/{pid}/{name}", "rb") as file:
         return text.encode() in file.read()
     return False
 

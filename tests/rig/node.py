@@ -125,7 +125,7 @@ def remove(rig: Rig, site: str = SITE) -> None:
 
 def remove_cgroups(ports: Ports) -> None:
     """Removes what a node that has ended leaves in the machine's cgroups."""
-    pattern = _cgroup(ports, "?")
+    pattern = cgroup(ports, "?")
     for root in (*CGROUPS.glob(pattern), *CGROUPS.glob(f"*/{pattern}")):
         for folder, _, _ in os.walk(root, topdown=False):
             os.rmdir(folder)  # it holds only files of the kernel's, which go with it
@@ -154,7 +154,7 @@ def _folder(cluster: Cluster) -> Path:
     return cluster.folder / NAME
 
 
-def _cgroup(ports: Ports, site: str) -> str:
+def cgroup(ports: Ports, site: str) -> str:
     return f"cinderbank-rig-{ports.first}-{site}"
 
 
@@ -198,7 +198,7 @@ def _node(rig: Rig, site: str) -> Service:
     unshare = ("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
     return Service(
         name=name,
-        argv=(*unshare, str(HERE / "node.sh"), str(_folder(cluster)), _cgroup(cluster.ports, cluster.site)),
+        argv=(*unshare, str(HERE / "node.sh"), str(_folder(cluster)), cgroup(cluster.ports, cluster.site)),
         cwd=_folder(cluster),
         log=rig.log(name),
         env={"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(cluster.port("kube-apiserver"))},
@@ -259,7 +259,7 @@ def _kubelet_settings(cluster: Cluster) -> dict[str, Any]:
         },
         "authorization": {"mode": "AlwaysAllow"},
         "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
-        "cgroupRoot": f"/{_cgroup(cluster.ports, cluster.site)}",
+        "cgroupRoot": f"/{cgroup(cluster.ports, cluster.site)}",
         "failCgroupV1": False,
         "failSwapOn": False,
         "makeIPTablesUtilChains": False,
