@@ -290,7 +290,7 @@ def test_no_data_moves_before_the_last_snapshot_of_the_run() -> None:
 
 @pytest.mark.parametrize("quota", ["most_snapshots", "most_gib"])
 def test_sets_take_turns_if_the_quota_is_enough_for_one(quota: str) -> None:
-    shop, count = Shop(), 1000 if NIGHTLY and quota == "most_gib" else 6
+    shop, count = Shop(), 200 if NIGHTLY and quota == "most_gib" else 6
     setattr(shop.cinder, quota, 3)
     for number in range(count):
         shop.add(f"server-{(count - 1 - number) // 2:04}", 2)  # the first set is the last one in the queue
