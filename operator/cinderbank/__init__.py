@@ -1,1 +1,1 @@
-"""Backs up OpenStack Cinder volumes through Glance into an S3 bank, and restores them anywhere."""
+"""Backs up OpenStack Cinder volumes into an S3 bank, and restores them anywhere."""

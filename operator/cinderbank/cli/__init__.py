@@ -74,8 +74,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     asked = command in ("-h", "--help", "help")
     print(
         "usage: cinderbank COMMAND [OPTIONS]\n\n"
-        "Back up OpenStack Cinder volumes through Glance into an S3 bank, and restore\n"
-        "them at any site that can read it.\n\n"
+        "Back up OpenStack Cinder volumes into an S3 bank, and restore them at any\n"
+        "site that can read it.\n\n"
         f"commands:\n{listing({name: text for name, (_, text) in COMMANDS.items()})}\n\n"
         "`cinderbank COMMAND --help` shows the options of a command.",
         file=sys.stdout if asked else sys.stderr,
