@@ -56,6 +56,9 @@ def test_from_init_to_a_plan(here: Person, volume_id: str) -> None:
     assert "Glance accepts raw, vdi and qcow2" in here.inits()
     here.inits("--prefix", "another", code=64)
 
+    here.runs("backup", NAME, "--set", "timeouts={imag: 5m}", code=64)
+    assert 'unknown field "spec.timeouts.imag"' in here.stderr
+
     good, bad = here.items("backup", NAME, "--wait", "no-such-volume", "--tag", "note=hunter2", code=1)
     assert (good["status"]["phase"], good["status"]["source"]["volumeID"]) == ("Completed", volume_id)
     assert f"cinderbank retry backup/{bad['metadata']['name']}" in here.stderr
@@ -72,6 +75,12 @@ def test_from_init_to_a_plan(here: Person, volume_id: str) -> None:
     cloud_secret = here.site.cloud.entry["auth"]["application_credential_secret"]
     for secret in ("hunter2", cloud_secret, here.site.stage.environment["S3_SECRET_KEY"]):
         assert secret.encode() not in text and base64.b64encode(secret.encode()) not in text
+
+    here.namespace.run("create", "serviceaccount", "nobody")
+    config = json.loads(here.kubeconfig.read_text())
+    config["users"][0]["user"] = {"token": here.namespace.run("create", "token", "nobody").strip()}
+    here.kubeconfig.write_text(json.dumps(config))
+    here.runs("doctor", code=66)
 
 
 @pytest.mark.nightly

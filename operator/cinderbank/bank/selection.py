@@ -241,6 +241,8 @@ class Search:
         if self._key_problem is not None:
             raise self._key_problem
         near = self._near or "none is similar"
+        if self.selector.as_of is not None and not self._near:
+            near += " among those up to asOf, so try a later time"
         if self._is_cut:
             return self._too_wide(f"none of them matches; {near}")
         return NoneChosen(

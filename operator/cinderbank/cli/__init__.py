@@ -43,12 +43,7 @@ docstring is the text of --help. Commands without a module read their arguments 
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    command, *arguments = list(sys.argv[1:] if argv is None else argv) or [""]
-    if command in ("-n", "--namespace", "--context", "--kubeconfig") and (
-        name := next((each for each in arguments[1::2] if each in COMMANDS), None)
-    ):  # as kubectl allows it, before the command
-        place = 1 + 2 * arguments[1::2].index(name)
-        command, arguments = name, [command, *arguments[:place], *arguments[place + 1 :]]
+    command, *arguments = _command_first(sys.argv[1:] if argv is None else argv)
     match command:
         case "operator":
             return _operator(arguments)
@@ -83,6 +78,14 @@ def main(argv: Sequence[str] | None = None) -> int:
     if command and not asked:
         print(f"\ncinderbank: there is no command {command!r}", file=sys.stderr)
     return 0 if asked else USAGE_ERROR
+
+
+def _command_first(words: Sequence[str]) -> list[str]:
+    """As in kubectl, the options that select the cluster may come before the command."""
+    place = 0
+    while place < len(words) and words[place].partition("=")[0] in ("-n", "--namespace", "--context", "--kubeconfig"):
+        place += 1 if "=" in words[place] else 2
+    return [words[place], *words[:place], *words[place + 1 :]] if place < len(words) else [""]
 
 
 def complete_for_kubectl() -> int:

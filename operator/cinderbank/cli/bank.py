@@ -70,8 +70,7 @@ class Parser(argparse.ArgumentParser):
     """An ArgumentParser whose exit code is EX_USAGE; that of argparse, 2, has another meaning here."""
 
     def error(self, message: str) -> NoReturn:
-        self.print_usage(sys.stderr)
-        self.exit(USAGE, f"{self.prog}: {message}\n")
+        self.exit(USAGE, f"{self.prog}: {message}\n`{self.prog} --help` shows the options.\n")
 
 
 def run(argv: Sequence[str]) -> int:

@@ -240,8 +240,17 @@ class KubeApi:
             yield response
         except (urllib3.exceptions.HTTPError, ApiException, OSError) as error:
             raise Unavailable(
-                f"Kubernetes API: {method} {path}: no answer ({type(error).__name__})", reason="KubernetesUnavailable"
+                f"Kubernetes API: {method} {path}: no answer ({_cause(error)})", reason="KubernetesUnavailable"
             ) from error
+
+
+def _cause(error: Exception) -> str:
+    """Says which server did not answer, and why. The libraries' own texts change with each try."""
+    if not isinstance(error, urllib3.exceptions.MaxRetryError) or error.reason is None:
+        return type(error).__name__
+    causes = (error.reason.__cause__, *error.reason.args)
+    why = next((each.strerror for each in causes if isinstance(each, OSError)), None)
+    return f"{error.pool.host}:{error.pool.port}: {why or type(error.reason).__name__}"
 
 
 def connect(connect_timeout_seconds: float, read_timeout_seconds: float, pool_size: int) -> KubeApi:

@@ -102,7 +102,8 @@ class Cluster:
         return found and _lean(found)
 
     def create(self, body: Raw) -> Raw:
-        return _lean(self.api.create(collection_path(body["kind"], self.namespace), body))
+        """Raises InvalidSpec also for an unknown field, which the API server would otherwise drop silently."""
+        return _lean(self.api.create(f"{collection_path(body['kind'], self.namespace)}?fieldValidation=Strict", body))
 
     def path(self, raw: Raw) -> str:
         return object_path(raw["kind"], raw["metadata"]["namespace"], raw["metadata"]["name"])

@@ -38,8 +38,8 @@ class Finding:
 
 
 def examine(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
-    """Yields the findings of all checks. Raises only if the API server does not answer or does not know our kinds."""
-    cluster.require_installed()
+    """Yields the findings of all checks. Raises only if the banks cannot be listed: then nothing can be checked."""
+    list(cluster.all(BACKUP_BANK))
     yield from _tried("CRDs", _definitions(cluster))
     yield from _tried("operator", _operator(cluster))
     yield from _tried("objects", _objects(cluster))

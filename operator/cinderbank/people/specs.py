@@ -45,7 +45,7 @@ def merged(old: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]
 def with_fields(kind: str, spec: Mapping[str, Any], fields: Iterable[tuple[str, str]]) -> dict[str, Any]:
     """Returns the spec with each path, such as timeouts.image, set to its value. An empty value removes the field.
 
-    Raises InvalidSpec for a field that the kind does not have, because the API server would drop it silently.
+    Raises InvalidSpec for a field that the kind does not have.
     """
     found = dict(spec)
     for path, text in fields:

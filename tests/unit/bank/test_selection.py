@@ -131,7 +131,7 @@ def test_the_nearest_is_told(store: MemoryStore) -> None:
     assert "its snapshot is later than asOf" in said
     # Far away from it nothing is read.
     store.requests.clear()
-    assert "none is similar" in none(store, replace(BY_NAME, as_of=minute(-600))).message
+    assert "try a later time" in none(store, replace(BY_NAME, as_of=minute(-600))).message
     assert not [key for _, key in store.requests if key.endswith("/manifest")]
 
 

@@ -1,8 +1,10 @@
-"""Completion, and progress in a terminal."""
+"""Completion, errors, and progress in a terminal."""
 
 from __future__ import annotations
 
+import json
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -24,6 +26,16 @@ from cinderbank.cli.progress import Progress
 def test_completion(typed: str, offered: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["__complete", *typed.split(" ")]) == 0
     assert capsys.readouterr().out.split() == offered.split()
+
+
+def test_an_api_server_that_is_away_is_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    config = {
+        "clusters": [{"name": "away", "cluster": {"server": "https://127.0.0.1:1"}}],
+        "contexts": [{"name": "backup", "context": {"cluster": "away"}}],
+    }
+    (path := tmp_path / "kubeconfig").write_text(json.dumps(config))
+    assert main([f"--kubeconfig={path}", "--context", "backup", "get"]) == 75
+    assert "(127.0.0.1:1: Connection refused)" in capsys.readouterr().err
 
 
 def test_many_objects_fit_the_terminal(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
