@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.e2e.conftest import Running
 from tests.e2e.test_claims import bound, claim
@@ -81,6 +82,24 @@ def test_from_init_to_a_plan(here: Person, volume_id: str) -> None:
     config["users"][0]["user"] = {"token": here.namespace.run("create", "token", "nobody").strip()}
     here.kubeconfig.write_text(json.dumps(config))
     here.runs("doctor", code=66)
+
+
+@pytest.mark.nightly
+def test_init_adds_the_cloud_of_the_nodes_and_backups_name_it(here: Person) -> None:
+    def default() -> dict[str, str]:
+        return here.items("backup", "no-such-volume", "--wait", code=1)[0]["spec"]["cloudCredentialsRef"]
+
+    here.inits("--credentials", "openstack/openstack/missing", code=64)
+    here.inits()
+    [name] = yaml.safe_load(here.site.cloud.clouds_yaml)["clouds"]
+    here.inits("--nodes-cloud", name)
+    here.inits("--credentials", "another")
+    assert default() == {"secretName": "openstack", "cloudName": "openstack", "nodesCloudName": "openstack-nodes"}
+    secret = json.loads(here.namespace.run("get", "secret", "openstack", "-o", "json"))
+    stored = yaml.safe_load(base64.b64decode(secret["data"]["clouds.yaml"]))
+    assert list(stored["clouds"]) == ["openstack", "openstack-nodes"]
+    here.runs("init", "--nodes-cloud", "")
+    assert "nodesCloudName" not in default()
 
 
 @pytest.mark.nightly

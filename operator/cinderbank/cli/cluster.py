@@ -42,8 +42,9 @@ BANK_NAME = Option("--bank", metavar="NAME", help="the BackupBank; by default th
 CREDENTIALS = Option(
     "--credentials",
     type=credentials_named,
-    metavar="SECRET[/CLOUD]",
-    help="the Secret with clouds.yaml, and the cloud in it; by default those that init has stored",
+    metavar="SECRET[/CLOUD[/NODES]]",
+    help="the Secret with clouds.yaml, the cloud in it, and the cloud of the nodes if they are in another project;"
+    " by default those that init has stored",
 )
 SET = pairs("--set", "FIELD=VALUE", "set any field of the spec, or remove it with an empty value")
 OBJECTS = Option("objects", nargs="+", metavar="OBJECT", help="NAME or KIND/NAME, such as backup/db-x7k2p")

@@ -58,6 +58,11 @@ def _file(name: str, text: str) -> Option:
     Option("--read-only", action="store_true", help="only restore from this bank"),
     _file("--clouds", "the clouds.yaml; by default where OpenStack's clients look for it"),
     Option("--cloud", metavar="NAME", help="the cloud in that file; by default OS_CLOUD, or the only one"),
+    Option(
+        "--nodes-cloud",
+        metavar="NAME",
+        help="for devices: the cloud in that file whose project has the nodes, if that is another one; '' for none",
+    ),
     SET,
     BANK_NAME,
     CREDENTIALS,
@@ -78,14 +83,19 @@ def init(arguments: argparse.Namespace) -> int:
     old = cluster.get(BACKUP_BANK, name)
     spec = _spec(arguments, name, old)
     credentials = arguments.credentials or cluster.credentials(old or {})
+    if arguments.nodes_cloud is not None:
+        nodes = credentials.get("nodesCloudName", f"{credentials['cloudName']}-nodes")
+        credentials = merged(credentials, {"nodesCloudName": nodes if arguments.nodes_cloud else None})
     secrets = merged(
         _bank_secrets(cluster, arguments, BackupBankSpec.read(spec, "spec"), old),
         _cloud_secret(cluster, arguments, credentials, is_new=old is None),
     )
     _store(cluster, secrets)
-    note = {CLOUD_ANNOTATION: f"{credentials['secretName']}/{credentials['cloudName']}"}
-    bank = _validated(cluster, _put_bank(cluster, old, {"name": name, "annotations": note}, spec))
-    print_findings(chain(examine_objects([bank]), examine_cloud(cluster, cluster.cloud(credentials))), arguments.output)
+    notes = dict(at(old, "metadata.annotations") or {})
+    if not (arguments.credentials and CLOUD_ANNOTATION in notes):  # mending another Secret keeps the default
+        notes[CLOUD_ANNOTATION] = "/".join(credentials.values())
+    bank = _validated(cluster, _put_bank(cluster, old, {"name": name, "annotations": notes}, spec))
+    print_findings(chain(examine_objects([bank]), examine_cloud(cluster, credentials)), arguments.output)
     if not is_ready(bank):
         return FAILED
     words = ("get", "points") if spec.get("accessMode") == "ReadOnly" else ("backup", "VOLUME", "--wait")
@@ -97,7 +107,7 @@ def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
     if old is None and (
         missing := [f"--{each}" for each in ("site", "endpoint", "bucket") if not vars(arguments)[each]]
     ):
-        raise InvalidSpec(f"a new bank needs {' and '.join(missing)}; `cinderbank init --help` has an example")
+        raise InvalidSpec(f"a new bank needs {', '.join(missing)}; `cinderbank init --help` has an example")
     references = {
         "s3": {
             "credentialsSecretRef": {"name": f"{name}-s3"},
@@ -154,22 +164,30 @@ def _cloud_secret(
     clouds: Raw = {}
     with suppress(InvalidSpec):  # a file that nobody can read is replaced
         clouds = merged(load_clouds(stored.get(CLOUDS_YAML, b"")), {"clouds": {}})["clouds"]
+    wanted = {}
     if cloud_name in clouds and not (arguments.clouds or arguments.cloud):
         say(f"Secret {name} already has the cloud {cloud_name}; --clouds replaces it.")
-        return {}
-    cloud = read_cloud(arguments.clouds, arguments.cloud)
-    entry = load_clouds(cloud.clouds_yaml)["clouds"][cloud.name]
-    if is_new and not arguments.credentials and clouds.get(cloud_name, entry) != entry:
-        raise InvalidSpec(
-            f"Secret {name} has other credentials, which may be in use. Add `--credentials {name}/{cloud_name}` to"
-            " replace them, or name another Secret there"
-        )
-    with _unless_out_of_reach(), connected(cloud):
-        pass
-    data = {CLOUDS_YAML: yaml.safe_dump({"clouds": clouds | {cloud_name: entry}}).encode()}
-    others = stored.get(CACERT, b"") if clouds.keys() - {cloud_name} else b""
-    if cloud.authorities and cloud.authorities not in others:
-        data[CACERT] = b"\n".join(filter(None, (others, cloud.authorities)))
+    else:
+        wanted[cloud_name] = read_cloud(arguments.clouds, arguments.cloud)
+    if arguments.nodes_cloud:
+        wanted[credentials["nodesCloudName"]] = read_cloud(arguments.clouds, arguments.nodes_cloud)
+    elif (nodes := credentials.get("nodesCloudName")) and nodes not in clouds | wanted:
+        raise InvalidSpec(f"Secret {name} has no cloud {nodes!r} for the nodes; add --nodes-cloud")
+    data = {}
+    authorities = stored.get(CACERT, b"") if clouds.keys() - wanted.keys() else b""
+    for key, cloud in wanted.items():
+        entry = load_clouds(cloud.clouds_yaml)["clouds"][cloud.name]
+        if is_new and not arguments.credentials and clouds.get(key, entry) != entry:
+            raise InvalidSpec(
+                f"Secret {name} has other credentials, which may be in use. Add `--credentials {name}/{cloud_name}` to"
+                " replace them, or name another Secret there"
+            )
+        with _unless_out_of_reach(), connected(cloud):
+            pass
+        clouds[key] = entry
+        data[CLOUDS_YAML] = yaml.safe_dump({"clouds": clouds}).encode()
+        if cloud.authorities and cloud.authorities not in authorities:
+            authorities = data[CACERT] = b"\n".join(filter(None, (authorities, cloud.authorities)))
     return {name: data}
 
 
@@ -202,7 +220,7 @@ def _store(cluster: Cluster, secrets: Secrets) -> None:
 def _put_bank(cluster: Cluster, old: Raw | None, metadata: Raw, spec: Raw) -> Raw:
     if old is not None:
         path, before = cluster.path(old), old["metadata"]
-        metadata = merged(metadata, {key: before.get(key, {}) for key in ("labels", "annotations")})
+        metadata = metadata | {"labels": before.get("labels", {})}
         if at(old, "status.bankID"):
             changes = [
                 {"op": "test", "path": "/metadata/generation", "value": before["generation"]},

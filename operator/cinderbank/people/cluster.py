@@ -18,7 +18,7 @@ from cinderbank.kube.kinds import GROUP_VERSION_PATH, RESOURCES, collection_path
 from cinderbank.runs.model import API_VERSION, GROUP
 
 CLOUD_ANNOTATION = f"{GROUP}/cloud"
-"""Annotation of a BackupBank: SECRET/CLOUD, the credentials that commands use by default. The operator ignores it."""
+"""Annotation of a BackupBank: the default of --credentials. The operator ignores it."""
 
 NOT_INSTALLED = "cinderbank is not installed in this cluster; docs/tutorial.md says how to install it"
 POLL_SECONDS = 1.0
@@ -180,13 +180,16 @@ def _lean(raw: Raw) -> Raw:
     return raw
 
 
+_CREDENTIALS = ("secretName", "cloudName", "nodesCloudName")
+
+
 def credentials_of(raw: Raw) -> str:
-    """Returns the cloudCredentialsRef of an object as SECRET/CLOUD; empty if its kind has none."""
-    found = at(raw, "spec.cloudCredentialsRef") or at(raw, "spec.template.spec.cloudCredentialsRef")
-    return f"{found['secretName']}/{found['cloudName']}" if found else ""
+    """Returns the cloudCredentialsRef of an object as text; empty if its kind has none."""
+    found = at(raw, "spec.cloudCredentialsRef") or at(raw, "spec.template.spec.cloudCredentialsRef") or {}
+    return "/".join(found[each] for each in _CREDENTIALS if each in found)
 
 
 def credentials_named(given: str) -> dict[str, str]:
-    """Converts SECRET or SECRET/CLOUD to a cloudCredentialsRef."""
-    secret, _, cloud = given.partition("/")
-    return {"secretName": secret, "cloudName": cloud or "openstack"}
+    """Converts SECRET[/CLOUD[/NODES]] to a cloudCredentialsRef."""
+    defaults = {"secretName": "openstack", "cloudName": "openstack"}
+    return defaults | {field: name for field, name in zip(_CREDENTIALS, given.split("/", 2), strict=False) if name}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from cinderbank.errors import CinderbankError, Forbidden, Permanent, Unavailable, needs_human
@@ -15,7 +15,7 @@ from cinderbank.kube.kinds import HASH_ANNOTATION, RESOURCES, crd_path, schema_h
 from cinderbank.openstack import limits
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.openstack.session import Connection, parse_cloud
+from cinderbank.openstack.session import parse_cloud
 from cinderbank.people.advice import Problem, explained, is_ready, problems
 from cinderbank.people.clouds import connected
 from cinderbank.people.cluster import WORDS, Cluster, at, title
@@ -127,15 +127,16 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
 def _clouds(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
     banks = [cluster.bank(bank)] if bank else cluster.all(BACKUP_BANK)
     references = [credentials] if credentials else [cluster.credentials(raw) for raw in banks]
-    for cloud in dict.fromkeys(map(cluster.cloud, references)):
-        yield from examine_cloud(cluster, cloud)
+    for each in {str(reference): reference for reference in references}.values():
+        yield from examine_cloud(cluster, each)
 
 
-def examine_cloud(cluster: Cluster, cloud: JobCloud) -> Iterator[Finding]:
-    return _tried("cloud", _cloud(cluster, cloud))
+def examine_cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
+    return _tried("cloud", _cloud(cluster, credentials))
 
 
-def _cloud(cluster: Cluster, cloud: JobCloud) -> Iterator[Finding]:
+def _cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
+    cloud = cluster.cloud(credentials)
     with connected(cloud) as connection:
         cinder, entry = OpenStackCinder(connection), parse_cloud(cloud.clouds_yaml, cloud.name)
         volumes = cinder.volumes()
@@ -145,7 +146,8 @@ def _cloud(cluster: Cluster, cloud: JobCloud) -> Iterator[Finding]:
         yield encryption_finding(limits.encrypted_types(connection, cinder.volume_types()), volumes)
         yield formats_finding(limits.disk_formats(connection))
         yield size_finding(limits.image_mib_left(connection), volumes)
-        yield from _tried("devices", _devices(cluster, connection, entry.auth_url, bool(entry.endpoint_overrides)))
+    of_nodes = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
+    yield from _tried("devices", _devices(cluster, of_nodes, entry.auth_url, bool(entry.endpoint_overrides)))
 
 
 def _larger(volumes: Sequence[VolumeFacts], gib: float) -> str:
@@ -205,7 +207,7 @@ def size_finding(left_mib: int | None, volumes: Sequence[VolumeFacts]) -> Findin
     return Finding("note", "image size", f"{cap}, and no volume is larger.")
 
 
-def _devices(cluster: Cluster, connection: Connection, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
+def _devices(cluster: Cluster, of_nodes: JobCloud, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
     deployments, lacks = operators(cluster), []
     if not any(setting(raw, "DEVICES") in (["true"], ["True"], ["1"]) for raw in deployments):
         lacks.append("`devices.enabled` of the chart is not set")
@@ -217,8 +219,8 @@ def _devices(cluster: Cluster, connection: Connection, auth_url: str, has_overri
     ids = [each["nodeID"] for raw in nodes for each in at(raw, "spec.drivers") or () if each["name"] == CSI_DRIVER]
     if not ids:
         lacks.append(f"no node runs the CSI driver {CSI_DRIVER}")
-    elif not _has_server(connection, ids):
-        lacks.append("the nodes are not servers of this project (see cloudCredentialsRef.nodesCloudName)")
+    elif not _has_server(of_nodes, ids):
+        lacks.append("the nodes are not servers of this project (see `init --nodes-cloud`)")
     if lacks:
         text = (
             f"Volumes go through Glance, which is slower than attaching them (docs/transport.md): {'; '.join(lacks)}."
@@ -228,8 +230,9 @@ def _devices(cluster: Cluster, connection: Connection, auth_url: str, has_overri
         yield Finding("ok", "devices", "Volumes can be attached to the nodes, which is faster than Glance.")
 
 
-def _has_server(connection: Connection, ids: Sequence[str]) -> bool:
-    try:
-        return any(each.id in ids for each in OpenStackNova(connection).servers())
-    except Permanent:  # a cloud without Nova
-        return False
+def _has_server(cloud: JobCloud, ids: Sequence[str]) -> bool:
+    with connected(cloud) as connection:
+        try:
+            return any(each.id in ids for each in OpenStackNova(connection).servers())
+        except Permanent:  # a cloud without Nova
+            return False

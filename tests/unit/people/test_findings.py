@@ -14,6 +14,7 @@ from cinderbank.facts import QuotaLeft, VolumeFacts
 from cinderbank.people.advice import advice, problems
 from cinderbank.people.bundle import without_secrets
 from cinderbank.people.clouds import read_cloud
+from cinderbank.people.cluster import credentials_named, credentials_of
 from cinderbank.people.doctor import Finding, encryption_finding, formats_finding, quota_finding, size_finding
 
 DB = VolumeFacts("1", "db", "in-use", 100)
@@ -24,6 +25,12 @@ def test_advice_is_the_row_of_the_docs() -> None:
     assert advice("SnapshotInError") == advice("SnapshotNotFound") is not None
     assert advice("ImageInUse").action.startswith("docs/restore.md#")
     assert advice("Transferring") is None
+
+
+def test_credentials_as_text_keep_the_cloud_of_the_nodes() -> None:
+    reference = {"nodesCloudName": "nodes", "cloudName": "shop", "secretName": "team"}
+    policy = {"spec": {"template": {"spec": {"cloudCredentialsRef": reference}}}}
+    assert credentials_named(credentials_of(policy)) == reference
 
 
 def test_a_command_of_the_advice_is_for_the_object() -> None:
