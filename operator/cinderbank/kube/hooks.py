@@ -43,6 +43,7 @@ PROBLEMS = {
     "no-folder": Problem("HookFailed", f"{FOLDER} is full or not writable in the container"),
 }
 """By the word that hook.sh prints."""
+_BUSY = Answer(False, Problem("HookTimeout", "the hooks of another backup are running in this Pod"))
 _PROBLEM = re.compile(f"({'|'.join(PROBLEMS)}) ?([0-9]{{0,3}})")
 
 
@@ -64,7 +65,11 @@ class PodHooks:
         return [Target(hook.name, pod["metadata"]["name"], _container(pod, hook.container)) for pod in pods]
 
     def freeze(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
-        return self._ask_all("freeze", token, hook, targets)
+        # The first Pod decides between two sets. If each froze some Pods, both would wait until maxFreeze.
+        first = self._ask_all("freeze", token, hook, targets[:1])
+        if first == [_BUSY]:
+            return first * len(targets)
+        return first + self._ask_all("freeze", token, hook, targets[1:])
 
     def thaw(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
         return self._ask_all("thaw", token, hook, targets)
@@ -81,6 +86,9 @@ class PodHooks:
             pod = self.api.get(path)
             if pod is None:
                 return Answer(True, PROBLEMS["lost"])
+            if request == "freeze" and "deletionTimestamp" in pod["metadata"]:
+                # Its preStop command has run, and the watchdog would end with it. Nothing would thaw a file system.
+                return Answer(True, Problem("HookInterrupted", "the Pod is being deleted"))
             _container(pod, target.container)  # the target comes from a status, and the Pod may be another one by now
             state = self.api.execute(path, target.container, ["sh", "-c", 'eval "$0"', _script(), *arguments]).strip()
         except InvalidSpec as error:
@@ -97,7 +105,7 @@ class PodHooks:
             message = ". Then ".join(PROBLEMS[word].message.format(code=code, **values) for word, code in found)
             return Answer(True, Problem(PROBLEMS[found[0][0]].reason, message))
         if state == "busy":
-            return Answer(False, Problem("HookTimeout", "the hooks of another backup are running in this Pod"))
+            return _BUSY
         return Answer(state == ("frozen" if request == "freeze" else "ended"))
 
 

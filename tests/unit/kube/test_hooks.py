@@ -34,7 +34,9 @@ class Container(FakeKube):
         self.hook = Hook.read({**usual, "podSelector": {"matchLabels": {"app": "db"}}, **changes}, "hook").to_domain()
 
     def execute(self, pod: str, container: str, command: Sequence[str]) -> str:
-        words = [str(self.folder) if each == FOLDER else each for each in command]
+        shared_memory = self.folder if pod.endswith("/db-0") else self.folder / "other"
+        shared_memory.mkdir(exist_ok=True)
+        words = [str(shared_memory) if each == FOLDER else each for each in command]
         return subprocess.run(words, cwd=self.folder, capture_output=True, text=True, check=True).stdout
 
     def ask(self, request: str, token: str = "A") -> Answer:
@@ -51,7 +53,7 @@ class Container(FakeKube):
 @pytest.fixture
 def container(tmp_path: Path) -> Iterator[Container]:
     yield Container(tmp_path)
-    for each in tmp_path.glob("cinderbank-hook.*"):
+    for each in tmp_path.rglob("cinderbank-hook.*"):
         (each / "thaw").touch()
 
 
@@ -132,6 +134,21 @@ def test_two_sets_never_freeze_a_pod_at_once(container: Container) -> None:
     assert not container.ask("freeze", "B").is_over
     container.result("thaw")
     assert (container.result("freeze", "B"), container.ran()) == (None, ["before", "after", "before"])
+
+
+def test_a_set_that_waits_for_the_first_pod_leaves_the_second_to_the_other_set(container: Container) -> None:
+    add_pod(container, "db-1", "db")
+    hooks, hook = container.hooks, container.hook
+    container.result("freeze")
+    assert not any(each.is_over for each in hooks.freeze("B", hook, hooks.targets(hook)))
+    until(lambda: hooks.freeze("A", hook, hooks.targets(hook)) == [Answer(True)] * 2, 120, "the freeze of both Pods")
+
+
+def test_a_pod_that_is_being_deleted_is_thawed_but_not_frozen(container: Container) -> None:
+    container.result("freeze")
+    container.pod["metadata"]["deletionTimestamp"] = "2026-12-25T04:00:00Z"
+    assert container.result("thaw") is None
+    assert (container.result("freeze", "B").reason, container.ran()) == ("HookInterrupted", ["before", "after"])
 
 
 def test_only_containers_that_the_pod_names_are_used(container: Container) -> None:
