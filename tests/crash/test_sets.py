@@ -19,6 +19,7 @@ from cinderbank.facts import QuotaLeft
 from cinderbank.kube.inventory import VOLUME_BACKUP, Key, Raw, key_of
 from cinderbank.kube.kinds import object_path
 from cinderbank.kube.queue import Turns, WorkQueue, reconcile
+from cinderbank.kube.runs import is_in_set
 from cinderbank.kube.sets import SetIndex
 from cinderbank.policy.selection import RUN_LABEL
 from tests.fakes.cinder import FakeCinder
@@ -106,7 +107,8 @@ class Shop(House):
 
     def see(self, key: Key) -> None:
         if raw := self.raw(key):
-            self.context.sets.see(key, raw)
+            if is_in_set(raw):
+                self.context.sets.see(key, raw)
             self.runs.see(key, raw)
         self.queue.add(key)
 
@@ -150,7 +152,7 @@ class Shop(House):
         except Crash:
             self.clock.advance(self.down_seconds)
             self.restart()
-        if raw := self.raw(key):
+        if (raw := self.raw(key)) and is_in_set(raw):
             assert raw["status"].get("lastError", {}).get("reason") != "InternalError", raw["status"]["lastError"]
             self.watch.append((self.clock.now() + timedelta(seconds=self.watch_lag()), raw))
 
@@ -305,3 +307,24 @@ def test_snapshots_never_take_the_quota_of_the_temporary_volume(hooks: list[Raw]
     shop.work().check()
     assert (shop.reasons("Ready"), shop.reasons("Together")) == ([ready] * 2, ["SetExceedsQuota"] * 2)
     assert (shop.creates(), shop.pods.freezes) == (creates, {})
+
+
+def test_a_set_leaves_quota_for_an_older_backup_without_a_set() -> None:
+    shop = Shop()
+    shop.cinder.most_gib, shop.cloud.snapshot_seconds = 4, 10
+    for name in ("", "", "", "shop", "shop", "shop"):
+        shop.add(name, 3)
+    assert shop.work().check().reasons("Ready") == ["Committed"] * 6
+    assert shop.reasons("Together")[3:] == ["TakenTogether"] * 3
+
+
+def test_a_set_that_can_never_fit_does_not_wait_for_the_end_of_a_long_backup() -> None:
+    shop = Shop(1).work(until="Done")
+    long = shop.keys[0]
+    shop.cinder.most_snapshots, shop.jobs[long].seconds = 2, 600
+    for _ in range(3):
+        shop.add("too-large", 3)
+        shop.raw(shop.keys[-1])["spec"]["timeouts"] = {"snapshot": "1m"}
+    shop.keys.remove(long)
+    assert shop.work(until="Done").reasons("Together")[0] == "SetExceedsQuota"
+    assert shop.raw(long)["status"]["phase"] == "Transferring"

@@ -156,7 +156,7 @@ def _begin(o: BackupObserved) -> Step:
     if lack is None:
         return FindPods(state)
     deadline = known(o.memory.started_at) + limit
-    will_be_freed = any(not each.is_stuck for each in facts.ahead)
+    will_be_freed = any(not each.is_stuck for each in facts.ahead) and (o.now <= deadline or _can_fit(facts, members))
     if not will_be_freed and (not _must_hold(o.request) or o.now > deadline):
         problem = Problem("SetExceedsQuota", f"{lack}. Free some quota or ask for more", _must_hold(o.request))
         return MoveOn(replace(state, stage=Stage.DONE, problem=problem))
@@ -167,6 +167,15 @@ def _begin(o: BackupObserved) -> Step:
 
 def _is_behind(facts: SetFacts) -> bool:
     return any(each.stage is Stage.WAITING_FOR_QUOTA and each.is_active for each in facts.ahead)
+
+
+def _can_fit(facts: SetFacts, members: Sequence[Member]) -> bool:
+    """False if the quota is too small even when each backup ahead has freed a snapshot and a temporary volume."""
+    if (left := facts.quota) is None:
+        return True
+    gib = None if left.gib is None else left.gib + 2 * sum(each.size_gib for each in facts.ahead)
+    snapshots = None if left.snapshots is None else left.snapshots + len(facts.ahead)
+    return _lack_of_quota(replace(facts, ahead=(), quota=replace(left, gib=gib, snapshots=snapshots)), members) is None
 
 
 def _lack_of_quota(facts: SetFacts, members: Sequence[Member]) -> str | None:

@@ -158,7 +158,7 @@ class Sets(Protocol):
         """The members of this set, including this backup, sorted by name."""
 
     def ahead(self) -> Sequence[Member]:
-        """The unfinished members of other sets that get quota first: those sets have begun, or are older."""
+        """The unfinished backups that get quota first: older ones, and the members of other sets that have begun."""
 
     def run_is_snapshotting(self) -> bool:
         """True if another set of the same run of a policy is about to take snapshots."""

@@ -271,15 +271,15 @@ class Turns:
         self._wake = wake
         self._lines: dict[Hashable, list[_Place]] = {}
         self._places: dict[Key, _Place] = {}
+        self._sizes_gib: dict[Key, int] = {}
         self._arrivals = itertools.count()
         self._lock = threading.RLock()
 
     def enter(self, key: Key, raw: Raw, *, has_turn: bool = False) -> None:
         """Puts an object into its line. If it is in the line already, it keeps its position, or its turn."""
-        spec = raw["spec"]
-        bank = spec["source"].get("bank", spec).get("bankRef")
-        name = key.kind, key.namespace, repr((spec["cloudCredentialsRef"], bank))
+        name = _line_of(key, raw)
         with self._lock:
+            self._sizes_gib[key] = ((raw.get("status") or {}).get("source") or {}).get("sizeGiB", 0)
             if (old := self._places.get(key)) is not None:
                 if not (has_turn and old.waits):
                     return
@@ -299,10 +299,18 @@ class Turns:
             self.enter(key, raw, has_turn=True)
             return None
 
+    def older(self, key: Key, raw: Raw) -> dict[Key, int]:
+        """The backups in the line of this one that were not created later, with their GiB (0 if not known yet)."""
+        created = raw["metadata"].get("creationTimestamp", "")
+        with self._lock:
+            line = self._lines.get(_line_of(key, raw), ())
+            return {each.key: self._sizes_gib[each.key] for each in line if each.created <= created}
+
     def leave(self, key: Key) -> None:
         """Takes an object out of its line, and wakes the next ones."""
         with self._lock:
             if key in self._places:
+                del self._sizes_gib[key]
                 for each in self._remove(self._places.pop(key))[: self._slots + CURRENT_POSITIONS]:
                     if each.waits:
                         self._wake(each.key)
@@ -312,6 +320,12 @@ class Turns:
         line = self._lines[place.line]
         del line[bisect_left(line, place)]
         return line or self._lines.pop(place.line)
+
+
+def _line_of(key: Key, raw: Raw) -> Hashable:
+    spec = raw["spec"]
+    bank = spec["source"].get("bank", spec).get("bankRef")
+    return key.kind, key.namespace, repr((spec["cloudCredentialsRef"], bank))
 
 
 class _Place(NamedTuple):

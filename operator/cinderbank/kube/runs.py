@@ -223,7 +223,8 @@ class Reconciler(ABC):
         build: Callable[..., TickContext] = TickContext
         if is_in_set(raw):
             context.sets.see(key, raw)  # the watch may not have brought its last status yet
-            sets = SetOf(context.sets, key, sharing_transfers(bank.spec.limits, context.transfer_slots))
+            at_once = sharing_transfers(bank.spec.limits, context.transfer_slots)
+            sets = SetOf(context.sets, key, at_once, partial(context.turns.older, key, raw))
             build = partial(SetContext, sets=sets, hooks=PodHooks(context.api, key.namespace))
         nodes = credentials.nodes_cloud_name
         open_nodes = partial(self._open_nodes, key, credentials.secret_name, nodes, is_ending) if nodes else None

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -100,12 +100,13 @@ class SetIndex:
         with self._lock:
             return sorted(self._set_of(key).members.values(), key=lambda each: each.name)
 
-    def ahead(self, key: Key) -> Sequence[Member]:
+    def ahead(self, key: Key, queued: Mapping[Key, int]) -> Sequence[Member]:
         with self._lock:
             ours = self._set_of(key)
             others = (each for each in self._unfinished if each.project == ours.project and each is not ours)
             first = (each for each in others if each.order < ours.order or each.has_begun())
-            return [member for each in first for member in each.members.values() if not member.is_finished]
+            plain = [Member(each.name, size_gib=gib) for each, gib in queued.items() if each not in self._seen]
+            return plain + [member for each in first for member in each.members.values() if not member.is_finished]
 
     def run_is_snapshotting(self, key: Key) -> bool:
         with self._lock:
@@ -127,12 +128,14 @@ class SetOf:
     index: SetIndex
     key: Key
     at_once: int
+    queued: Callable[[], Mapping[Key, int]]
+    """The older backups in the queue, with their GiB. Without quota they would keep their turn until they fail."""
 
     def members(self) -> Sequence[Member]:
         return self.index.members(self.key)
 
     def ahead(self) -> Sequence[Member]:
-        return self.index.ahead(self.key)
+        return self.index.ahead(self.key, self.queued())
 
     def run_is_snapshotting(self) -> bool:
         return self.index.run_is_snapshotting(self.key)
