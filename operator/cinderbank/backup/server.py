@@ -89,7 +89,9 @@ class Server(ApiModel):
     """The network interfaces."""
 
     def excluding(self, volume_ids: Collection[str]) -> Self:
-        volumes = (each.model_copy(update={"excluded": each.volume_id in volume_ids}) for each in self.volumes)
+        volumes = (
+            each.model_copy(update={"excluded": each.excluded or each.volume_id in volume_ids}) for each in self.volumes
+        )
         return self.model_copy(update={"volumes": tuple(volumes)})
 
     def to_text(self) -> str:

@@ -39,11 +39,11 @@ def server_backups(names: Sequence[str], cloud: JobCloud) -> dict[str, Raw]:
         known = nova.servers()
         servers = [nova.describe(_named(known, name), set_id) for name in names]
     for server in servers:
-        if not server.volumes:
+        if all(each.excluded for each in server.volumes):
             raise InvalidSpec(f"server {server.name!r} has no Cinder volume, and only those can be backed up")
         if server.image:
             say(f"Warning: the root disk of {server.name} is not a volume, and is not backed up.")
-    volumes = {each.volume_id: server for server in servers for each in server.volumes}
+    volumes = {each.volume_id: server for server in servers for each in server.volumes if not each.excluded}
     if len(volumes) > MOST_MEMBERS:
         raise InvalidSpec(f"--server: these are {len(volumes)} volumes, and a set has at most {MOST_MEMBERS}")
     together = {"name": set_id, "size": len(volumes)}

@@ -16,6 +16,8 @@ from cinderbank.backup.server import MOST_NAMES, MOST_PORTS, MOST_VOLUMES, Attac
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
 from cinderbank.facts import ServerFacts, VolumeId
 from cinderbank.openstack.calls import Body, Call, endpoint, is_uuid, optional_service, pages, read
+from cinderbank.openstack.cinder import OpenStackCinder
+from cinderbank.runs.intents import is_temporary
 
 log = logging.getLogger(__name__)
 
@@ -31,6 +33,7 @@ class OpenStackNova:
     def __init__(self, connection: Connection) -> None:
         self._proxy = optional_service(connection, "compute")
         self._glance = connection.image
+        self._cinder = OpenStackCinder(connection)
 
     def find_server(self, server_id: str) -> ServerFacts | None:
         if not is_uuid(server_id):
@@ -49,17 +52,24 @@ class OpenStackNova:
 
     def describe(self, server: ServerFacts, set_id: str) -> Server:
         """How the server is now. If Nova does not say, only its id, name and volumes: that must not stop a backup.
+        Our temporary volumes, which a node of the cluster has, are excluded.
         Raises InvalidSpec if it has more than MOST_VOLUMES."""
         if len(server.volume_ids) > MOST_VOLUMES:
             raise InvalidSpec(
                 f"server {server.id} has more than {MOST_VOLUMES} volumes; select them as volumes instead"
             )
         try:
-            return self._described(server, set_id)
+            found = self._described(server, set_id)
         except (CinderbankError, ValueError) as error:
             log.warning("%s; its volumes are backed up without its flavor, networks and devices", error)
             volumes = tuple(AttachedVolume(volume_id=each) for each in server.volume_ids)
-            return Server(id=server.id, name=server.name, set_id=set_id, volumes=volumes)
+            found = Server(id=server.id, name=server.name, set_id=set_id, volumes=volumes)
+        temporary = set()
+        with suppress(CinderbankError):  # in doubt a volume is backed up
+            for each in found.volumes:
+                if (volume := self._cinder.find_volume(VolumeId(each.volume_id))) and is_temporary(volume):
+                    temporary.add(each.volume_id)
+        return found.excluding(temporary)
 
     def _described(self, known: ServerFacts, set_id: str) -> Server:
         call = Call("describe", f"server {known.id}")

@@ -62,7 +62,7 @@ class ServerSet:
         if self.missing:
             yield f"INCOMPLETE: {self.gap}"
         if excluded := [each.device or each.volume_id for each in self.server.volumes if each.excluded]:
-            yield f"its policy excluded {', '.join(excluded)}"
+            yield f"its backup excluded {', '.join(excluded)}"
         if self.server.image:
             yield f"its root disk was not a volume, and has no backup; it came from the image {self.server.image}"
         if len(self.members) > 1 and any(each.tags.get(TOGETHER_TAG) != "true" for each in self.members):

@@ -11,7 +11,7 @@ from fnmatch import fnmatchcase
 from hashlib import blake2b
 
 from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
-from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, RESTORE_TAG, UNFINISHED
+from cinderbank.runs.intents import is_temporary
 
 # Selection of volumes.
 #
@@ -77,7 +77,7 @@ def select(
     chosen, excluded = [], []
     for volume in volumes:
         present.add(volume.id)
-        if _is_ours(volume) or exclude.matches(volume):
+        if is_temporary(volume) or exclude.matches(volume):
             excluded.append(volume.id)
         elif volume.status not in PASSING_STATUSES and include.matches(volume):
             chosen.append(volume)
@@ -98,13 +98,9 @@ def within(volumes: Iterable[VolumeFacts], most: int, known: Collection[VolumeId
 
 def protectable(volumes: Iterable[VolumeFacts]) -> frozenset[VolumeId]:
     """Returns all volumes that a policy could select; the report of unprotected volumes is based on them."""
-    return frozenset(volume.id for volume in volumes if not _is_ours(volume) and volume.status not in PASSING_STATUSES)
-
-
-def _is_ours(volume: VolumeFacts) -> bool:
-    """True for the temporary volume of a backup and the scratch volume of a drill."""
-    has = volume.metadata
-    return BACKUP_TAG in has or UNFINISHED in has or (DRILL_TAG in has and RESTORE_TAG in has)
+    return frozenset(
+        volume.id for volume in volumes if not is_temporary(volume) and volume.status not in PASSING_STATUSES
+    )
 
 
 # The VolumeBackups and restore drills of a policy (its children): their names, labels and states.

@@ -15,7 +15,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
-from cinderbank.facts import BackupId
+from cinderbank.facts import BackupId, VolumeFacts
 from cinderbank.runs.record import Intent, M, Memory
 
 SETTLE_SECONDS = 30.0
@@ -236,6 +236,12 @@ ENCRYPTION_TAG = "cinderbank.io/volume-encryption"
 """On a backup in the bank that has the plain text of an encrypted volume: how Cinder encrypted it."""
 
 TAG_PREFIX = "cinderbank.io/"
+
+
+def is_temporary(volume: VolumeFacts) -> bool:
+    """True for the temporary volume of a backup, the scratch volume of a drill, and an unfinished restore."""
+    has = volume.metadata
+    return BACKUP_TAG in has or UNFINISHED in has or (DRILL_TAG in has and RESTORE_TAG in has)
 
 
 def snapshot_name(backup_id: BackupId) -> str:

@@ -56,7 +56,7 @@ def test_an_incomplete_set_is_only_taken_on_request(data: list[Member]) -> None:
 
 def test_a_set_is_complete_without_an_excluded_volume() -> None:
     [root] = run(1, "root")
-    assert chosen([replace(root, server=root.server.excluding({"data"}))]) == ("root-1", "its policy excluded /dev/vdb")
+    assert chosen([replace(root, server=root.server.excluding({"data"}))]) == ("root-1", "its backup excluded /dev/vdb")
 
 
 def test_a_multi_attach_volume_completes_both_servers() -> None:

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 
 import pytest
 from openstack.connection import Connection
 
 from cinderbank.backup.server import Flavor, Port
+from cinderbank.cli.servers import server_backups
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import ServerFacts, VolumeId
+from cinderbank.jobs.job import JobCloud
 from cinderbank.openstack.nova import ATTACHED, OpenStackNova
+from cinderbank.runs.intents import BACKUP_TAG, UNFINISHED
 from tests.unit.openstack.cloud import PROJECT, Answer, Cloud
+from tests.unit.openstack.test_cinder import VOLUME as IN_CINDER
 
 ID = "aaaaaaaa-1111-4222-8333-444444444444"
 OTHER = "bbbbbbbb-1111-4222-8333-444444444444"
@@ -105,3 +110,16 @@ def test_a_server_that_cannot_be_described_still_has_its_volumes(cloud: Cloud, n
     cloud.nova("GET", f"/servers/{ID}", Answer(500))
     found = nova.describe(KNOWN, "one")
     assert (found.flavor, [each.volume_id for each in found.volumes]) == (None, [VOLUME])
+
+
+@pytest.mark.parametrize("tag", [BACKUP_TAG, UNFINISHED])
+def test_the_backup_of_a_node_leaves_out_our_temporary_volume(cloud: Cloud, tag: str) -> None:
+    cloud.regions["compute"] = ["One"]
+    cloud.nova("GET", "/servers/detail", Answer(body={"servers": [SERVER]}))
+    cloud.nova("GET", f"/servers/{ID}", Answer(body={"server": DETAILS}))
+    attached = [{"volumeId": VOLUME}, {"volumeId": OTHER}]
+    cloud.nova("GET", f"/servers/{ID}/os-volume_attachments", Answer(body={"volumeAttachments": attached}))
+    cloud.cinder("GET", f"/volumes/{OTHER}", Answer(body={"volume": IN_CINDER | {"id": OTHER, "metadata": {tag: "x"}}}))
+    [spec] = server_backups(["db"], JobCloud("here", json.dumps(cloud.clouds_yaml()).encode())).values()
+    assert (spec["source"], spec["set"]["size"]) == ({"volumeID": VOLUME}, 1)
+    assert [each["excluded"] for each in spec["server"]["volumes"]] == [False, True]
