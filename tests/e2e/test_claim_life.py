@@ -26,7 +26,7 @@ def nodes(stage: Stage) -> Iterator[None]:
 
 def running(stage: Stage, letter: str) -> Iterator[Running]:
     site = stage.site(letter)
-    found = Running(site, site.operator(devices.install(site)))
+    found = Running(site, site.operator({**devices.enable(site), "CINDERBANK_MAX_CONCURRENT_TRANSFERS": "5"}))
     site.namespace("default").apply(STORAGE_CLASS)
     found.start()
     yield found
@@ -75,7 +75,7 @@ def test_a_pod_at_b_reads_what_a_pod_at_a_wrote(stage: Stage, a: Running, b: Run
 
     here.apply(backup("data", source={"persistentVolumeClaim": {"name": "data"}}))
     done = here.wait_phase("vbk", "data", "Completed", seconds=LIMIT_SECONDS)["status"]
-    assert a.site.cloud.volume(done["source"]["volumeID"]).status == "in-use"
+    assert a.site.cloud.volume(done["source"]["volumeID"]).status == "in-use" and done["transport"] == "Device"
 
     # The Deployment comes first, as from Git, and waits for its claim.
     target = {"persistentVolumeClaim": {"name": "data", "reclaimPolicy": "Delete"}}

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from cinderbank.people.cluster import CLOUD_ANNOTATION
 from tests.e2e.conftest import Running
 from tests.e2e.test_claims import bound, claim
 from tests.stage.cloud import Content, until
@@ -76,6 +77,10 @@ def test_from_init_to_a_plan(here: Person, volume_id: str) -> None:
     cloud_secret = here.site.cloud.entry["auth"]["application_credential_secret"]
     for secret in ("hunter2", cloud_secret, here.site.stage.environment["S3_SECRET_KEY"]):
         assert secret.encode() not in text and base64.b64encode(secret.encode()) not in text
+
+    # A VolumeBackup is restored with its own credentials, whatever the default is.
+    here.namespace.run("annotate", "--overwrite", "bank", "main", f"{CLOUD_ANNOTATION}=another-project")
+    here.runs("restore", f"backup/{good['metadata']['name']}", "--dry-run")
 
     here.namespace.run("create", "serviceaccount", "nobody")
     config = json.loads(here.kubeconfig.read_text())

@@ -17,7 +17,7 @@ from cinderbank.errors import Permanent
 from cinderbank.kube.claims import ZONE_LABEL
 from cinderbank.runs.intents import UNFINISHED
 from tests.e2e.conftest import Running, Scene
-from tests.e2e.test_claim_life import nodes  # noqa: F401  a fixture
+from tests.e2e.test_claim_life import nodes, running  # noqa: F401  `nodes` is a fixture
 from tests.e2e.test_encrypted import PIECES, Keys, encrypted_bank, written_volume
 from tests.rig import node
 from tests.rig.up import up
@@ -26,23 +26,12 @@ from tests.stage.cloud import Content
 from tests.stage.disk_images import FORMATS, head
 from tests.stage.gate import Gate, Hold
 from tests.stage.namespace import TERMINAL, Namespace, Object, phase_of
-from tests.stage.operator_process import ROOT
 from tests.stage.site import CREDENTIALS, OPERATOR_NAMESPACE, Stage, backup, restore
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.disaster, pytest.mark.nightly]
 
 LIMIT_SECONDS = 400
 CONTENT = Content(size_gib=1, used_mib=40)
-
-
-def running(stage: Stage, letter: str) -> Iterator[Running]:
-    site = stage.site(letter)
-    settings = {**devices.install(site), "CINDERBANK_DEVICES": "true", "CINDERBANK_MAX_CONCURRENT_TRANSFERS": "5"}
-    site.namespace(OPERATOR_NAMESPACE).run("apply", "--server-side", "-f", str(ROOT / "deploy/devices.yaml"))
-    found = Running(site, site.operator(settings))
-    found.start()
-    yield found
-    found.operator.stop()
 
 
 @pytest.fixture(scope="module")

@@ -201,6 +201,10 @@ def restore(arguments: argparse.Namespace) -> int:
     if arguments.server:
         return _restore_servers(cluster, bank, credentials, arguments)
     specs = restore_specs(arguments, name, credentials, cluster.namespace)
+    for spec in () if arguments.credentials else specs.values():
+        # The volume of a VolumeBackup goes back into its own project, which need not be the default one.
+        if made_by := cluster.get(VOLUME_BACKUP, at(spec, "source.backupRef.name") or ""):
+            spec["cloudCredentialsRef"] = made_by["spec"]["cloudCredentialsRef"]
     if arguments.all:
         if specs:
             raise InvalidSpec("give --all or names, not both")

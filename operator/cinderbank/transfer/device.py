@@ -28,19 +28,18 @@ from cinderbank.bank.store import Buffer
 from cinderbank.errors import DataCorrupt, Retryable, Unsupported
 from cinderbank.facts import MIB, Device, LostRanges
 from cinderbank.transfer.body import RangeCollector
-from cinderbank.transfer.pipeline import Limits, ProgressMeter, Unread
+from cinderbank.transfer.pipeline import IN_FLIGHT_BYTES, Limits, ProgressMeter, Unread, limits_for
 
-BUFFERS_BYTES = 32 * MIB
-"""For all threads together. Each may hold two more copies of its chunk, a compressed and an encrypted one."""
-MOST_THREADS = 16
 MOST_HEADER_BYTES = 64 * MIB
 """Some back ends keep the LUKS header inside of the volume's size, so the device is shorter. LUKS2 takes 16 MiB."""
 ALL_ALLOCATED = (1 << ALLOCATION_BITS) - 1
 
 
-def device_limits(chunk_bytes: int) -> Limits:
-    threads = max(2, min(MOST_THREADS, BUFFERS_BYTES // chunk_bytes))
-    return Limits(computing=min(threads, len(os.sched_getaffinity(0))), in_flight=threads)
+def device_limits(chunk_bytes: int, cores: int | None = None) -> Limits:
+    """More threads compute than for an image, because this job saves the memory of the OpenStack SDK: six with chunks of
+    4 MiB. With eight it took 201 MiB (tests/unit/transfer/test_memory.py)."""
+    limits, cores = limits_for(chunk_bytes), cores or len(os.sched_getaffinity(0))
+    return limits._replace(computing=min(cores, limits.in_flight, IN_FLIGHT_BYTES // chunk_bytes))
 
 
 class BlockDevice:

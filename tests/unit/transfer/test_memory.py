@@ -55,6 +55,15 @@ def test_p19_a_slow_source_takes_no_memory() -> None:
     assert found["rss_mib"] < found["idle_mib"] + STATED_MIB
 
 
+@pytest.mark.nightly
+@pytest.mark.parametrize("chunk_mib", ["1", "4", "16"])
+def test_a_job_with_a_device_takes_at_most_200_mib(tmp_path: Path, chunk_mib: str) -> None:
+    """The volume is larger than that. The index parts of a very large one add up to 12 MiB."""
+    found = measured(PROGRAM.with_name("virtual_device.py"), str(tmp_path), chunk_mib)
+    print(found)
+    assert found["rss_mib"] < 200 - 12
+
+
 def test_p19_an_unchanged_volume_sends_nothing() -> None:
     found = measured(PROGRAM, "256", "pattern", "incremental")
     assert (found["reused_bytes"], found["stored_bytes"], found["requests"]) == (256 * MIB, 0, 2)
