@@ -23,8 +23,9 @@ from tests.bench.measurement import Measurement
 from tests.bench.names import BY_HAND_ON_CEPH, FULL, INCREMENTAL, OWN_ON_CEPH, RESTORE
 from tests.rig.openstack.cinder_backup import COMPRESSIONS
 from tests.rig.openstack.images_on_ceph import empty_trash, images_on_ceph, parent_of
+from tests.rig.openstack.volumes import nfs_file
 from tests.stage import devices
-from tests.stage.cloud import MIB, Content
+from tests.stage.cloud import GIB, MIB, Content
 from tests.stage.site import Site, Stage
 
 Job = CinderbankJob | CinderBackupJob | ByHandJob
@@ -143,13 +144,17 @@ def _check(bench: Bench, site: Site, job: Job, about: Measurement, sha256: str) 
     """
     if not sha256:
         return
+    rig_site = site.stage.rig.site(site.letter)
+    if isinstance(job, CinderBackupJob) and about.case in names.ON_NFS:
+        # cinder-backup empties the volume's file and writes no zeros, so the zeros at its end are missing.
+        os.truncate(nfs_file(rig_site, job.restored_volume), int(about.size_gib or 0) * GIB)
     if site.volume_sha256(job.restored_volume) != sha256:
         error = ValueError(f"{job.tool} restored other bytes: no time of it means anything")
         bench.failed(_as(about, RESTORE), error)
         raise error
     if about.case not in names.ON_CEPH:
         return
-    parent = parent_of(site.stage.rig.site(site.letter), job.restored_volume)
+    parent = parent_of(rig_site, job.restored_volume)
     bench.say(f"{job.tool}: the restored volume is the same, cloned from {parent or 'nothing'}")
     raw_on_ceph = job.tool in (OWN_ON_CEPH, BY_HAND_ON_CEPH) and about.case == "full"
     if bool(parent) != raw_on_ceph:
