@@ -211,3 +211,13 @@ def test_its_plain_text_is_written_only_to_a_volume_that_is_encrypted_as_before(
     without = encrypted("restore")
     FAULTS["DriverMissing"](without)
     assert "transport: Raw" in assert_failed(without, "EncryptedVolume")
+
+
+@pytest.mark.parametrize("was_encrypted", [False, True])
+def test_through_glance_an_encrypted_volume_needs_room_for_its_header(was_encrypted: bool) -> None:
+    for size_gib, reason, volumes in ((None, "TargetTooSmall", 0), (2, "Restored", 1)):
+        simulation = encrypted("restore", transport=Transport.RAW, size_gib=size_gib)
+        if not was_encrypted:
+            simulation.bank.sessions[BACKUP_ID].tags = {}
+        run(simulation)
+        assert (simulation.stored.record.memory.outcome.reason, len(simulation.cloud.volumes)) == (reason, volumes)

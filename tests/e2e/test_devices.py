@@ -144,8 +144,8 @@ def test_an_encrypted_volume(stage: Stage, scene: Scene, a: Running, b: Running)
     a.site.cloud.delete_volume(volume_id)
     plain = restore("plain", backup_id=done["backupID"], target={"volumeType": "__DEFAULT__"})
     assert ended(scene.at_b, plain, "Failed")["outcome"]["reason"] == "VolumeNotEncrypted"
-    for transport in ("Device", "Raw"):
-        body = restore(transport.lower(), backup_id=done["backupID"], transport=transport)
+    for transport, size_gib in (("Device", 1), ("Raw", 2)):
+        body = restore(transport.lower(), backup_id=done["backupID"], transport=transport, target={"sizeGiB": size_gib})
         restored = ended(scene.at_b, body)["volumeID"]
         new_key = Keys(b.site.cloud).payload_of(restored)
         assert new_key != key

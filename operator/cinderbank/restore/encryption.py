@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from cinderbank.backup.encryption import MOST_HEADER_BYTES
 from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unsupported
 from cinderbank.facts import GIB, VolumeEncryption, VolumeFacts, VolumeId
 from cinderbank.ports import BackupDescription
@@ -112,7 +113,9 @@ def secret_cleanup(o: RestoreObserved) -> Step | None:
 
 
 def refuse_volume(o: RestoreObserved, volume: VolumeFacts) -> None:
-    """Raises if the new volume is encrypted in another way than the backed-up one."""
+    """Raises if the new volume is encrypted in another way than the backed-up one, or may have lost its end."""
+    if volume.encrypted and not (is_encrypted(o) or o.request.drill or o.memory.transport is Transport.DEVICE):
+        require_room_for_header(volume.size_gib, known(o.memory.size_bytes))
     had, has = known(o.memory.source).encryption or o.memory.required_encryption, o.encryptions.get(volume.id)
     if had is None:
         return
@@ -130,6 +133,20 @@ def refuse_volume(o: RestoreObserved, volume: VolumeFacts) -> None:
         "VolumeRestore",
         reason="EncryptionDiffers",
     )
+
+
+def require_room_for_header(volume_gib: int, size_bytes: int) -> None:
+    """Raises InvalidSpec unless Cinder can encrypt a plain image of this size into the volume.
+
+    Its Ceph driver writes header and data, and then cuts the result to the volume's size. The volume becomes `available`
+    without its last 2 MiB (measured, cinder 29).
+    """
+    if volume_gib * GIB < size_bytes + MOST_HEADER_BYTES:
+        raise InvalidSpec(
+            f"the new volume is encrypted and has {volume_gib} GiB. When Cinder creates it from an image, the header of"
+            f" the encryption may push the last bytes out; set spec.target.sizeGiB: {volume_gib + 1} in a new VolumeRestore",
+            reason="TargetTooSmall",
+        )
 
 
 def mark_of(restore_uid: str) -> str:
@@ -156,19 +173,20 @@ def encrypted_transport(request: RestoreRequest) -> TransportChoice:
     return ENCRYPTED_AS_RAW
 
 
-def plain_text_transport(o: RestoreObserved) -> TransportChoice:
+def plain_text_transport(o: RestoreObserved, volume_gib: int, size_bytes: int) -> TransportChoice:
     """The transport without a device for the plain text of an encrypted volume. Raises Unsupported unless the user has
     chosen Raw: the image in Glance is not encrypted."""
     if o.request.transport is not Transport.RAW or o.request.drill:
         way_out = (
-            "Or set spec.transport: Raw in a new VolumeRestore; the plain text is then in a private Glance image until"
-            " the restore ends"
+            f"Or set spec.transport: Raw and spec.target.sizeGiB: {size_bytes // GIB + 1} in a new VolumeRestore; the"
+            " plain text is then in a private Glance image until the restore ends"
         )
         raise Unsupported(
             f"the backup has the plain text of an encrypted volume, so it needs a device: {why_no_device(o).message}."
             f" {'' if o.request.drill else way_out}".rstrip(),
             reason="EncryptedVolume",
         )
+    require_room_for_header(volume_gib, size_bytes)
     return ENCRYPTED_AS_RAW
 
 

@@ -381,14 +381,19 @@ def _choice(o: RestoreObserved, found: BackupDescription) -> TransportChoice:
         return encrypted_transport(o.request)
     if device := device_choice(o):
         return device
+    target_gib = o.request.size_gib or size_gib(found.size_bytes)
     through_glance = for_restore(
         o.request.transport,
         size_bytes=found.size_bytes,
         data_bytes=found.data_bytes,
         content_format=found.content_format,
-        target_gib=o.request.size_gib or size_gib(found.size_bytes),
+        target_gib=target_gib,
     )
-    return plain_text_transport(o) if intents.ENCRYPTION_TAG in found.tags else through_glance
+    return (
+        plain_text_transport(o, target_gib, found.size_bytes)
+        if intents.ENCRYPTION_TAG in found.tags
+        else through_glance
+    )
 
 
 def _found(o: RestoreObserved) -> BackupDescription:
