@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3 -IS
 """Wraps runc, so that each container on the rig's node uses the network of the machine.
 
 The rig's servers listen on loopback, and OpenStack's catalogue names them so. A Pod with `hostNetwork` would

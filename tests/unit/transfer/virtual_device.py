@@ -51,7 +51,7 @@ def main() -> None:
     os.chdir(sys.argv[1])
     geometry, device = Geometry(SIZE_BYTES, int(sys.argv[2]) * MIB), Device(VOLUME, "", SIZE_BYTES, path="device")
     with open(device.path, "wb") as file:
-        file.writelines(np.frombuffer(os.urandom(MIB), np.uint8) >> 1 for _ in range(SIZE_BYTES // MIB))
+        file.writelines((np.frombuffer(os.urandom(MIB), np.uint8) >> 1).tobytes() for _ in range(SIZE_BYTES // MIB))
     bank = bank_on(ChunksInFiles(), keks=[parse_kek(base64.b64encode(os.urandom(32)), "key")])
     meter, limits = ProgressMeter(SIZE_BYTES, lambda progress: None), device_limits(geometry.chunk_bytes, cores=64)
     bank.open_session(SITE, BACKUP, VOLUME)
