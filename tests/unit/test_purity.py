@@ -26,6 +26,8 @@ RULES = [
     "restore/device",
     "backup/encryption",
     "backup/rules",
+    "backup/set_rules",
+    "backup/sets",
     "restore/claim",
     "restore/drill",
     "restore/encryption",
