@@ -125,6 +125,7 @@ def what(method: str, target: str, body: bytes) -> tuple[str, list[str]]:
 
 class _Server(ThreadingHTTPServer):
     daemon_threads = True
+    request_queue_size = 64  # the test of a store opens more connections at once than the default of 5
 
     def handle_error(self, request: object, client_address: object) -> None:
         """Ignore broken connections: the tests kill clients on purpose."""
@@ -159,6 +160,8 @@ class _Handler(BaseHTTPRequestHandler):
         content = answer.read()
         if answer.status < 300:
             self.gate.note(verb, keys)
+        else:
+            self.upstream.close()  # after a 412, MinIO closes the connection without saying so
         self.send_response_only(answer.status)
         for name, value in answer.getheaders():
             if name.lower() not in ("transfer-encoding", "connection", "content-length"):
