@@ -222,12 +222,12 @@ def _devices(cluster: Cluster, of_nodes: JobCloud, auth_url: str, has_overrides:
     elif not _has_server(of_nodes, ids):
         lacks.append("the nodes are not servers of this project (see `init --nodes-cloud`)")
     if lacks:
-        text = (
-            f"Volumes go through Glance, which is slower than attaching them (docs/transport.md): {'; '.join(lacks)}."
-        )
+        text = f"Volumes go through Glance, which for much data is slower than attaching them (docs/transport.md): {'; '.join(lacks)}."
         yield Finding("note", "devices", text)
     else:
-        yield Finding("ok", "devices", "Volumes can be attached to the nodes, which is faster than Glance.")
+        yield Finding(
+            "ok", "devices", "Volumes can be attached to the nodes, which for much data is faster than Glance."
+        )
 
 
 def _has_server(cloud: JobCloud, ids: Sequence[str]) -> bool:
