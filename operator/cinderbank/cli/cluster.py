@@ -44,7 +44,7 @@ CREDENTIALS = Option(
     type=credentials_named,
     metavar="SECRET[/CLOUD[/NODES]]",
     help="the Secret with clouds.yaml, the cloud in it, and the cloud of the nodes if they are in another project;"
-    " by default those that init has stored",
+    " by default those that init has stored. Encode a slash within a name as in a URL",
 )
 SET = pairs("--set", "FIELD=VALUE", "set any field of the spec, or remove it with an empty value")
 OBJECTS = Option("objects", nargs="+", metavar="OBJECT", help="NAME or KIND/NAME, such as backup/db-x7k2p")

@@ -27,7 +27,7 @@ from cinderbank.kube.kinds import namespace_path, secret_path
 from cinderbank.openstack.session import load_clouds
 from cinderbank.people.advice import is_ready, problems
 from cinderbank.people.clouds import connected, read_cloud
-from cinderbank.people.cluster import CLOUD_ANNOTATION, Cluster, at, condition, title
+from cinderbank.people.cluster import CLOUD_ANNOTATION, Cluster, at, condition, credentials_text, title
 from cinderbank.people.doctor import examine_cloud, examine_objects, is_out_of_reach
 from cinderbank.people.specs import merged, with_fields
 from cinderbank.process import secret_files
@@ -93,7 +93,7 @@ def init(arguments: argparse.Namespace) -> int:
     _store(cluster, secrets)
     notes = dict(at(old, "metadata.annotations") or {})
     if not (arguments.credentials and CLOUD_ANNOTATION in notes):  # mending another Secret keeps the default
-        notes[CLOUD_ANNOTATION] = "/".join(credentials.values())
+        notes[CLOUD_ANNOTATION] = credentials_text(credentials)
     bank = _validated(cluster, _put_bank(cluster, old, {"name": name, "annotations": notes}, spec))
     print_findings(chain(examine_objects([bank]), examine_cloud(cluster, credentials)), arguments.output)
     if not is_ready(bank):

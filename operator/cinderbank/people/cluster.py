@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
+from urllib.parse import unquote
 
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.jobs.job import JobCloud
@@ -186,10 +187,17 @@ _CREDENTIALS = ("secretName", "cloudName", "nodesCloudName")
 def credentials_of(raw: Raw) -> str:
     """Returns the cloudCredentialsRef of an object as text; empty if its kind has none."""
     found = at(raw, "spec.cloudCredentialsRef") or at(raw, "spec.template.spec.cloudCredentialsRef") or {}
-    return "/".join(found[each] for each in _CREDENTIALS if each in found)
+    return credentials_text(found)
+
+
+def credentials_text(reference: Mapping[str, str]) -> str:
+    """Converts a cloudCredentialsRef to SECRET[/CLOUD[/NODES]]. A slash within a name becomes %2F, as in a URL."""
+    names = (reference.get(each, "").replace("%", "%25").replace("/", "%2F") for each in _CREDENTIALS)
+    return "/".join(names).rstrip("/")
 
 
 def credentials_named(given: str) -> dict[str, str]:
     """Converts SECRET[/CLOUD[/NODES]] to a cloudCredentialsRef."""
     defaults = {"secretName": "openstack", "cloudName": "openstack"}
-    return defaults | {field: name for field, name in zip(_CREDENTIALS, given.split("/", 2), strict=False) if name}
+    names = map(unquote, given.split("/", 2))
+    return defaults | {field: name for field, name in zip(_CREDENTIALS, names, strict=False) if name}

@@ -14,7 +14,7 @@ from pydantic import Field
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.kube.kinds import PLURALS
-from cinderbank.people.cluster import Cluster, credentials_named, credentials_of
+from cinderbank.people.cluster import Cluster, credentials_named, credentials_of, credentials_text
 from cinderbank.people.plan import plan
 from cinderbank.runs.model import GROUP, ApiModel, ObjectName
 from cinderbank.ui.lists import Lists, lists_of
@@ -103,7 +103,7 @@ class Actions:
         credentials = ""
         with suppress(InvalidSpec, Forbidden):  # the user has to fill them in
             credentials = credentials_of(cluster.get(VOLUME_BACKUP, backup.name) or {})
-            credentials = credentials or "/".join(cluster.credentials(cluster.bank(backup.bank)).values())
+            credentials = credentials or credentials_text(cluster.credentials(cluster.bank(backup.bank)))
         return {"allowed": review["status"]["allowed"], "credentials": credentials}
 
     def plan(self, request: object) -> Raw:

@@ -27,8 +27,9 @@ def test_advice_is_the_row_of_the_docs() -> None:
     assert advice("Transferring") is None
 
 
-def test_credentials_as_text_keep_the_cloud_of_the_nodes() -> None:
-    reference = {"nodesCloudName": "nodes", "cloudName": "shop", "secretName": "team"}
+@pytest.mark.parametrize("cloud", ["shop", "paris/shop", "/", "a%2Fb"])
+def test_credentials_as_text_keep_both_clouds(cloud: str) -> None:
+    reference = {"nodesCloudName": "nodes", "cloudName": cloud, "secretName": "team"}
     policy = {"spec": {"template": {"spec": {"cloudCredentialsRef": reference}}}}
     assert credentials_named(credentials_of(policy)) == reference
 
