@@ -121,11 +121,12 @@ def test_the_pod_thaws_without_the_operator(
         assert failure(home, "alone").startswith("FreezeExpired")
 
 
-def test_mariadb_holds_its_lock(stage: Stage, home: Namespace, volumes: list[str], disk: Path) -> None:
+@pytest.mark.parametrize("kind", ["mysql", "mariadb"])
+def test_a_database_holds_its_lock(stage: Stage, home: Namespace, volumes: list[str], disk: Path, kind: str) -> None:
     allow_hooks(home)
     write = "SET lock_wait_timeout = 1; INSERT INTO orders VALUES (1)"
-    with database(stage.rig, home, "mariadb", disk) as db:
-        start(home, "locked", volumes[0], *sample_hooks("mariadb"), PAUSE)
+    with database(stage.rig, home, kind, disk) as db:
+        start(home, "locked", volumes[0], *sample_hooks(kind), PAUSE)
         wait_until_paused(db)
         with pytest.raises(Refused, match="Lock wait timeout"):
             db.sql(write)
@@ -133,7 +134,7 @@ def test_mariadb_holds_its_lock(stage: Stage, home: Namespace, volumes: list[str
         assert condition(home.wait_phase("vbk", "locked", "Completed", seconds=900), "Consistent")["status"] == "True"
         db.sql(write)
 
-        start(home, "lost", volumes[0], *sample_hooks("mariadb"), PAUSE)
+        start(home, "lost", volumes[0], *sample_hooks(kind), PAUSE)
         wait_until_paused(db)
         db.sql("KILL " + db.sql("SELECT id FROM information_schema.processlist WHERE command = 'Sleep'"))
         db.run("touch", "/tmp/go")

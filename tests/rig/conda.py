@@ -1,4 +1,4 @@
-"""Installs programs from conda-forge: Kubernetes, etcd, MinIO, SeaweedFS, Helm and Go.
+"""Installs programs from conda-forge: Kubernetes, etcd, MinIO, SeaweedFS, Helm, Go and MySQL.
 
 Promise: `install(requirement, cache)` returns a folder with the binaries of exactly the pinned version; a killed
 install leaves nothing that a later call would take for one. Nothing but Python is needed: py-rattler, a library of
@@ -30,6 +30,7 @@ MINIO = "minio-server==2025.01.20.14.49.07"
 SEAWEEDFS = "seaweedfs==4.18"
 HELM = "kubernetes-helm==4.2.0"
 GO = "go==1.26.3"
+MYSQL = "mysql==9.6.0"
 
 
 def install(requirement: str, cache: Path, say: Say = print) -> Path:

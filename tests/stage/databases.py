@@ -1,4 +1,4 @@
-"""PostgreSQL and MariaDB in Pods on a real node, with the hooks of deploy/samples/hooks/policy.yaml.
+"""PostgreSQL, MySQL and MariaDB in Pods on a real node, with the hooks of deploy/samples/hooks/policy.yaml.
 
 A Pod runs the machine's Debian programs. It mounts its disk through a loop device at /data, in its own mount namespace,
 so that fsfreeze can never reach a file system of the machine.
@@ -11,12 +11,11 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Literal
 
 import yaml
 
 from cinderbank.kube.hooks import ANNOTATION
-from tests.rig import apt
+from tests.rig import apt, conda
 from tests.rig.node import PAUSE_IMAGE
 from tests.rig.rig import Rig
 from tests.stage.cloud import until
@@ -42,8 +41,18 @@ options="--no-defaults --user=root --datadir=/data/db --innodb-log-file-size=8M"
 [ -e /data/db ] || mariadb-install-db $options --force
 exec mariadbd $options --skip-networking
 """,
+    "mysql": """
+options="--no-defaults --user=root --basedir=/mysql --datadir=/data/db --innodb-redo-log-capacity=8M"
+[ -e /data/db ] || /mysql/bin/mysqld $options --initialize-insecure
+echo 'CREATE DATABASE IF NOT EXISTS test;' > /tmp/init.sql
+exec /mysql/bin/mysqld $options --skip-networking --init-file=/tmp/init.sql
+""",
 }
-CLIENT = {"postgresql": ("psql", "-U", "postgres", "-qAtc"), "mariadb": ("mariadb", "test", "-Ne")}
+CLIENT = {
+    "postgresql": ("psql", "-U", "postgres", "-qAtc"),
+    "mariadb": ("mariadb", "test", "-Ne"),
+    "mysql": ("mysql", "test", "-Ne"),
+}
 
 
 def sample_hooks(*names: str, **changes: str) -> list[Object]:
@@ -106,15 +115,18 @@ class Database:
 
 
 @contextmanager
-def database(rig: Rig, home: Namespace, kind: Literal["postgresql", "mariadb"], disk: Path) -> Iterator[Database]:
+def database(rig: Rig, home: Namespace, kind: str, disk: Path) -> Iterator[Database]:
     """Runs the server as PID 1 of a Pod. `disk` is a file or a block device on the node, of 256 MiB or more. A blank
     one gets a file system and a new database."""
     apt.ensure(rig, ("postgresql", "e2fsprogs"))
     mounts = [*zip(OF_MACHINE, OF_MACHINE, strict=True), (str(disk), "/disk")]
+    if kind == "mysql":  # Debian has only MariaDB
+        mounts.append((str(conda.install(conda.MYSQL, rig.cache, rig.say).parent), "/mysql"))
     container = {
         "name": kind,
         "image": PAUSE_IMAGE,
         "command": ["/bin/sh", "-ec", MOUNT + SERVER[kind]],
+        "env": [{"name": "PATH", "value": "/mysql/bin:/usr/sbin:/usr/bin:/sbin:/bin"}],
         "securityContext": {"privileged": True},
         "volumeMounts": [
             {"name": f"v{n}", "mountPath": inside, "readOnly": inside != "/disk"}

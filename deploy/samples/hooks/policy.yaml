@@ -20,7 +20,14 @@ spec:
         before: psql -U "${POSTGRES_USER:-postgres}" -d postgres -c CHECKPOINT
         timeout: 5m
       # The lock ends with its session, so `cat` keeps the client running. The last statement fails if the session was
-      # lost. InnoDB still writes in the background: for several volumes add fsfreeze. MySQL's client is `mysql`.
+      # lost. InnoDB still writes in the background: for several volumes add fsfreeze.
+      - name: mysql
+        podSelector: {matchLabels: {database: mysql}}
+        before: |
+          { echo "FLUSH TABLES WITH READ LOCK; SELECT 'locked';"; cat; echo "UNLOCK TABLES;"; } |
+            MYSQL_PWD="$MYSQL_ROOT_PASSWORD" mysql -u root --skip-column-names --unbuffered --skip-reconnect
+        readyLine: locked
+      # The same for MariaDB.
       - name: mariadb
         podSelector: {matchLabels: {database: mariadb}}
         before: |
