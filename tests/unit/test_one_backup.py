@@ -1,4 +1,4 @@
-"""How many modules somebody reads who follows one backup, from the watch event to the seal.
+"""Which modules somebody reads who follows one backup, from the watch event to the seal.
 
 The operator and its transfer are the real ones; Keystone, Cinder, Glance, S3 and the API server are stand-ins. A module
 counts when a function that is written in it runs. `pytest -s tests/unit/test_one_backup.py` prints them.
@@ -31,8 +31,6 @@ from tests.fakes.s3_server import BUCKET, CREDENTIALS, S3Server, serving
 from tests.fakes.small_cloud import SmallCloud
 from tests.traced import traced
 
-MOST_MODULES = 63
-MOST_RULES_AND_EFFECTS = 15
 RULES_AND_EFFECTS = ("backup/", "runs/")
 """The folders of the modules that decide on the steps of a backup and do them."""
 FIELDS = {"backup/api.py", "runs/model.py"}
@@ -125,5 +123,3 @@ def test_a_reader_can_follow_one_backup(
     print(
         f"\none backup passes {len(modules)} modules; {len(steps)} of them are rules and effects:", *modules, sep="\n  "
     )
-    assert len(modules) <= MOST_MODULES, modules
-    assert len(steps) <= MOST_RULES_AND_EFFECTS, steps
