@@ -1,0 +1,51 @@
+"""What a backup is of: its claim, and the line of volumes that restores have made from each other.
+
+A restore marks its volume with Cinder metadata. Every backup of that volume stores the metadata, so the line can be
+followed in a bank alone, at any site.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import UTC, datetime
+
+RESTORE_UID = "cinderbank.io/restore-uid"
+RESTORED_FROM = "cinderbank.io/restored-from"
+"""Volume metadata: the id of the volume whose backup was restored."""
+ORIGIN = "cinderbank.io/origin"
+"""Volume metadata: the id of the first volume of the line."""
+RESTORED_AT = "cinderbank.io/restored-at"
+"""Volume metadata: when the volume was created, as in 2026-01-31T02:00:00Z."""
+MARKS = (RESTORE_UID, RESTORED_FROM, ORIGIN, RESTORED_AT)
+
+CLAIM_NAMESPACE_TAG = "cinderbank.io/pvc-namespace"
+CLAIM_NAME_TAG = "cinderbank.io/pvc-name"
+UNBOUND_TAG = "cinderbank.io/pvc-unbound"
+"""Tag of a backup: the claim that the volume's metadata names did not have the volume any more."""
+
+# The CSI driver writes this metadata when it creates a volume, and never updates it.
+CSI_CLAIM_NAMESPACE = "csi.storage.k8s.io/pvc/namespace"
+CSI_CLAIM_NAME = "csi.storage.k8s.io/pvc/name"
+CSI_PERSISTENT_VOLUME = "csi.storage.k8s.io/pv/name"
+
+
+def claim_of(tags: Mapping[str, str], volume_metadata: Mapping[str, str]) -> tuple[str, str] | None:
+    """Namespace and name of the claim that a backup is of. None if it is of none."""
+    namespace, name = tags.get(CLAIM_NAMESPACE_TAG), tags.get(CLAIM_NAME_TAG)
+    if not name and UNBOUND_TAG not in tags:
+        namespace, name = volume_metadata.get(CSI_CLAIM_NAMESPACE), volume_metadata.get(CSI_CLAIM_NAME)
+    return (namespace, name) if namespace and name else None
+
+
+def origin_of(volume_id: str, volume_metadata: Mapping[str, str]) -> str:
+    """The id of the first volume of this volume's line. Its own, if no restore made it."""
+    return volume_metadata.get(ORIGIN) or volume_id
+
+
+def marks_of_restored(volume_id: str, volume_metadata: Mapping[str, str], now: datetime) -> dict[str, str]:
+    """The metadata of a volume that is restored from a backup of this one."""
+    return {
+        RESTORED_FROM: volume_id,
+        ORIGIN: origin_of(volume_id, volume_metadata),
+        RESTORED_AT: f"{now.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
+    }
