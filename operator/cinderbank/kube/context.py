@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import threading
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -294,7 +294,10 @@ class OpenBank:
 class Banks:
     """Caches one client per BackupBank. A changed spec or Secret gets a new client."""
 
-    def __init__(self, secrets: KubeSecrets, size: int, authorities: Path) -> None:
+    def __init__(
+        self, secrets: KubeSecrets, size: int, authorities: Path, open_store: Callable[..., S3Store] | None = None
+    ) -> None:
+        self._open_store = open_store or S3Store
         self._secrets = secrets
         self._authorities = authorities
         # Sizes from the seals that were read, so that a validation reads only new ones. Two BackupBanks with the same
@@ -312,7 +315,7 @@ class Banks:
         """
         access = self._access(namespace, spec, known)
         key = (namespace, spec.model_dump_json(), access.version, bank_id)
-        return self._cache.get(key, lambda: _open(spec, access, bank_id))
+        return self._cache.get(key, lambda: self._open(spec, access, bank_id))
 
     def validate(
         self,
@@ -330,7 +333,7 @@ class Banks:
         full is no error if the bank already exists.
         """
         access = self._access(namespace, spec, known)
-        opened = _open(spec, access, bank_id)
+        opened = self._open(spec, access, bank_id)
         try:
             health, others, full = self._check_health(opened, writer, proven)
             bank_id = opened.bank.open().bank_id
@@ -371,6 +374,10 @@ class Banks:
 
     def close(self) -> None:
         self._cache.clear()
+
+    def _open(self, spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> OpenBank:
+        store = self._open_store(access.location, access.credentials, listing_seconds=LISTING_SECONDS)
+        return _bank_in(store, spec, access, bank_id)
 
     def _access(self, namespace: str, spec: BackupBankSpec, known: EncryptionStatus | None) -> BankAccess:
         name = spec.s3.credentials_secret_ref.name
@@ -449,8 +456,7 @@ def location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
     )
 
 
-def _open(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> OpenBank:
-    store = S3Store(access.location, access.credentials, listing_seconds=LISTING_SECONDS)
+def _bank_in(store: S3Store, spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> OpenBank:
     bank = StoredBank(
         store,
         spec.site,
