@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, settings
 
 TESTS = Path(__file__).parent
 ON_THE_RIG = ("contract", "integration", "e2e")
-RINGS = ("unit", "crash", *ON_THE_RIG)
+RINGS = ("unit", "crash", "life", *ON_THE_RIG)
 NIGHTLY = os.environ.get("CINDERBANK_NIGHTLY") == "1"
 RING_REQUIRED = os.environ.get("CINDERBANK_RING_REQUIRED") == "1"
 
