@@ -384,6 +384,15 @@ class Named:
 
 
 @dataclass(frozen=True, slots=True)
+class Warned:
+    """A warning for the user. It does not stop the restore."""
+
+    reason: str
+    """One stable CamelCase word."""
+    message: str
+
+
+@dataclass(frozen=True, slots=True)
 class Chosen:
     """The backup that matches a selector."""
 
@@ -392,6 +401,8 @@ class Chosen:
     snapshot_at: datetime
     message: str
     """What was searched, for the user."""
+    warnings: tuple[Warned, ...] = ()
+    """Newer backups that were passed over, and other volumes that the user may have meant."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -416,6 +427,7 @@ class Resolved:
     snapshot_at: datetime
     reason: str
     message: str
+    warnings: tuple[Warned, ...] = ()
 
 
 class PointKey(NamedTuple):

@@ -400,10 +400,11 @@ class Bank(Protocol):
         """
 
     def select(self, selector: BackupSelector) -> Selection:
-        """The newest backup that matches the selector. All matches must be of one volume.
+        """The newest backup that matches the selector. All matches must be of one volume, or of those that restores
+        have made of it.
 
-        Requests and memory are bounded, whatever the size of the bank. Unreadable backups are skipped and counted.
-        Idempotent read.
+        Requests and memory are bounded, whatever the size of the bank. The result names the newer backups that
+        were passed over. Raises InvalidSpec if a key would open one of them. Idempotent read.
         """
 
     def find_chunks(self, site: str, backup_id: BackupId) -> ChunksFound:
