@@ -185,6 +185,8 @@ class BackupSet(ApiModel):
     """Name of the set. Use a new name each time."""
     size: Annotated[int, Field(ge=1, le=sets.MOST_MEMBERS)]
     """Number of VolumeBackups in the set. They wait two minutes for one that does not exist."""
+    partial: bool | None = None
+    """True if other volumes belong with these and are not in the set. Together and Consistent are then False."""
 
 
 class PodSelector(ApiModel):
