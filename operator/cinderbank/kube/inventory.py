@@ -93,6 +93,8 @@ class Known:
     has one."""
     intact: tuple[str, bool] | None = None
     """Only for a completed BankCheck of a whole bank: the completion time, and whether it found no damage."""
+    committed: tuple[str, BackupId, str] | None = None
+    """Only for a VolumeBackup that was committed and is not being deleted: site, id, and the reason of status.loss."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,6 +175,12 @@ class Inventory:
         with self._lock:
             needed_by = self._needed_by.get((on.namespace, on.kind, on.name), ())
             return tuple(key for key in needed_by if not self._objects[key].finished)
+
+    def committed_to(self, bank: Key) -> dict[Key, tuple[str, BackupId, str]]:
+        """Returns `Known.committed` of the VolumeBackups of a BackupBank."""
+        with self._lock:
+            needed_by = self._needed_by.get((bank.namespace, bank.kind, bank.name), ())
+            return {key: found for key in needed_by if (found := self._objects[key].committed)}
 
     def is_finished(self, key: Key) -> bool:
         with self._lock:
@@ -330,6 +338,7 @@ def known_of(raw: Mapping[str, Any]) -> Known:
         made=made,
         figures=_figures(status) if kind == VOLUME_BACKUP_POLICY else {},
         uncopied_since=_uncopied_since(status),
+        committed=_committed(status) if kind == VOLUME_BACKUP and "deletionTimestamp" not in metadata else None,
         intact=(str(status.get("completedTime")), _is(status, "Intact") is True)
         if kind == BANK_CHECK and "backupID" not in spec and _has_ended(kind, status)
         else None,
@@ -340,6 +349,13 @@ def _has_ended(kind: str, status: Mapping[str, Any]) -> bool:
     if kind == BANK_CHECK:
         return status.get("phase") in ("Completed", "Failed")
     return _mapping(status.get("outcome")).get("final") is True
+
+
+def _committed(status: Mapping[str, Any]) -> tuple[str, BackupId, str] | None:
+    site, backup_id = status.get("site"), status.get("backupID")
+    if _mapping(status.get("outcome")).get("phase") != "Completed" or not (site and backup_id):
+        return None
+    return sys.intern(str(site)), BackupId(str(backup_id)), str(_mapping(status.get("loss")).get("reason", ""))
 
 
 def _uncopied_since(status: Mapping[str, Any]) -> float | None:
