@@ -298,7 +298,16 @@ class JobRunning(Generic[Progress]):
     """For a transfer: when `bytes_processed` last grew, or the start time if it has not grown yet. None for other
     jobs."""
     waiting: str = ""
-    """For a Kubernetes Job with a device: what its Pod waits for. Empty once it has started."""
+    """For a Kubernetes Job: what its Pod waits for. Empty once it has started."""
+    is_starting: bool = False
+    """True if `waiting` is only what every Pod goes through, and no problem is known."""
+    is_suspended: bool = False
+    """True if a queue of the cluster, or a person, holds the Job back."""
+
+    @property
+    def obstacle(self) -> str:
+        """Why the Pod does not start. Empty if it has, or if nothing is known to prevent it."""
+        return "" if self.is_starting else self.waiting
 
 
 @dataclass(frozen=True, slots=True)

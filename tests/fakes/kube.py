@@ -43,10 +43,10 @@ class FakeKube:
     def get(self, path: str) -> Object | None:
         return copy.deepcopy(self.objects.get(path))
 
-    def list_all(self, path: str, labels: str = "") -> Iterator[Object]:
+    def list_all(self, path: str, labels: str = "", field_selector: str = "") -> Iterator[Object]:
         self.lists.append((path, labels))
         for where, found in sorted(self.objects.items()):
-            if where.rpartition("/")[0] == path and _selects(labels, found):
+            if where.rpartition("/")[0] == path and _selects(labels, found) and _has_fields(field_selector, found):
                 yield copy.deepcopy(found)
 
     def create(self, path: str, body: Mapping[str, Any]) -> Object:
@@ -153,3 +153,14 @@ def _merge(into: Object, patch: Mapping[str, Any]) -> None:
             _merge(into[name], value)
         elif name not in ("uid", "resourceVersion"):
             into[name] = copy.deepcopy(value)
+
+
+def _has_fields(selector: str, found: Object) -> bool:
+    for term in filter(None, selector.split(",")):
+        path, _, wanted = term.partition("=")
+        value: Any = found
+        for name in path.split("."):
+            value = value.get(name, {})
+        if value != wanted:
+            return False
+    return True

@@ -76,19 +76,21 @@ class KubeApi:
         except SourceGone:
             return None
 
-    def list_all(self, path: str, label_selector: str = "") -> Iterator[dict[str, Any]]:
-        """Yields all objects of a collection, or those that match `label_selector`. Fetches them in pages.
+    def list_all(self, path: str, label_selector: str = "", field_selector: str = "") -> Iterator[dict[str, Any]]:
+        """Yields all objects of a collection, or those that match the selectors. Fetches them in pages.
 
         Also raises SourceGone if reading takes so long that the server drops the list's continue token.
         """
-        for page in self.pages(path, label_selector):
+        for page in self.pages(path, label_selector, field_selector):
             yield from page.get("items", ())
 
-    def pages(self, path: str, label_selector: str = "") -> Iterator[dict[str, Any]]:
+    def pages(self, path: str, label_selector: str = "", field_selector: str = "") -> Iterator[dict[str, Any]]:
         """Like `list_all`, but yields the pages. Their metadata has the resourceVersion for `watch`."""
         first = [("limit", str(LIST_CHUNK))]
         if label_selector:
             first.append(("labelSelector", label_selector))
+        if field_selector:
+            first.append(("fieldSelector", field_selector))
         query = first
         while True:
             page = self._request("GET", path, query=query)

@@ -157,6 +157,30 @@ class LastError:
     request_id: str = ""
 
 
+class DelayState(StrEnum):
+    """What a delayed run does at present. The first three count towards its limit."""
+
+    UNOBSERVED = "Unobserved"
+    FAILING = "Failing"
+    WAITING = "Waiting"
+    QUEUED = "Queued"
+    WORKING = "Working"
+
+
+@dataclass(frozen=True, slots=True)
+class Delay:
+    """What has held a run up since its last progress; see runs/delay.py. Its seconds are counted up to `at`."""
+
+    state: DelayState
+    reason: str
+    message: str
+    at: datetime
+    needs_person: bool = False
+    held_seconds: int = 0
+    paused_seconds: int = 0
+    worked_seconds: int = 0
+
+
 @dataclass(frozen=True, slots=True)
 class Outcome:
     """How the run ends. It is written once. Until `final` is true, the clean-up is still in progress."""
@@ -202,6 +226,9 @@ class Memory:
     last_error: LastError | None = None
     outcome: Outcome | None = None
     completed_at: datetime | None = None
+    delay: Delay | None = field(default=None, kw_only=True)
+    furthest_bytes: int | None = field(default=None, kw_only=True)
+    """The most that any attempt of the present transfer has processed."""
 
 
 T = TypeVar("T")
@@ -250,6 +277,8 @@ class Observed(Record):
     device: DeviceFacts | None = None
     moved: frozenset[VolumeId] = frozenset()
     """Those of `volumes` that are in the project of the nodes."""
+    unread: CinderbankError | None = field(default=None, kw_only=True)
+    """Why a part of the above is missing. Only a clean-up continues then, with the rest."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -171,6 +171,28 @@ class LastError(ApiModel):
     """True if the operator retries by itself."""
 
 
+class Delay(ApiModel):
+    """What has held the run up since its last progress."""
+
+    state: Literal["Unobserved", "Failing", "Waiting", "Queued", "Working"]
+    """Unobserved: cloud, bank or cluster cannot be read. Failing: a step or a transfer fails. Waiting: for a Pod, a claim
+    or a resource. Queued: others come first. Working: the cause is gone, but the run is no further than before."""
+    reason: Word = ""
+    """The latest cause in one stable CamelCase word, for example PodNotStarted."""
+    message: Text = ""
+    """The latest cause, for people."""
+    at: Time = Field(alias="time")
+    """The seconds are counted up to this time."""
+    needs_person: bool = False
+    """True if the cause stays until someone corrects it."""
+    held_seconds: Count = 0
+    """How long the run was held up, by all causes together."""
+    paused_seconds: Count = 0
+    """How long it has been Working, or Queued at the same position."""
+    worked_seconds: Count = 0
+    """How long it had worked before. The more work would be lost, the longer the run waits."""
+
+
 class Outcome(ApiModel):
     """How the run ends. It is written once. While final is false, the clean-up is still in progress."""
 
@@ -285,6 +307,10 @@ class RunStatus(ApiModel):
     but the tries in intents."""
     next_try_at: Time | None = Field(alias="nextTryTime", default=None)
     """When the operator retries after a failure."""
+    delay: Delay | None = None
+    """What has held the run up since its last progress, and for how long."""
+    furthest_bytes: Count | None = None
+    """The most bytes that any attempt of the present transfer has processed. Only more than this counts as progress."""
     transfer_attempt: Count = 0
     """How many transfers were started."""
     temporaries: Annotated[tuple[Temporary, ...], Field(max_length=TEMPORARIES_LIMIT)] = ()

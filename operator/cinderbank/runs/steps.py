@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, ClassVar, Protocol
 
@@ -142,6 +142,8 @@ class Wait(Step):
     seconds: float
     reason: str
     message: str
+    lacks_timeout: bool = field(default=False, compare=False)
+    """True if the timeout that goes with this reason (`runs.delay.WORK`) does not apply."""
 
     def perform(self, o: Observed, context: Offline, memory: M) -> M:
         return memory
