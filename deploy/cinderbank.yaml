@@ -3103,7 +3103,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 34430985adc1fd0e
+    cinderbank.io/schema-hash: 9d0148a303c4746b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3578,6 +3578,10 @@ spec:
                     format: int64
                     maximum: 64
                     minimum: 1
+                  partial:
+                    description: True if other volumes belong with these and are not in the set. Together
+                      and Consistent are then False.
+                    type: boolean
               hooks:
                 description: 'Commands that run in Pods of this namespace: in this order before the snapshots,
                   and in reverse order after them. They run once for a set. The namespace and the Pods
@@ -4175,6 +4179,61 @@ spec:
                 description: When the operator retries after a failure.
                 type: string
                 format: date-time
+              delay:
+                description: What has held the run up since its last progress, and for how long.
+                type: object
+                required:
+                - state
+                - time
+                properties:
+                  state:
+                    description: 'Unobserved: cloud, bank or cluster cannot be read. Failing: a step or
+                      a transfer fails. Waiting: for a Pod, a claim or a resource. Queued: others come
+                      first. Working: the cause is gone, but the run is no further than before.'
+                    type: string
+                    enum:
+                    - Unobserved
+                    - Failing
+                    - Waiting
+                    - Queued
+                    - Working
+                  reason:
+                    description: The latest cause in one stable CamelCase word, for example PodNotStarted.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: The latest cause, for people.
+                    type: string
+                    maxLength: 32768
+                  time:
+                    description: The seconds are counted up to this time.
+                    type: string
+                    format: date-time
+                  needsPerson:
+                    description: True if the cause stays until someone corrects it.
+                    type: boolean
+                  heldSeconds:
+                    description: How long the run was held up, by all causes together.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  pausedSeconds:
+                    description: How long it has been Working, or Queued at the same position.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  workedSeconds:
+                    description: How long it had worked before. The more work would be lost, the longer
+                      the run waits.
+                    type: integer
+                    format: int64
+                    minimum: 0
+              furthestBytes:
+                description: The most bytes that any attempt of the present transfer has processed. Only
+                  more than this counts as progress.
+                type: integer
+                format: int64
+                minimum: 0
               transferAttempt:
                 description: How many transfers were started.
                 type: integer
@@ -4377,7 +4436,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: ed5cc2735c9cba95
+    cinderbank.io/schema-hash: 4f0ba90827ee8ddc
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5387,6 +5446,61 @@ spec:
                 description: When the operator retries after a failure.
                 type: string
                 format: date-time
+              delay:
+                description: What has held the run up since its last progress, and for how long.
+                type: object
+                required:
+                - state
+                - time
+                properties:
+                  state:
+                    description: 'Unobserved: cloud, bank or cluster cannot be read. Failing: a step or
+                      a transfer fails. Waiting: for a Pod, a claim or a resource. Queued: others come
+                      first. Working: the cause is gone, but the run is no further than before.'
+                    type: string
+                    enum:
+                    - Unobserved
+                    - Failing
+                    - Waiting
+                    - Queued
+                    - Working
+                  reason:
+                    description: The latest cause in one stable CamelCase word, for example PodNotStarted.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: The latest cause, for people.
+                    type: string
+                    maxLength: 32768
+                  time:
+                    description: The seconds are counted up to this time.
+                    type: string
+                    format: date-time
+                  needsPerson:
+                    description: True if the cause stays until someone corrects it.
+                    type: boolean
+                  heldSeconds:
+                    description: How long the run was held up, by all causes together.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  pausedSeconds:
+                    description: How long it has been Working, or Queued at the same position.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  workedSeconds:
+                    description: How long it had worked before. The more work would be lost, the longer
+                      the run waits.
+                    type: integer
+                    format: int64
+                    minimum: 0
+              furthestBytes:
+                description: The most bytes that any attempt of the present transfer has processed. Only
+                  more than this counts as progress.
+                type: integer
+                format: int64
+                minimum: 0
               transferAttempt:
                 description: How many transfers were started.
                 type: integer
