@@ -26,6 +26,7 @@ RULES = [
     "restore/device",
     "backup/encryption",
     "backup/rules",
+    "backup/freeze",
     "backup/set_rules",
     "backup/sets",
     "restore/claim",

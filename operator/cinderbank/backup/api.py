@@ -92,6 +92,10 @@ class SetStatus(ApiModel):
     """True if all members took their snapshots together."""
     problem: SetProblem | None = None
     """Why the snapshot was not taken as requested."""
+    waiting_for: Word = ""
+    """Only for the leader: the hook and the Pod that it waits for, and why."""
+    silent_since: Time | None = Field(alias="silentSinceTime", default=None)
+    """Only for the leader: since when a Pod of a hook cannot take part."""
 
 
 class VolumeBackupStatus(RunStatus):
@@ -214,7 +218,7 @@ class Hook(ApiModel):
     name: ShortName
     """Name of the hook, for messages."""
     pod_selector: PodSelector
-    """The hook runs in all running Pods with these labels at once. There must be 1 to 16."""
+    """The hook runs in all running Pods with these labels at once, when all can take part. There must be 1 to 16."""
     container: ShortName | None = None
     """The container. The Pod's annotation cinderbank.io/hook-containers must list it. Defaults to the first one there."""
     before: Script | None = None
