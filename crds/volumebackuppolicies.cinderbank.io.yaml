@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 8b8d99d8dd78d090
+    cinderbank.io/schema-hash: 21ff831e618097e4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -578,8 +578,8 @@ spec:
                               - message: must be a name of lower-case letters, digits and -, such as shop-1
                                 rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                             podSelector:
-                              description: The hook runs in all running Pods with these labels at once.
-                                There must be 1 to 16.
+                              description: The hook runs in all running Pods with these labels at once,
+                                when all can take part. There must be 1 to 16.
                               type: object
                               required:
                               - matchLabels

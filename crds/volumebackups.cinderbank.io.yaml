@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 9d0148a303c4746b
+    cinderbank.io/schema-hash: 2c667ecf094d00af
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -507,8 +507,8 @@ spec:
                       - message: must be a name of lower-case letters, digits and -, such as shop-1
                         rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                     podSelector:
-                      description: The hook runs in all running Pods with these labels at once. There
-                        must be 1 to 16.
+                      description: The hook runs in all running Pods with these labels at once, when all
+                        can take part. There must be 1 to 16.
                       type: object
                       required:
                       - matchLabels
@@ -1313,6 +1313,14 @@ spec:
                       fatal:
                         description: True if the backup fails because of it.
                         type: boolean
+                  waitingFor:
+                    description: 'Only for the leader: the hook and the Pod that it waits for, and why.'
+                    type: string
+                    maxLength: 1024
+                  silentSinceTime:
+                    description: 'Only for the leader: since when a Pod of a hook cannot take part.'
+                    type: string
+                    format: date-time
             x-kubernetes-validations:
             - message: the phases Completed, Failed and Canceled are final
               rule: '!has(oldSelf.phase) || !(oldSelf.phase in [''Canceled'', ''Completed'', ''Failed''])
