@@ -85,6 +85,14 @@ class QuotaLeft:
     volumes: int | None
     gib: int | None
     snapshots: int | None = None
+    per_volume_gib: int | None = None
+    """The largest volume that may be created."""
+    of_types: Mapping[str, int] = field(default_factory=dict, hash=False)
+    """The limited quotas of volume types, by Cinder's names such as gigabytes_ssd."""
+    type_names: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """The names of volume types by their ids, and that of the default type by the empty text."""
+    snapshots_take_gib: bool | None = field(default=True, compare=False)
+    """False in a cloud with no_snapshot_gb_quota. None if that has not shown yet."""
 
 
 @dataclass(frozen=True, slots=True)

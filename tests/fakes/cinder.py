@@ -23,6 +23,7 @@ from cinderbank.facts import (
 from cinderbank.runs.intents import TAG_PREFIX
 from tests.fakes.cloud import FakeCloud, Image, Snapshot, Volume
 from tests.fakes.contents import restored
+from tests.fakes.quota import FakeQuota
 
 NOT_CONVERTED = ("VOLUME_VOLUME_005_029", "The image disk format must be the same as the volume's.")
 DELETABLE = ("available", "error", "error_restoring", "error_extending", "error_managing")
@@ -33,6 +34,7 @@ class FakeCinder:
         self.project = project
         self.cloud = cloud
         self._faults = cloud.faults
+        self.quota = FakeQuota(cloud, project)
 
     def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
         self._faults.read("find_volume")
@@ -83,6 +85,7 @@ class FakeCinder:
                 raise SourceGone(f"volume {volume_id} not found", reason="VolumeNotFound")
             if source.status not in ("available", "in-use"):
                 raise Conflict(f"volume {volume_id} is {source.status}")
+            self.quota.require("snapshots", source.size_gib, source.volume_type)
             now = cloud.clock.now()
             snapshot = Snapshot(
                 SnapshotId(cloud.new_id("snapshot")),
@@ -113,9 +116,10 @@ class FakeCinder:
                 raise SourceGone(f"snapshot {snapshot.id} not found", reason="SnapshotNotFound")
             if origin.status != "available":
                 raise Conflict(f"snapshot {snapshot.id} is {origin.status}")
+            source = cloud.volumes.get(origin.volume_id)
+            self.quota.require("volumes", origin.size_gib, source.volume_type if source else cloud.volume_types[0])
             volume = self._new_volume(name, origin.size_gib, origin.content, description, metadata)
             volume.snapshot_id, volume.parent = snapshot.id, snapshot.id
-            source = cloud.volumes.get(origin.volume_id)
             if source is not None:
                 volume.bootable, volume.volume_type = source.bootable, source.volume_type
                 volume.image_metadata = dict(source.image_metadata)
@@ -138,6 +142,7 @@ class FakeCinder:
         cloud = self.cloud
         with self._faults.effect("create_volume"):
             cloud.settle()
+            self.quota.require("volumes", size_gib, volume_type or cloud.volume_types[0])
             if image_id is None:
                 volume = self._new_volume(name, size_gib, "", description, metadata)
                 volume.volume_type = volume_type or cloud.volume_types[0]
@@ -269,6 +274,8 @@ class FakeCinder:
 
     def accept_volume(self, offer: VolumeOffer) -> None:
         with self._faults.effect("accept_volume"):
+            offered = self.cloud.volumes[offer.id]
+            self.quota.require("volumes", offered.size_gib, offered.volume_type)
             self._change(self.cloud.volumes[offer.id], "awaiting-transfer", "available")
             self.cloud.volumes[offer.id].project = self.project
 
@@ -349,4 +356,4 @@ class FakeCinder:
 
     def quota_left(self) -> QuotaLeft | None:
         self._faults.read("quota_left")
-        return self.cloud.quota_left
+        return self.quota.left()

@@ -155,7 +155,13 @@ class FakeCloud:
     volume_types: list[str] = field(default_factory=lambda: ["ssd", "hdd"])
     """The first one is the default. The same applies to the zones."""
     availability_zones: list[str] = field(default_factory=lambda: ["nova"])
-    quota_left: QuotaLeft | None = field(default_factory=lambda: QuotaLeft(7, 90))
+    quota_left: QuotaLeft | None = field(default_factory=lambda: QuotaLeft(None, None))
+    """What a project without `quotas` reports; it is not enforced. None: the cloud shows no quota to any project."""
+    quotas: dict[str, dict[str, int]] = field(default_factory=dict)
+    """The enforced limits of each project, by Cinder's names. The usual project is the empty text."""
+    no_snapshot_gb_quota: bool = False
+    over_quota: list[str] = field(default_factory=list)
+    """The name of the quota, for each request that was answered with 413."""
     image_size_bytes: int | None = None
     """The size of the image that upload-to-image creates, if it differs from that of the volume."""
     clones_images: bool = False

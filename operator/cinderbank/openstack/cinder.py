@@ -44,6 +44,7 @@ from cinderbank.openstack.calls import (
     uuid,
     write,
 )
+from cinderbank.openstack.quota import QuotaReader, read_limits
 from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
 
 T = TypeVar("T")
@@ -72,6 +73,7 @@ class OpenStackCinder:
         self._cinder = connection.block_storage
         self._session = connection.session
         self._lists = lists or ProjectLists()
+        self._quota = QuotaReader(connection, self.volume_types)
 
     # --- reads ---------------------------------------------------------------------------------
 
@@ -149,10 +151,7 @@ class OpenStackCinder:
         return None if body is None else read_availability_zones(body, call)
 
     def quota_left(self) -> QuotaLeft | None:
-        """From /limits, which every user may read."""
-        call = Call("read", "the limits of this project")
-        body = self._read_if_offered("/limits", call)
-        return None if body is None else read_quota_left(body, call)
+        return self._quota.left()
 
     def volume_encryption(self, volume_id: VolumeId) -> VolumeEncryption | None:
         """Forbidden if an administrator hides it from members (volume_extension:volume_encryption_metadata)."""
@@ -444,12 +443,7 @@ def read_availability_zones(content: Mapping[str, Any], call: Call) -> list[str]
 
 def read_quota_left(content: object, call: Call) -> QuotaLeft:
     """GET /v3/{project}/limits."""
-    absolute = Body(content, call).inner("limits").inner("absolute")
-    return QuotaLeft(
-        volumes=absolute.left("maxTotalVolumes", "totalVolumesUsed"),
-        gib=absolute.left("maxTotalVolumeGigabytes", "totalGigabytesUsed"),
-        snapshots=absolute.left("maxTotalSnapshots", "totalSnapshotsUsed"),
-    )
+    return read_limits(content, call)
 
 
 def read_message(content: object, call: Call) -> UserMessage:
