@@ -328,3 +328,12 @@ def test_a_set_that_can_never_fit_does_not_wait_for_the_end_of_a_long_backup() -
     shop.keys.remove(long)
     assert shop.work(until="Done").reasons("Together")[0] == "SetExceedsQuota"
     assert shop.raw(long)["status"]["phase"] == "Transferring"
+
+
+def test_a_partial_set_is_backed_up_and_claims_nothing() -> None:
+    shop = Shop(2, hook())
+    for key in shop.keys:
+        shop.raw(key)["spec"]["set"]["partial"] = True
+    assert shop.work().check().reasons("Ready") == ["Committed"] * 2
+    assert shop.reasons("Together") == shop.reasons("Consistent") == ["SetPartial"] * 2
+    assert shop.jobs[shop.keys[0]].tags == {SET_TAG: "shop", TOGETHER_TAG: "false", CONSISTENT_TAG: "false"}

@@ -6,7 +6,7 @@ leader: its `status.set.stage` tells the others what to do.
 | stage of the leader | the leader | the others |
 |---|---|---|
 | none, WaitingForQuota | waits until all have found their volumes, and until the quota is enough for all | wait |
-| Freezing | runs `before` of each hook | record who leads them |
+| Freezing | checks that all Pods can take part, then runs `before` of each hook (`freeze.py`) | record who leads them |
 | Snapshotting | takes its snapshot, waits for the others, and records whose snapshots are available (`taken`) | take theirs |
 | Thawing | runs `after` of each hook; each container says whether it was still frozen | wait |
 | WaitingForRun | waits for the snapshots of the other sets of the policy's run | wait |
@@ -22,38 +22,21 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
-from typing import Any
 
-from cinderbank.backup.sets import (
-    Answer,
-    Hook,
-    Hooks,
-    Member,
-    OnError,
-    Problem,
-    SetFacts,
-    SetMemory,
-    Sets,
-    Stage,
-    Target,
-)
+from cinderbank.backup.freeze import EndSnapshots, FindPods, Freeze, Thaw, awaited_hook, thawing
+from cinderbank.backup.sets import Hooks, Member, OnError, Problem, SetFacts, SetMemory, Sets, Stage
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
-from cinderbank.errors import Permanent, ResourceFailed
+from cinderbank.errors import ResourceFailed
 from cinderbank.facts import Condition
 from cinderbank.runs.failure import poll_seconds
 from cinderbank.runs.record import known
 from cinderbank.runs.rules import guarded
-from cinderbank.runs.steps import Effect, Step, TickContext, Wait
+from cinderbank.runs.steps import Step, TickContext, Wait
 
 MISSING_MEMBER = timedelta(minutes=2)
 """How long a set waits for a member that does not exist, or that cannot begin."""
 SILENT_LEADER = timedelta(minutes=10)
 """How long after the leader's deadline the others give it up."""
-SLOW_ANSWER = timedelta(seconds=30)
-"""Added to the time limits of a hook, which the container itself enforces."""
-SHARE_OF_FREEZE = 0.8
-"""The leader thaws after this share of maxFreeze, so that one slow snapshot does not spoil the others."""
-ASK_SECONDS = 0.25
 WOKEN_SECONDS = 30.0
 """The wait of a member that is woken when another one moves on."""
 
@@ -202,11 +185,7 @@ def _lead(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | Non
     is_late, is_unwanted = o.now > state.deadline, all(each.is_ending for each in members)
     match state.stage:
         case Stage.FREEZING:
-            return (
-                MoveOn(_thawing(o, state))
-                if is_unwanted
-                else Freeze(ASK_SECONDS, "Freezing", "running `before` of the hooks")
-            )
+            return MoveOn(thawing(o, state)) if is_unwanted else Freeze.of(state)
         case Stage.SNAPSHOTTING:
             awaited = [each.name for each in members if each.is_active and not each.has_snapshot]
             if awaited and not is_late:
@@ -215,9 +194,9 @@ def _lead(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | Non
                 return replace(step, seconds=min(step.seconds, seconds)) if isinstance(step, Wait) else step
             taken = tuple(each.backup_id for each in members if each.has_snapshot)
             together = len(taken) >= max(known(o.request.set).size, len(state.members))
-            return MoveOn(_thawing(o, replace(state, taken=taken, together=together)))
+            return EndSnapshots.of(replace(state, taken=taken, together=together))
         case Stage.THAWING:
-            return Thaw(ASK_SECONDS, "Thawing", "running `after` of the hooks")
+            return Thaw.of(state)
         case Stage.WAITING_FOR_RUN:
             if known(o.set).run_is_snapshotting and not is_late and not _is_ending(o):
                 seconds = poll_seconds((o.now - known(o.memory.started_at)).total_seconds())
@@ -227,27 +206,6 @@ def _lead(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | Non
     if o.identity.deleting and is_needed and o.now < state.deadline + MISSING_MEMBER:
         return _wait("waiting until the other members of the set have read its result")
     return None
-
-
-def _freezing(o: BackupObserved, state: SetMemory) -> SetMemory:
-    """The state in which the next hook runs, or what follows the last one."""
-    hooks = known(o.request.set).hooks
-    if state.problem is not None and state.problem.fatal:
-        begun = {each.name for each in hooks[: state.hooks_done]}
-        return _thawing(o, replace(state, targets=tuple(each for each in state.targets if each.hook in begun)))
-    if state.hooks_done < len(hooks):
-        hook = hooks[state.hooks_done]  # it may have to wait for the freeze of another set
-        return replace(state, deadline=o.now + hook.timeout + hook.max_freeze + SLOW_ANSWER)
-    limit = min([o.request.timeouts.snapshot, *(each.max_freeze * SHARE_OF_FREEZE for each in hooks)])
-    return replace(state, stage=Stage.SNAPSHOTTING, deadline=o.now + limit)
-
-
-def _thawing(o: BackupObserved, state: SetMemory) -> SetMemory:
-    if not state.targets:
-        return replace(state, stage=Stage.WAITING_FOR_RUN, deadline=o.now + o.request.timeouts.snapshot)
-    # `before` may have to end, and `after` is tried three times.
-    limit = sum((4 * each.timeout for each in known(o.request.set).hooks), SLOW_ANSWER)
-    return replace(state, stage=Stage.THAWING, deadline=o.now + limit)
 
 
 # The other members.
@@ -270,7 +228,7 @@ def _follow(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | N
 def _wait_for(leader: Member) -> Wait:
     if leader.stage is Stage.WAITING_FOR_QUOTA:  # thousands may wait
         return Wait(10 * WOKEN_SECONDS, "WaitingForQuota", f"the set waits for quota; see VolumeBackup {leader.name}")
-    return _wait(f"waiting for VolumeBackup {leader.name}, which leads the set")
+    return _wait(f"waiting for VolumeBackup {leader.name}, which leads the set{awaited_hook(leader.set)}")
 
 
 def _wait(message: str, seconds: float = WOKEN_SECONDS) -> Wait:
@@ -286,9 +244,6 @@ def _must_hold(request: BackupRequest) -> bool:
     return any(each.on_error is OnError.FAIL for each in known(request.set).hooks)
 
 
-# The steps. A back-off of the leader's own backup must not delay a thaw, so only FindPods is an Effect.
-
-
 @dataclass(frozen=True, slots=True)
 class MoveOn(Step):
     """Remember the next stage."""
@@ -300,72 +255,6 @@ class MoveOn(Step):
         if self.state.stage is Stage.DONE and (problem := problem_of(o.request, memory)):
             context.records.event(problem.reason, problem.message, warning=True)
         return memory
-
-
-@dataclass(frozen=True, slots=True)
-class FindPods(Effect):
-    """Become the leader. The containers are in the status before anything runs in them."""
-
-    state: SetMemory
-
-    def perform(self, o: BackupObserved, context: SetContext, memory: BackupMemory) -> BackupMemory:
-        state = self.state
-        for hook in known(o.request.set).hooks:
-            try:
-                state = replace(state, targets=(*state.targets, *context.hooks.targets(hook)))
-            except Permanent as error:
-                state = _with_problem(state, hook, Problem(error.reason, error.message))
-        return replace(memory, set=_freezing(o, state))
-
-
-@dataclass(frozen=True, slots=True)
-class Freeze(Wait):
-    """Ask the containers of the next hook to freeze, until all have answered."""
-
-    def perform(self, o: Any, context: Any, memory: Any) -> Any:
-        state = memory.set
-        hook = o.request.set.hooks[state.hooks_done]
-        state, pending = _ask(o, state, hook, context.hooks.freeze)
-        if not pending or (state.problem is not None and state.problem.fatal):
-            state = _freezing(o, replace(state, hooks_done=state.hooks_done + 1))
-        return replace(memory, set=state)
-
-
-@dataclass(frozen=True, slots=True)
-class Thaw(Wait):
-    """Ask the containers to thaw, the last hook first. One that cannot be reached does not delay the others."""
-
-    def perform(self, o: Any, context: Any, memory: Any) -> Any:
-        state = memory.set
-        for hook in reversed(o.request.set.hooks):
-            state, pending = _ask(o, state, hook, context.hooks.thaw)
-            state = replace(state, targets=tuple(t for t in state.targets if t.hook != hook.name or t in pending))
-            if any(each.problem is None for each in pending.values()):
-                break
-        return replace(memory, set=state if state.targets else _thawing(o, state))
-
-
-def _ask(
-    o: BackupObserved, state: SetMemory, hook: Hook, request: Callable[[str, Hook, Sequence[Target]], Sequence[Answer]]
-) -> tuple[SetMemory, dict[Target, Answer]]:
-    """Returns the state with the problems of the answers, and the containers that have to be asked again."""
-    targets, pending = [each for each in state.targets if each.hook == hook.name], {}
-    for target, answer in zip(targets, request(state.leader, hook, targets), strict=True):
-        if not answer.is_over and o.now <= state.deadline:
-            pending[target] = answer
-        elif answer.problem is not None or not answer.is_over:
-            problem = answer.problem or Problem("HookTimeout", "its command did not end; check the application now")
-            state = _with_problem(state, hook, problem, f" in Pod {target.pod}, container {target.container}")
-    return state, pending
-
-
-def _with_problem(state: SetMemory, hook: Hook, problem: Problem, where: str = "") -> SetMemory:
-    """The first problem gives the reason. Later ones are added, because one may say that something is still frozen."""
-    new = Problem(problem.reason, f'hook "{hook.name}"{where}: {problem.message}', hook.on_error is OnError.FAIL)
-    if (old := state.problem) is not None:
-        message = old.message if new.message in old.message else f"{old.message}. Also {new.message}"
-        new = Problem(old.reason, message, old.fatal or new.fatal)
-    return replace(state, problem=new)
 
 
 def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condition, ...]:
@@ -381,6 +270,10 @@ def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condit
             together = consistent = Condition("", "False", problem.reason, problem.message)
         if state.together:
             together = Condition("", "True", "TakenTogether", "all snapshots were taken before any data moved")
+    if asked.partial:
+        message = "this holds for the members of the set, but other volumes belong with them (spec.set.partial)"
+        partial = Condition("", "False", "SetPartial", message)
+        together, consistent = (partial if each.status == "True" else each for each in (together, consistent))
     wanted = (("Together", together, asked.name), ("Consistent", consistent, asked.hooks))
     return tuple(replace(condition, type=name) for name, condition, applies in wanted if applies)
 

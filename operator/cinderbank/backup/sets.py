@@ -50,6 +50,8 @@ class SetRequest:
     """Empty without spec.set."""
     size: int
     hooks: tuple[Hook, ...]
+    partial: bool = False
+    """True if volumes that belong with the members are not in the set."""
 
 
 class Stage(StrEnum):
@@ -91,13 +93,16 @@ class SetMemory:
     hooks_done: int = 0
     together: bool = False
     problem: Problem | None = None
+    waiting_for: str = ""
+    silent_since: datetime | None = None
 
 
 def tags_of(request: SetRequest, state: SetMemory, backup_id: str) -> dict[str, str]:
     """What the bank stores about the snapshot of a member."""
-    tags = {SET_TAG: request.name, TOGETHER_TAG: str(state.together).lower()} if request.name else {}
+    is_whole = not request.partial
+    tags = {SET_TAG: request.name, TOGETHER_TAG: str(is_whole and state.together).lower()} if request.name else {}
     if request.hooks:
-        tags[CONSISTENT_TAG] = str(backup_id in state.taken and state.problem is None).lower()
+        tags[CONSISTENT_TAG] = str(is_whole and backup_id in state.taken and state.problem is None).lower()
     return tags
 
 
@@ -178,7 +183,10 @@ class Hooks(Protocol):
     however often it is requested."""
 
     def targets(self, hook: Hook) -> Sequence[Target]:
-        """Where the hook has to run. Raises Permanent if it cannot or may not run, and Retryable."""
+        """One for each Pod of the hook that may write. Raises Permanent if it cannot or may not run, and Retryable."""
+
+    def check(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
+        """Whether `freeze` could begin now. Runs no command of the hook. An obstacle that may pass is not over."""
 
     def freeze(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
         """Starts `before`. From then on the container MUST run `after` by itself, at the latest after `max_freeze`."""
