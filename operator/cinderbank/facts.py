@@ -66,6 +66,8 @@ class VolumeFacts:
     image_metadata: Mapping[str, str] = field(default_factory=dict)
     encryption: VolumeEncryption | None = None
     """Set only for an encrypted volume that is backed up, or whose key is stored with its backup."""
+    server_ids: tuple[str, ...] = ()
+    """The servers that it is attached to."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,6 +141,18 @@ class ServerFacts:
     volume_ids: tuple[VolumeId, ...] = ()
     """The attached volumes."""
     metadata: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Attachment:
+    """How a server has a volume."""
+
+    server_name: str
+    device: str
+    """Empty if Nova does not say. Then it is not known whether it is the boot disk."""
+    is_boot: bool
+    whole_server: str | None = None
+    """If the server has no other volume: the JSON text of its backup.server.Server."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from datetime import datetime
 from typing import Any, Literal, Protocol, TypeVar
 
 from cinderbank.facts import (
+    Attachment,
     BackupId,
     BackupSelector,
     BankFacts,
@@ -251,6 +252,9 @@ class Nova(Protocol):
 
     def servers(self) -> Sequence[ServerFacts]:
         """All servers of this project, sorted by name."""
+
+    def attachment(self, server_id: str, volume_id: VolumeId, set_id: str) -> Attachment | None:
+        """None if the server does not exist or does not have the volume. `set_id` goes into its description."""
 
 
 # The key manager (Barbican).

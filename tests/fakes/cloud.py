@@ -45,6 +45,7 @@ class Volume:
     snapshot_id: SnapshotId | None = None
     image_id: ImageId | None = None
     project: str = ""
+    server_ids: tuple[str, ...] = ()
     parent: str = ""
     """The image or the snapshot that it shares its data with."""
     metadata: dict[str, str] = field(default_factory=dict)
@@ -69,6 +70,7 @@ class Volume:
             created_at=self.created_at,
             metadata=dict(self.metadata),
             image_metadata=dict(self.image_metadata),
+            server_ids=self.server_ids,
         )
 
 

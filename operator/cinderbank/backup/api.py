@@ -110,6 +110,11 @@ class VolumeBackupStatus(RunStatus):
     backup can be deleted at any time without affecting this one."""
     set: SetStatus | None = None
     """How far the snapshots of the set and the hooks are. The conditions Together and Consistent show the result."""
+    source_tags: Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=16)] | None = None
+    """Tags that the backup gets for the server of the volume, for its claim in another namespace, or because the claim
+    that its metadata names does not have it any more."""
+    server_description: Annotated[str, Field(max_length=256 << 10)] | None = None
+    """Like spec.server, as JSON text. Set if the volume turned out to be the only one of a server."""
 
 
 CancelSwitch = Annotated[

@@ -58,7 +58,7 @@ from cinderbank.backup.steps import (
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, ResourceFailed, Retryable, SourceGone
 from cinderbank.facts import GIB, Device, ImageFacts, JobRunning, TransferSucceeded, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.claim import claimed, source_problem
+from cinderbank.runs.claim import source_problem
 from cinderbank.runs.device import clean_device, device_choice, device_of, not_attached
 from cinderbank.runs.failure import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
 from cinderbank.runs.record import Outcome, Phase, Transport, known
@@ -242,9 +242,7 @@ def source(o: BackupObserved) -> Step | None:
         return BackOff(error)
     if not o.identity.has_finalizer:
         return AddFinalizer()
-    if o.claim is None or o.claim_volume is None:
-        return PinSource(found)
-    return PinSource(found, claimed(o.claim, o.claim_volume))
+    return PinSource(found, o.subject.claim)
 
 
 def session(o: BackupObserved) -> Step | None:

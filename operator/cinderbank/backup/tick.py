@@ -8,6 +8,7 @@ from dataclasses import replace
 from cinderbank.backup.rules import next_step, with_updated_memory
 from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, EncryptedVolumes
+from cinderbank.backup.subject import of_claim, of_volume
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import (
     BackupId,
@@ -109,7 +110,7 @@ def _with_given(seen: BackupObserved, context: TickContext) -> BackupObserved:
 
 
 def _with_source(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    seen = _found_source(seen, context)
+    seen = _with_subject(_found_source(seen, context), context)
     source = seen.source
     if source is None or not source.encrypted or seen.memory.source is not None:
         return seen
@@ -123,6 +124,15 @@ def _with_source(seen: BackupObserved, context: TickContext) -> BackupObserved:
         # Check that the key can be read before anything is created.
         context.key_manager.read_secret(encryption.key_id)
     return replace(seen, source=replace(source, encryption=encryption))
+
+
+def _with_subject(seen: BackupObserved, context: TickContext) -> BackupObserved:
+    """Adds the claim or the server, in the tick that pins the source."""
+    if seen.source is None or seen.memory.source is not None or not seen.identity.has_finalizer:
+        return seen
+    if seen.claim is not None and seen.claim_volume is not None:
+        return replace(seen, subject=of_claim(seen.claim, seen.claim_volume))
+    return replace(seen, subject=of_volume(seen.source, seen.identity, context, with_server=not seen.request.server))
 
 
 def _found_source(seen: BackupObserved, context: TickContext) -> BackupObserved:

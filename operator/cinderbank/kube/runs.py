@@ -30,7 +30,7 @@ from cinderbank.errors import (
     Unavailable,
 )
 from cinderbank.facts import BackupId, Named, VolumeId
-from cinderbank.kube.claims import KubeClaims
+from cinderbank.kube.claims import KubeClaims, VolumeHandles
 from cinderbank.kube.client import is_torn_down
 from cinderbank.kube.context import Cloud, Context, OpenBank, claims_refusal, sharing_transfers
 from cinderbank.kube.devices import KubeDevices
@@ -68,6 +68,7 @@ class Reconciler(ABC):
 
     def __init__(self, context: Context) -> None:
         self._context = context
+        self._handles = VolumeHandles()
         # A key is never worked on by two threads at once, so what is kept by uid needs no lock.
         self._processed: dict[str, int] = {}
         self._reached: set[str] = set()
@@ -237,7 +238,8 @@ class Reconciler(ABC):
             clock=context.clock,
             identities=context.identities,
             site=bank.spec.site,
-            claims=KubeClaims(context.api, key.namespace, refusal),
+            claims=KubeClaims(context.api, key.namespace, refusal, self._handles),
+            nova=lambda: cloud.nova,
             key_manager=cloud.key_manager,
             project=cloud.project,
             devices=KubeDevices(context, key, cloud, open_nodes),

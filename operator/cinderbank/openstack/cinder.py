@@ -395,6 +395,8 @@ def read_volume(content: object, call: Call) -> VolumeFacts:
         created_at=body.time("created_at"),
         metadata=body.texts("metadata"),
         image_metadata=body.texts("volume_image_metadata"),
+        # An attachment to a host has no server.
+        server_ids=tuple(sorted(filter(is_uuid, {each.text("server_id") for each in body.objects("attachments")}))),
     )
 
 

@@ -61,6 +61,7 @@ from cinderbank.restore.claim import (
     claim_kept,
     claim_listed,
     claim_stage,
+    claim_warnings,
     planned_claim,
     source_metadata,
     volume_name,
@@ -357,6 +358,7 @@ def backup(o: RestoreObserved) -> Step | None:
     placement = place(request.wanted, source_of(found), o.offered or Offered((), None))
     if found.encryption is not None or intents.ENCRYPTION_TAG in found.tags:
         placement = placed(placement, found, asked)
+    placement = replace(placement, warnings=(*placement.warnings, *claim_warnings(o, claim)))
     if o.survey is None or not request.dry_run:
         if o.survey is not None and (damage := damage_of(o.survey.chunks, salvage=False)):
             raise DataCorrupt(damage[0].message, reason=damage[0].reason)

@@ -21,6 +21,7 @@ from pydantic import Field, ValidationError
 from cinderbank.errors import BrokenInvariant
 from cinderbank.facts import TransferProgress
 from cinderbank.runs.claim import AccessMode, VolumeMode
+from cinderbank.runs.claim_metadata import MOST_KEY_CHARACTERS, MOST_NAMED
 from cinderbank.runs.model import (
     WAITING,
     ApiModel,
@@ -53,6 +54,17 @@ StorageClassName = Annotated[
 ]
 
 
+class ClaimMetadata(ApiModel):
+    """The labels and annotations of a claim, without those that belong to its cluster."""
+
+    labels: Metadata = Field(default_factory=dict)
+    """The labels."""
+    annotations: Metadata = Field(default_factory=dict)
+    """The annotations."""
+    left_out: Annotated[tuple[Annotated[str, Cut(MOST_KEY_CHARACTERS)], ...], Field(max_length=MOST_NAMED)] = ()
+    """Keys that are not kept because they are too large or invalid."""
+
+
 class ClaimStatus(ApiModel):
     """A PersistentVolumeClaim and its PersistentVolume."""
 
@@ -67,7 +79,9 @@ class ClaimStatus(ApiModel):
     volume_mode: VolumeMode = VolumeMode.FILESYSTEM
     """Filesystem or Block."""
     fs_type: Annotated[str, Field(max_length=32)] = ""
-    """File system that the PersistentVolume names, if any."""
+    """File system that the PersistentVolume names, if any. `unknown` if the operator may not read it."""
+    metadata: ClaimMetadata | None = None
+    """The labels and annotations that a backup stores, or that a restore gives to a claim that it creates."""
 
 
 class Progress(ApiModel):
@@ -138,6 +152,8 @@ class SourceVolume(ApiModel):
     """Metadata of the volume. It is stored in the backup."""
     image_metadata: Metadata = Field(default_factory=dict)
     """Properties of the image that the volume was created from. They are needed to boot from it."""
+    server_ids: tuple[CloudID, ...] = Field(alias="serverIDs", default=(), max_length=4096)
+    """Ids of the servers that the volume was attached to."""
 
 
 class Intent(ApiModel):
@@ -277,7 +293,7 @@ class RunStatus(ApiModel):
     source: SourceVolume | None = None
     """The backed-up volume, as it was at that time."""
     claim: ClaimStatus | None = Field(alias="persistentVolumeClaim", default=None)
-    """The PersistentVolumeClaim and its PersistentVolume. For a backup: the claim that names the source. For a restore:
+    """The PersistentVolumeClaim and its PersistentVolume. For a backup: the claim that has the source. For a restore:
     the claim that gets the new volume."""
     snapshot_taken_at: Time | None = Field(alias="snapshotTime", default=None)
     """Time of the snapshot. The backup does not contain anything written later."""

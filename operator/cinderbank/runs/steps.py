@@ -18,7 +18,7 @@ from typing import Any, ClassVar, Protocol
 
 from cinderbank.errors import CinderbankError, Conflict, Unsupported
 from cinderbank.facts import ImageId, SnapshotId, VolumeId
-from cinderbank.ports import Bank, Cinder, Clock, Devices, Glance, Identities, KeyManager, Transfers
+from cinderbank.ports import Bank, Cinder, Clock, Devices, Glance, Identities, KeyManager, Nova, Transfers
 from cinderbank.runs import intents
 from cinderbank.runs.claim import Claims
 from cinderbank.runs.failure import concluded, last_error, transfer_ended
@@ -89,6 +89,8 @@ class TickContext(Offline):
     """Returns why the object must not create anything in the cloud yet; None once it is its turn."""
     devices: Devices | None = None
     """None without a cluster."""
+    nova: Callable[[], Nova] | None = None
+    """Called only for an attached volume, because a cloud need not have Nova."""
 
 
 def owner_of(volume_id: str, o: Observed, context: TickContext) -> Cinder:
