@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4f0ba90827ee8ddc
+    cinderbank.io/schema-hash: 87030c6a3bc368c7
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -842,9 +842,17 @@ spec:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
+                  serverIDs:
+                    description: Ids of the servers that the volume was attached to.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 64
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    maxItems: 4096
               persistentVolumeClaim:
                 description: 'The PersistentVolumeClaim and its PersistentVolume. For a backup: the claim
-                  that names the source. For a restore: the claim that gets the new volume.'
+                  that has the source. For a restore: the claim that gets the new volume.'
                 type: object
                 required:
                 - name
@@ -890,9 +898,36 @@ spec:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system that the PersistentVolume names, if any.
+                    description: File system that the PersistentVolume names, if any. `unknown` if the
+                      operator may not read it.
                     type: string
                     maxLength: 32
+                  metadata:
+                    description: The labels and annotations that a backup stores, or that a restore gives
+                      to a claim that it creates.
+                    type: object
+                    properties:
+                      labels:
+                        description: The labels.
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 65536
+                        maxProperties: 1024
+                      annotations:
+                        description: The annotations.
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 65536
+                        maxProperties: 1024
+                      leftOut:
+                        description: Keys that are not kept because they are too large or invalid.
+                        type: array
+                        items:
+                          type: string
+                          maxLength: 317
+                        maxItems: 16
               snapshotTime:
                 description: Time of the snapshot. The backup does not contain anything written later.
                 type: string

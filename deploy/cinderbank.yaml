@@ -3103,7 +3103,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2c667ecf094d00af
+    cinderbank.io/schema-hash: 689ff81e96ef6d42
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4003,9 +4003,17 @@ spec:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
+                  serverIDs:
+                    description: Ids of the servers that the volume was attached to.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 64
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    maxItems: 4096
               persistentVolumeClaim:
                 description: 'The PersistentVolumeClaim and its PersistentVolume. For a backup: the claim
-                  that names the source. For a restore: the claim that gets the new volume.'
+                  that has the source. For a restore: the claim that gets the new volume.'
                 type: object
                 required:
                 - name
@@ -4051,9 +4059,36 @@ spec:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system that the PersistentVolume names, if any.
+                    description: File system that the PersistentVolume names, if any. `unknown` if the
+                      operator may not read it.
                     type: string
                     maxLength: 32
+                  metadata:
+                    description: The labels and annotations that a backup stores, or that a restore gives
+                      to a claim that it creates.
+                    type: object
+                    properties:
+                      labels:
+                        description: The labels.
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 65536
+                        maxProperties: 1024
+                      annotations:
+                        description: The annotations.
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 65536
+                        maxProperties: 1024
+                      leftOut:
+                        description: Keys that are not kept because they are too large or invalid.
+                        type: array
+                        items:
+                          type: string
+                          maxLength: 317
+                        maxItems: 16
               snapshotTime:
                 description: Time of the snapshot. The backup does not contain anything written later.
                 type: string
@@ -4416,6 +4451,20 @@ spec:
                     description: 'Only for the leader: since when a Pod of a hook cannot take part.'
                     type: string
                     format: date-time
+              sourceTags:
+                description: Tags that the backup gets for the server of the volume, for its claim in
+                  another namespace, or because the claim that its metadata names does not have it any
+                  more.
+                type: object
+                additionalProperties:
+                  type: string
+                  maxLength: 255
+                maxProperties: 16
+              serverDescription:
+                description: Like spec.server, as JSON text. Set if the volume turned out to be the only
+                  one of a server.
+                type: string
+                maxLength: 262144
             x-kubernetes-validations:
             - message: the phases Completed, Failed and Canceled are final
               rule: '!has(oldSelf.phase) || !(oldSelf.phase in [''Canceled'', ''Completed'', ''Failed''])
@@ -4444,7 +4493,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4f0ba90827ee8ddc
+    cinderbank.io/schema-hash: 87030c6a3bc368c7
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5278,9 +5327,17 @@ spec:
                       type: string
                       maxLength: 65536
                     maxProperties: 1024
+                  serverIDs:
+                    description: Ids of the servers that the volume was attached to.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 64
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    maxItems: 4096
               persistentVolumeClaim:
                 description: 'The PersistentVolumeClaim and its PersistentVolume. For a backup: the claim
-                  that names the source. For a restore: the claim that gets the new volume.'
+                  that has the source. For a restore: the claim that gets the new volume.'
                 type: object
                 required:
                 - name
@@ -5326,9 +5383,36 @@ spec:
                     - Filesystem
                     - Block
                   fsType:
-                    description: File system that the PersistentVolume names, if any.
+                    description: File system that the PersistentVolume names, if any. `unknown` if the
+                      operator may not read it.
                     type: string
                     maxLength: 32
+                  metadata:
+                    description: The labels and annotations that a backup stores, or that a restore gives
+                      to a claim that it creates.
+                    type: object
+                    properties:
+                      labels:
+                        description: The labels.
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 65536
+                        maxProperties: 1024
+                      annotations:
+                        description: The annotations.
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 65536
+                        maxProperties: 1024
+                      leftOut:
+                        description: Keys that are not kept because they are too large or invalid.
+                        type: array
+                        items:
+                          type: string
+                          maxLength: 317
+                        maxItems: 16
               snapshotTime:
                 description: Time of the snapshot. The backup does not contain anything written later.
                 type: string
