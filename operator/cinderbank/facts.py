@@ -254,11 +254,24 @@ class ChunksFound:
     missing: int
     """How many of the checked chunks do not exist, or are known to be damaged."""
     problem: str = ""
-    """Why the check stopped early: the index is damaged."""
+    """Why the check stopped early: the index is damaged, or an object is in an archive or under a key that is lost."""
+    problem_reason: str = field(default="BackupDamaged", compare=False)
 
     @property
     def is_whole(self) -> bool:
         return self.looked == self.total and not self.missing and not self.problem
+
+
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """Why a backup that was committed cannot be restored from its bank now."""
+
+    reason: str
+    message: str
+
+
+BANK_GONE = "BankGone"
+"""The reason of a `Loss` when the bucket holds no bank any more, or another one."""
 
 
 @dataclass(frozen=True, slots=True)

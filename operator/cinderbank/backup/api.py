@@ -98,6 +98,15 @@ class SetStatus(ApiModel):
     """Only for the leader: since when a Pod of a hook cannot take part."""
 
 
+class LossStatus(ApiModel):
+    """Why a backup that was committed cannot be restored from its bank now."""
+
+    reason: Word
+    """BackupGone, BankGone or BackupDamaged."""
+    message: Annotated[str, Field(max_length=1024)]
+    """What was found, and what to do about it."""
+
+
 class VolumeBackupStatus(RunStatus):
     """The state of the backup. Only the operator writes it."""
 
@@ -108,6 +117,9 @@ class VolumeBackupStatus(RunStatus):
     base_id: BackupULID | None = Field(alias="baseBackupID", default=None)
     """Id of the earlier backup of this volume whose unchanged data is shared; progress.bytesReused says how much. That
     backup can be deleted at any time without affecting this one."""
+    loss: LossStatus | None = None
+    """Set while the backup is missing from the bank, or known to be damaged. Ready and Banked are False then; the phase
+    stays Completed."""
     set: SetStatus | None = None
     """How far the snapshots of the set and the hooks are. The conditions Together and Consistent show the result."""
     source_tags: Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=16)] | None = None
