@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: b0dc55e57bd24fc1
+    cinderbank.io/schema-hash: 286172df623195d3
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -266,8 +266,9 @@ spec:
                     format: int64
                     minimum: 0
                   unchecked:
-                    description: Number of backups that could not be checked, because a key is missing
-                      or a newer version of cinderbank wrote them.
+                    description: Number of backups that could not be checked, because a key is missing,
+                      the store has archived them, a newer version of cinderbank wrote them, or a restore
+                      drill doubts them and the level is not Full.
                     type: integer
                     format: int64
                     minimum: 0

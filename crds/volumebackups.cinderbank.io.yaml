@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 689ff81e96ef6d42
+    cinderbank.io/schema-hash: 5b2bfd4f577cf9b2
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1254,6 +1254,22 @@ spec:
                 - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+              loss:
+                description: Set while the backup is missing from the bank, or known to be damaged. Ready
+                  and Banked are False then; the phase stays Completed.
+                type: object
+                required:
+                - reason
+                - message
+                properties:
+                  reason:
+                    description: BackupGone, BankGone or BackupDamaged.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: What was found, and what to do about it.
+                    type: string
+                    maxLength: 1024
               set:
                 description: How far the snapshots of the set and the hooks are. The conditions Together
                   and Consistent show the result.

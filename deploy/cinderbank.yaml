@@ -1239,7 +1239,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: b0dc55e57bd24fc1
+    cinderbank.io/schema-hash: 286172df623195d3
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1497,8 +1497,9 @@ spec:
                     format: int64
                     minimum: 0
                   unchecked:
-                    description: Number of backups that could not be checked, because a key is missing
-                      or a newer version of cinderbank wrote them.
+                    description: Number of backups that could not be checked, because a key is missing,
+                      the store has archived them, a newer version of cinderbank wrote them, or a restore
+                      drill doubts them and the level is not Full.
                     type: integer
                     format: int64
                     minimum: 0
@@ -3103,7 +3104,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 689ff81e96ef6d42
+    cinderbank.io/schema-hash: 5b2bfd4f577cf9b2
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4349,6 +4350,22 @@ spec:
                 - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+              loss:
+                description: Set while the backup is missing from the bank, or known to be damaged. Ready
+                  and Banked are False then; the phase stays Completed.
+                type: object
+                required:
+                - reason
+                - message
+                properties:
+                  reason:
+                    description: BackupGone, BankGone or BackupDamaged.
+                    type: string
+                    maxLength: 1024
+                  message:
+                    description: What was found, and what to do about it.
+                    type: string
+                    maxLength: 1024
               set:
                 description: How far the snapshots of the set and the hooks are. The conditions Together
                   and Consistent show the result.
