@@ -6,6 +6,7 @@ followed in a bank alone, at any site.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
 
@@ -22,6 +23,14 @@ CLAIM_NAMESPACE_TAG = "cinderbank.io/pvc-namespace"
 CLAIM_NAME_TAG = "cinderbank.io/pvc-name"
 UNBOUND_TAG = "cinderbank.io/pvc-unbound"
 """Tag of a backup: the claim that the volume's metadata names did not have the volume any more."""
+CLAIM_METADATA_TAG = "cinderbank.io/pvc-metadata-"
+"""Prefix of the tags with the claim's labels and annotations. They are long, and not meant for lists."""
+
+# Tags of the backup of an attached volume that was not ordered as a part of its server.
+SERVER_ID_TAG = "cinderbank.io/server-id"
+SERVER_NAME_TAG = "cinderbank.io/server-name"
+SERVER_DEVICE_TAG = "cinderbank.io/server-device"
+SERVER_BOOT_TAG = "cinderbank.io/server-boot"
 
 # The CSI driver writes this metadata when it creates a volume, and never updates it.
 CSI_CLAIM_NAMESPACE = "csi.storage.k8s.io/pvc/namespace"
@@ -39,7 +48,8 @@ def claim_of(tags: Mapping[str, str], volume_metadata: Mapping[str, str]) -> tup
 
 def origin_of(volume_id: str, volume_metadata: Mapping[str, str]) -> str:
     """The id of the first volume of this volume's line. Its own, if no restore made it."""
-    return volume_metadata.get(ORIGIN) or volume_id
+    origin = volume_metadata.get(ORIGIN, "")
+    return origin if re.fullmatch("[A-Za-z0-9._-]{1,64}", origin) else volume_id
 
 
 def marks_of_restored(volume_id: str, volume_metadata: Mapping[str, str], now: datetime) -> dict[str, str]:

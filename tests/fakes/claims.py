@@ -14,7 +14,10 @@ from cinderbank.runs.claim import (
     NewPersistentVolume,
     PersistentVolumeFacts,
     ReclaimPolicy,
+    has_volume,
 )
+from cinderbank.runs.claim_metadata import ClaimMetadata
+from cinderbank.runs.intents import RESTORE_TAG
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 
@@ -74,6 +77,15 @@ class FakeClaims:
         self._settle()
         return self.volumes.get(name)
 
+    def find_claim_of(self, volume_id: VolumeId) -> tuple[ClaimFacts, PersistentVolumeFacts] | None:
+        self.faults.read("find_claim_of")
+        self._settle()
+        for claim in self.claims.values():
+            volume = self.volumes.get(claim.volume_name)
+            if claim.phase == "Bound" and volume is not None and has_volume(claim, volume, volume_id):
+                return claim, volume
+        return None
+
     def has_nodes_in(self, zone: str) -> bool:
         self.faults.read("has_nodes_in")
         return zone in self.zones
@@ -94,6 +106,9 @@ class FakeClaims:
                 NAMESPACE,
                 wanted.claim.name,
                 fs_type=wanted.claim.fs_type,
+                storage_class=wanted.claim.storage_class,
+                access_modes=wanted.claim.access_modes,
+                volume_mode=wanted.claim.volume_mode,
                 restore_uid=wanted.restore_uid,
             )
         return self.volumes[name].uid
@@ -103,6 +118,7 @@ class FakeClaims:
             if wanted.claim.name in self.claims:
                 raise Conflict(f"{wanted.claim.name} already exists")
             self.made.append(wanted)
+            metadata = wanted.claim.metadata or ClaimMetadata()
             made = self.add_claim(
                 wanted.claim.name,
                 volume_name=wanted.claim.persistent_volume,
@@ -110,6 +126,8 @@ class FakeClaims:
                 access_modes=wanted.claim.access_modes,
                 volume_mode=wanted.claim.volume_mode,
                 requested_bytes=wanted.size_gib * GIB,
+                labels={**metadata.labels, RESTORE_TAG: wanted.restore_uid},
+                annotations=metadata.annotations,
                 restore_uid=wanted.restore_uid,
             )
         return made.uid

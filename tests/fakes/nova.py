@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cinderbank.backup.server import AttachedVolume, Server
-from cinderbank.facts import ServerFacts
+from cinderbank.facts import Attachment, ServerFacts, VolumeId
 from tests.fakes.cloud import FakeCloud
 
 
@@ -16,6 +16,10 @@ class FakeNova:
     def find_server(self, server_id: str) -> ServerFacts | None:
         self.cloud.faults.read("find_server")
         return self.cloud.servers.get(server_id)
+
+    def attachment(self, server_id: str, volume_id: VolumeId, set_id: str) -> Attachment | None:
+        server = self.find_server(server_id)
+        return None if server is None else self.describe(server, set_id).attachment_of(volume_id)
 
     def describe(self, server: ServerFacts, set_id: str) -> Server:
         volumes = tuple(AttachedVolume(volume_id=each) for each in server.volume_ids)

@@ -5,11 +5,13 @@ It has neither user data nor metadata, because both often contain passwords. The
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from typing import Annotated, Self
 
 from pydantic import AfterValidator, Field, ValidationError
 
+from cinderbank.facts import Attachment
 from cinderbank.runs.model import ApiModel, CloudID, Cut
 
 MOST_VOLUMES = 128
@@ -93,6 +95,27 @@ class Server(ApiModel):
             each.model_copy(update={"excluded": each.excluded or each.volume_id in volume_ids}) for each in self.volumes
         )
         return self.model_copy(update={"volumes": tuple(volumes)})
+
+    def with_boot_volume(self, not_bootable: Collection[str] = ()) -> Self:
+        """The description without its image if the first disk is a volume, unless that is known not to be bootable.
+
+        Nova shows the image of every server that was created with one, even if its root disk is a volume. Descriptions
+        in a bank may still have that image.
+        """
+        first = (each for each in self.volumes if re.fullmatch("/dev/(xv|[vsh])da", each.device))
+        root = next((each for each in first if each.volume_id not in not_bootable), None)
+        if self.image is None or root is None:
+            return self
+        volumes = (root.model_copy(update={"boot": True}), *(each for each in self.volumes if each is not root))
+        return self.model_copy(update={"image": None, "volumes": volumes})
+
+    def attachment_of(self, volume_id: str) -> Attachment | None:
+        """The backup of one of several volumes does not get the description: it would look like a broken set."""
+        own = next((each for each in self.volumes if each.volume_id == volume_id), None)
+        if own is None:
+            return None
+        is_whole = self.flavor is not None and len(self.volumes) == 1
+        return Attachment(self.name, own.device, own.boot, self.to_text() if is_whole else None)
 
     def to_text(self) -> str:
         """The JSON text that a bank stores."""

@@ -9,6 +9,7 @@ from enum import StrEnum
 from typing import Any
 
 from cinderbank.backup.sets import SetFacts, SetMemory, SetRequest, tags_of
+from cinderbank.backup.subject import NOT_DESCRIBED, Subject
 from cinderbank.errors import CinderbankError, OverQuota
 from cinderbank.facts import BackupId, BankFacts, Device, ImageFacts, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
 from cinderbank.ports import BackupDescription, BackupTransfer
@@ -66,6 +67,9 @@ class BackupMemory(Memory):
     manifest_digest: str | None = None
     base_id: BackupId | None = None
     set: SetMemory | None = None
+    source_tags: Mapping[str, str] | None = None
+    """With the next field and `claim`: what `backup.subject` has found."""
+    server_description: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,20 +95,32 @@ class BackupObserved(Observed):
     """The last backup of this volume. Observed only until a transport is chosen."""
     set: SetFacts | None = None
     """Observed only while the backup has a part in the snapshots of its set."""
+    subject: Subject = field(default_factory=Subject)
+    """Observed only just before the volume is pinned."""
 
 
 @dataclass(frozen=True, slots=True)
 class PinSource(Step):
-    """Remember the id of the new backup, its site and its start, the source volume as it is now, and the claim that names
-    it."""
+    """Remember the id of the new backup, its site and its start, the source volume as it is now, and its claim or its
+    server."""
 
     source: VolumeFacts
     claim: ClaimedVolume | None = None
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         backup_id = memory.backup_id or context.identities.mint_backup_id()
+        if o.subject.gap:
+            context.records.event(NOT_DESCRIBED, o.subject.gap, warning=True)
         return replace(
-            memory, backup_id=backup_id, site=context.site, started_at=o.now, source=self.source, claim=self.claim
+            memory,
+            backup_id=backup_id,
+            site=context.site,
+            started_at=o.now,
+            source=self.source,
+            claim=self.claim,
+            source_tags=o.subject.tags or None,
+            # When an existing snapshot was taken, the server may have had other volumes.
+            server_description=None if o.request.snapshot_id else o.subject.server,
         )
 
 
@@ -172,8 +188,8 @@ class StartTransfer(Effect):
                 backup_name=o.request.backup_name,
                 description=o.request.description,
                 snapshot_at=known(memory.snapshot_taken_at),
-                tags={**o.request.tags, **claimed, **of_set},
-                server=o.request.server,
+                tags={**o.request.tags, **(memory.source_tags or {}), **claimed, **of_set},
+                server=o.request.server or memory.server_description,
             )
         )
         return memory

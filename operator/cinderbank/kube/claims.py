@@ -11,13 +11,16 @@ import math
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 from kubernetes.utils.quantity import parse_quantity
 
-from cinderbank.errors import Forbidden
+from cinderbank.errors import Forbidden, SourceGone, Unavailable
+from cinderbank.facts import VolumeId
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.kinds import claim_path, persistent_volume_path
+from cinderbank.process import Cache
 from cinderbank.runs.claim import (
     CSI_DRIVER,
     ClaimedVolume,
@@ -25,9 +28,11 @@ from cinderbank.runs.claim import (
     NewClaim,
     NewPersistentVolume,
     PersistentVolumeFacts,
+    has_volume,
     known_file_system,
     volume_mode_of,
 )
+from cinderbank.runs.claim_metadata import ClaimMetadata, portable
 from cinderbank.runs.intents import RESTORE_TAG
 
 ZONE_LABEL = "topology.cinder.csi.openstack.org/zone"
@@ -41,11 +46,19 @@ OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
 _LABEL_VALUE = re.compile("[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?")
 
 
+class VolumeHandles(Cache[tuple[str, str], str]):
+    """The volume of each bound claim, by its uid and resourceVersion. It cannot change unless the claim changes."""
+
+    def __init__(self) -> None:
+        super().__init__(size=50_000)
+
+
 class KubeClaims:
     """Implements `runs.claim.Claims` for one namespace. `refusal` says why volumes of this cloud must not become
     PersistentVolumes; None allows it."""
 
-    def __init__(self, api: KubeApi, namespace: str, refusal: str | None) -> None:
+    def __init__(self, api: KubeApi, namespace: str, refusal: str | None, handles: VolumeHandles | None = None) -> None:
+        self._handles = handles or VolumeHandles()
         self._api = api
         self._namespace = namespace
         self._refusal = refusal
@@ -62,6 +75,26 @@ class KubeClaims:
         with _rights("PersistentVolumes"):
             found = self._api.get(persistent_volume_path(name))
         return None if found is None else persistent_volume_facts(found)
+
+    def find_claim_of(self, volume_id: VolumeId) -> tuple[ClaimFacts, PersistentVolumeFacts] | None:
+        try:
+            for found in self._api.list_all(claim_path(self._namespace)):
+                claim = claim_facts(found)
+                if claim.phase != "Bound" or not claim.volume_name:
+                    continue
+                state = claim.uid, found["metadata"]["resourceVersion"]
+                if self._handles.get(state, partial(self._handle_of, claim.volume_name)) != volume_id:
+                    continue
+                volume = self.find_persistent_volume(claim.volume_name)
+                if volume is not None and has_volume(claim, volume, volume_id):
+                    return claim, volume
+        except SourceGone as error:  # the list has expired between two pages
+            raise Unavailable(error.message) from error
+        return None
+
+    def _handle_of(self, name: str) -> str:
+        found = self.find_persistent_volume(name)
+        return "" if found is None else found.volume_handle
 
     def has_nodes_in(self, zone: str) -> bool:
         if not _LABEL_VALUE.fullmatch(zone):
@@ -102,6 +135,8 @@ def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
         restore_uid=(metadata.get("labels") or {}).get(RESTORE_TAG, ""),
         wants_other_data=any(spec.get(field) for field in ("selector", "dataSource", "dataSourceRef")),
         deleting="deletionTimestamp" in metadata,
+        labels=metadata.get("labels") or {},
+        annotations=metadata.get("annotations") or {},
     )
 
 
@@ -120,6 +155,9 @@ def persistent_volume_facts(found: Mapping[str, Any]) -> PersistentVolumeFacts:
         fs_type=csi.get("fsType") or "",
         restore_uid=(metadata.get("labels") or {}).get(RESTORE_TAG, ""),
         deleting="deletionTimestamp" in metadata,
+        storage_class=spec.get("storageClassName") or "",
+        access_modes=tuple(dict.fromkeys(spec.get("accessModes") or ())),
+        volume_mode=volume_mode_of(spec.get("volumeMode")),
     )
 
 
@@ -177,10 +215,15 @@ def zone_affinity(zone: str) -> dict[str, Any]:
 
 def claim_body(wanted: NewClaim) -> dict[str, Any]:
     claim = wanted.claim
+    given = claim.metadata or ClaimMetadata()
+    kept = portable(given.labels, given.annotations) or ClaimMetadata()  # they come from a status, too
+    metadata = {"name": claim.name, "labels": {**kept.labels, RESTORE_TAG: wanted.restore_uid}}
+    if kept.annotations:
+        metadata["annotations"] = dict(kept.annotations)
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": claim.name, "labels": {RESTORE_TAG: wanted.restore_uid}},
+        "metadata": metadata,
         "spec": {
             **_shared(claim),
             "volumeName": claim.persistent_volume,

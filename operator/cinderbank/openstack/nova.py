@@ -14,7 +14,7 @@ from openstack.connection import Connection
 
 from cinderbank.backup.server import MOST_NAMES, MOST_PORTS, MOST_VOLUMES, AttachedVolume, Flavor, Port, Server
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
-from cinderbank.facts import ServerFacts, VolumeId
+from cinderbank.facts import Attachment, ServerFacts, VolumeId
 from cinderbank.openstack.calls import Body, Call, endpoint, is_uuid, optional_service, pages, read
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.runs.intents import is_temporary
@@ -50,6 +50,10 @@ class OpenStackNova:
         found = pages(self._proxy, self._url("/servers/detail", call), call, key="servers", params={})
         return sorted((_facts(Body(each, call)) for each in found), key=lambda each: (each.name, each.id))
 
+    def attachment(self, server_id: str, volume_id: VolumeId, set_id: str) -> Attachment | None:
+        server = self.find_server(server_id)
+        return None if server is None else self.describe(server, set_id).attachment_of(volume_id)
+
     def describe(self, server: ServerFacts, set_id: str) -> Server:
         """How the server is now. If Nova does not say, only its id, name and volumes: that must not stop a backup.
         Our temporary volumes, which a node of the cluster has, are excluded.
@@ -59,19 +63,22 @@ class OpenStackNova:
                 f"server {server.id} has more than {MOST_VOLUMES} volumes; select them as volumes instead"
             )
         try:
-            found = self._described(server, set_id)
+            found, knows_root = self._described(server, set_id)
         except (CinderbankError, ValueError) as error:
             log.warning("%s; its volumes are backed up without its flavor, networks and devices", error)
             volumes = tuple(AttachedVolume(volume_id=each) for each in server.volume_ids)
-            found = Server(id=server.id, name=server.name, set_id=set_id, volumes=volumes)
-        temporary = set()
+            found, knows_root = Server(id=server.id, name=server.name, set_id=set_id, volumes=volumes), False
+        in_cinder = []
         with suppress(CinderbankError):  # in doubt a volume is backed up
             for each in found.volumes:
-                if (volume := self._cinder.find_volume(VolumeId(each.volume_id))) and is_temporary(volume):
-                    temporary.add(each.volume_id)
-        return found.excluding(temporary)
+                if volume := self._cinder.find_volume(VolumeId(each.volume_id)):
+                    in_cinder.append(volume)
+        if not knows_root:
+            found = found.with_boot_volume({each.id for each in in_cinder if not each.bootable})
+        return found.excluding({each.id for each in in_cinder if is_temporary(each)})
 
-    def _described(self, known: ServerFacts, set_id: str) -> Server:
+    def _described(self, known: ServerFacts, set_id: str) -> tuple[Server, bool]:
+        """Also returns whether Nova has named the root device."""
         call = Call("describe", f"server {known.id}")
 
         def get(path: str) -> Body:
@@ -86,24 +93,26 @@ class OpenStackNova:
                 it.text("mac_addr"): it.id("port_id") for it in get("/os-interface").objects("interfaceAttachments")
             }
         flavor = server.inner("flavor")
-        image = self._image_name(server.inner("image").id()) if "image" in server.names() else None
+        root = server.text("OS-EXT-SRV-ATTR:root_device_name")
+        has_image = "image" in server.names() and not (root and any(it.text("device") == root for it in attachments))
         groups = sorted({each.text("name") for each in server.objects("security_groups")})
-        return Server(
+        found = Server(
             id=known.id,
             name=server.text("name"),
             set_id=set_id,
-            volumes=_volumes(attachments, server.text("OS-EXT-SRV-ATTR:root_device_name"), has_image=bool(image)),
+            volumes=_volumes(attachments, root, has_image=has_image),
             flavor=Flavor(
                 name=flavor.text("original_name"),
                 vcpus=flavor.needed_number("vcpus"),
                 ram_mib=flavor.needed_number("ram"),
             ),
-            image=image,
+            image=self._image_name(server.inner("image").id()) if has_image else None,
             availability_zone=known.availability_zone or None,
             key_name=server.text("key_name") or None,
             security_groups=tuple(groups[:MOST_NAMES]),
             ports=_ports(server.inner("addresses"), port_ids),
         )
+        return found, bool(root)
 
     def _image_name(self, image_id: str) -> str:
         """The name, which another site may know too. The id if the image has none or is gone."""

@@ -15,15 +15,19 @@ volume. It never deletes a claim that existed before the restore.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
+from cinderbank import lineage
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, ResourceFailed
 from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.restore.fidelity import kept_metadata
+from cinderbank.restore.placement import Warned
 from cinderbank.restore.steps import BEING_MADE, ClaimRequest, RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.claim import (
+    TAG,
+    UNKNOWN_FILE_SYSTEM,
     ClaimedVolume,
     ClaimFacts,
     NewClaim,
@@ -33,6 +37,7 @@ from cinderbank.runs.claim import (
     from_tags,
     is_bound,
 )
+from cinderbank.runs.claim_metadata import MOST_NAMED, ClaimMetadata, without_owner
 from cinderbank.runs.failure import poll_seconds
 from cinderbank.runs.intents import persistent_volume_name
 from cinderbank.runs.record import Temporary
@@ -179,7 +184,61 @@ def _plan(o: RestoreObserved, asked: ClaimRequest) -> ClaimedVolume:
         access_modes=asked.access_modes or before.access_modes or ("ReadWriteOnce",),
         volume_mode=volume_mode,
         fs_type=fs_type if volume_mode is VolumeMode.FILESYSTEM else "",
+        metadata=_metadata(o, asked, recorded),
     )
+
+
+def _metadata(o: RestoreObserved, asked: ClaimRequest, recorded: ClaimedVolume | None) -> ClaimMetadata | None:
+    if o.found is None or recorded is None or recorded.metadata is None:
+        return None
+    is_same = lineage.claim_of(o.found.tags, {}) == (o.identity.namespace, asked.name)
+    return recorded.metadata if is_same else without_owner(recorded.metadata)
+
+
+def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[Warned]:
+    """What the planned claim has only by default, and what it lacks of the backed-up one."""
+    asked, found = o.request.claim, o.found
+    if asked is None or found is None or plan is None:
+        return
+    recorded = from_tags(found.tags)
+    is_mounted, is_undescribed = plan.volume_mode is VolumeMode.FILESYSTEM, recorded is None and o.claim is None
+    defaults = []
+    if is_mounted and asked.fs_type is None:
+        if recorded is None and asked.volume_mode is None:
+            defaults.append("volumeMode (it becomes Filesystem, and the first mount FORMATS a volume with raw data)")
+        was_mounted = recorded is not None and recorded.volume_mode is VolumeMode.FILESYSTEM
+        if not was_mounted or found.tags.get(TAG + "fs-type") == UNKNOWN_FILE_SYSTEM:
+            defaults.append("fsType (it becomes ext4, and a volume with xfs cannot be mounted)")
+    was_claimed = lineage.claim_of({}, found.volume_metadata) is not None
+    if is_undescribed and was_claimed and asked.storage_class is None:
+        defaults.append("storageClassName (it gets none)")
+    if defaults:
+        yield Warned(
+            "ClaimNotRecorded",
+            f"the backup does not record the claim's {', '.join(defaults)}. Unless that is right, set it in "
+            "spec.target.persistentVolumeClaim (--set target.persistentVolumeClaim.FIELD=VALUE)",
+        )
+    if recorded is not None and recorded.metadata is not None and plan.metadata is not None:
+        lacks = list(_lacks(recorded.metadata, plan.metadata, o.claim))
+    elif is_undescribed and was_claimed:
+        lacks = ["labels, as the backup has none"]
+    else:
+        lacks = []
+    if lacks:
+        yield Warned(
+            "ClaimLabelsNotRestored",
+            f'claim "{plan.name}" does not get {"; nor ".join(lacks)}. If a policy is to select it, check its labels',
+        )
+
+
+def _lacks(had: ClaimMetadata, planned: ClaimMetadata, existing: ClaimFacts | None) -> Iterator[str]:
+    has = existing or planned
+    keys = {key for key, _ in had.labels.items() - has.labels.items()} | had.annotations.keys() - has.annotations.keys()
+    if keys:
+        why = "it exists and is not changed" if existing else "the tool that owns the original could prune a copy"
+        yield f"{', '.join(sorted(keys)[:MOST_NAMED])}{', ...' * (len(keys) > MOST_NAMED)}, as {why}"
+    if had.left_out:
+        yield f"labels or annotations that were too large or invalid ({', '.join(had.left_out)})"
 
 
 def claim_stage(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
@@ -337,13 +396,14 @@ def volume_name(o: RestoreObserved, source: VolumeFacts) -> str:
 
 
 def source_metadata(o: RestoreObserved, source: VolumeFacts) -> Mapping[str, str]:
-    """Metadata from the backed-up volume. For a claim, the CSI driver's keys are added with their new values."""
-    kept = kept_metadata(source.metadata)
+    """Metadata from the backed-up volume, and the marks of its line. For a claim, the CSI driver's keys are added with
+    their new values."""
+    kept = kept_metadata(source.metadata) | lineage.marks_of_restored(source.id, source.metadata, o.now)
     if o.request.claim is None:
         return kept
     return {
         **kept,
-        "csi.storage.k8s.io/pvc/namespace": o.identity.namespace,
-        "csi.storage.k8s.io/pvc/name": o.request.claim.name,
-        "csi.storage.k8s.io/pv/name": persistent_volume_name(o.identity.uid),
+        lineage.CSI_CLAIM_NAMESPACE: o.identity.namespace,
+        lineage.CSI_CLAIM_NAME: o.request.claim.name,
+        lineage.CSI_PERSISTENT_VOLUME: persistent_volume_name(o.identity.uid),
     }

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 
 from cinderbank.facts import Device, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, VolumeId
 from cinderbank.restore.drill import StartComparison, believed
+from cinderbank.restore.fidelity import CINDERS_OWN
 from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, StartTransfer, require_backup
 from cinderbank.runs import intents
 from cinderbank.runs.device import MoveVolume, clean_device, detach, device_of, not_attached
@@ -99,7 +100,13 @@ def write_stage(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -
         return _job(o, volume, intents.COMPARE)
     if volume not in unfinished(o) and volume.id not in o.moved:
         return None
-    return detach(o, [volume]) or (MoveVolume(volume) if volume.id in o.moved else FinishVolume(volume.id, wanted))
+    return detach(o, [volume]) or (MoveVolume(volume) if volume.id in o.moved else _finish(volume, wanted))
+
+
+def _finish(volume: VolumeFacts, wanted: CreateVolume) -> FinishVolume:
+    """What the volume has got since it was created stays: a storage driver may find its LUN by that."""
+    own = {key: value for key, value in volume.metadata.items() if key != UNFINISHED and key not in CINDERS_OWN}
+    return FinishVolume(volume.id, replace(wanted, metadata={**wanted.metadata, **own}))
 
 
 def _job(o: RestoreObserved, volume: VolumeFacts, step: str) -> Step:

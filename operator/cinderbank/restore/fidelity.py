@@ -79,6 +79,28 @@ OF_A_CLUSTER = ("cinder.csi.openstack.org/", "csi.storage.k8s.io/")
 """Metadata of the Cinder CSI driver: the cluster, claim and PersistentVolume of a volume. Tools that delete a cluster's
 volumes select by it, so a restored volume must not inherit it."""
 
+OF_A_DRIVER = (
+    ("LUNIndex|LUNNAA", "LunName"),  # QNAP
+    ("array_volume_name", "array_name"),  # Pure Storage
+    ("huawei_(lun_id|lun_wwn|sn)", "hypermetro_id|remote_lun_id"),
+    ("FJ_Backend|FJ_Volume_(Name|No)", "FJ_Pool_(Name|Type)"),  # Fujitsu
+    ("snapcopy", "async_migrate"),  # Dell VNX
+    ("vol_hex_id", "data_type|replication|flashcopy"),  # IBM DS8000
+    (
+        "ArrayID",  # Dell PowerMax
+        (
+            "(R2-)?(DeviceID|ArrayID|ArrayModel)|DeviceLabel|ServiceLevel|Workload|Emulation|Configuration"
+            "|CompressionDisabled|Replication(Enabled|Mode)|RDFG-Label|R[12]-RDFG"
+        ),
+    ),
+    (
+        "(Master|Aux) (Cluster|Volume) (Id|Name)|(Consistency|Volume) Group Name|IOThrottle_rate",  # IBM Storwize
+        "Relationship Name|Consistency Group Id|Mirroring State",
+    ),
+)
+"""Metadata in which storage drivers note where a volume is. Cinder does not tell it from that of users. Each row has the
+keys that show the driver, and those that are the driver's only beside them, since a user may choose such a name, too."""
+
 NOT_PUT_BACK = re.compile("cinder_encryption_key|os_encrypt|os_decrypt|os_glance|img_signature|signature_verified")
 """These refer to keys and signatures of another site. With some of them Glance would delete a key together with an
 image."""
@@ -88,11 +110,12 @@ _SETTABLE = re.compile(r"[a-zA-Z0-9_:. /-]{1,255}")
 
 
 def kept_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
-    """The source's metadata without the keys of cinderbank, Cinder and the CSI driver."""
+    """The source's metadata without the keys of cinderbank, Cinder, the CSI driver and the storage driver."""
+    drivers = [f"{sure}|{beside}" for sure, beside in OF_A_DRIVER if any(re.fullmatch(sure, key) for key in metadata)]
     return {
         key: value
         for key, value in without_tags(metadata).items()
-        if key not in CINDERS_OWN and not key.startswith(OF_A_CLUSTER)
+        if key not in CINDERS_OWN and not key.startswith(OF_A_CLUSTER) and not re.fullmatch("|".join(drivers), key)
     }
 
 

@@ -21,6 +21,7 @@ from cinderbank.facts import (
     VolumeEncryption,
     VolumeFacts,
     VolumeId,
+    Warned,
     size_gib,
 )
 from cinderbank.ports import BackupDescription, RestoreTransfer
@@ -77,6 +78,8 @@ class RestoreRequest(Request):
     """True to replace missing data by zeros, listed in `RestoreMemory.lost`."""
     claim: ClaimRequest | None = None
     on_delete: OnDelete = OnDelete.DETACH
+    warnings: tuple[Warned, ...] = ()
+    """What the plan that chose `backup_id` has warned of."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +133,11 @@ class RestoreObserved(Observed):
         """Once the backup is determined, its id does not change."""
         return self.memory.backup_id or self.request.backup_id
 
+    @property
+    def warnings(self) -> tuple[Warned, ...]:
+        """The warnings about the choice of the backup."""
+        return self.memory.resolved.warnings if self.memory.resolved else self.request.warnings
+
 
 BEING_MADE = frozenset({"creating", "downloading"})
 """Any other status means that the volume exists. A user may attach it as soon as it is available."""
@@ -181,7 +189,13 @@ class Resolve(Step):
         chosen, bank_name = self.chosen, o.request.bank_name
         context.records.event(NEWEST_THAT_FITS, chosen.message)
         resolved = Resolved(
-            chosen.backup_id, bank_name, chosen.site, chosen.snapshot_at, NEWEST_THAT_FITS, chosen.message
+            chosen.backup_id,
+            bank_name,
+            chosen.site,
+            chosen.snapshot_at,
+            NEWEST_THAT_FITS,
+            chosen.message,
+            chosen.warnings,
         )
         return replace(memory, backup_id=chosen.backup_id, resolved=resolved)
 
@@ -200,9 +214,12 @@ class PinBackup(Step):
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         found, bank_name = self.found, o.request.bank_name
         context.records.event(self.choice.reason, self.choice.message)
-        for warned in self.placement.warnings:
-            context.records.event(warned.reason, warned.message, warning=True)
         named = "spec.source names this backup"
+        resolved = memory.resolved or Resolved(
+            found.backup_id, bank_name, found.site, found.snapshot_at, "Named", named, o.request.warnings
+        )
+        for warned in (*resolved.warnings, *self.placement.warnings):
+            context.records.event(warned.reason, warned.message, warning=True)
         return replace(
             with_choice(memory, self.choice),
             backup_id=found.backup_id,
@@ -213,8 +230,7 @@ class PinBackup(Step):
             content_format=found.content_format,
             snapshot_taken_at=found.snapshot_at,
             started_at=o.now,
-            resolved=memory.resolved
-            or Resolved(found.backup_id, bank_name, found.site, found.snapshot_at, "Named", named),
+            resolved=resolved,
             placement=self.placement,
             claim=self.claim,
             plan=self.plan,

@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Literal, Protocol, get_args
 
 from cinderbank.errors import CinderbankError, Conflict, SourceGone, Unavailable, Unsupported
 from cinderbank.facts import VolumeId
+from cinderbank.runs.claim_metadata import ClaimMetadata, metadata_of, metadata_tags, portable
 
 CSI_DRIVER = "cinder.csi.openstack.org"
 
@@ -24,6 +25,9 @@ driver mounts as root whatever type it is given, and proc, sysfs or tmpfs would 
 
 AccessMode = Literal["ReadWriteOnce", "ReadOnlyMany", "ReadWriteMany", "ReadWriteOncePod"]
 FILE_SYSTEMS, ACCESS_MODES = get_args(FileSystem), get_args(AccessMode)
+
+UNKNOWN_FILE_SYSTEM = "unknown"
+"""Recorded if the PersistentVolume could not be read. An empty file system is the driver's default."""
 
 _UUID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _OBJECT_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
@@ -60,6 +64,8 @@ class ClaimFacts:
     wants_other_data: bool = False
     """True if the claim has a selector or a data source."""
     deleting: bool = False
+    labels: Mapping[str, str] = field(default_factory=dict)
+    annotations: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +83,9 @@ class PersistentVolumeFacts:
     fs_type: str = ""
     restore_uid: str = ""
     deleting: bool = False
+    storage_class: str = ""
+    access_modes: tuple[str, ...] = ()
+    volume_mode: VolumeMode = VolumeMode.FILESYSTEM
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +98,7 @@ class ClaimedVolume:
     access_modes: tuple[str, ...] = ()
     volume_mode: VolumeMode = VolumeMode.FILESYSTEM
     fs_type: str = ""
+    metadata: ClaimMetadata | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,6 +143,15 @@ def is_bound(claim: ClaimFacts, volume: PersistentVolumeFacts) -> bool:
     )
 
 
+def has_volume(claim: ClaimFacts, volume: PersistentVolumeFacts, volume_id: str) -> bool:
+    """True if the claim is bound to this Cinder volume."""
+    return is_bound(claim, volume) and (volume.driver, volume.volume_handle) == (CSI_DRIVER, volume_id)
+
+
+def is_object_name(text: str) -> bool:
+    return _OBJECT_NAME.fullmatch(text) is not None
+
+
 def source_problem(name: str, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> CinderbankError | None:
     """Why there is no Cinder volume behind the claim. Retryable if there may be one later, None if there is one."""
     what = f'PersistentVolumeClaim "{name}" of spec.source'
@@ -172,10 +191,11 @@ def claimed(claim: ClaimFacts, volume: PersistentVolumeFacts) -> ClaimedVolume:
     return ClaimedVolume(
         name=claim.name,
         persistent_volume=volume.name,
-        storage_class=claim.storage_class,
-        access_modes=tuple(mode for mode in claim.access_modes if mode in ACCESS_MODES),
+        storage_class=claim.storage_class if is_object_name(claim.storage_class) else "",  # an annotation may name it
+        access_modes=tuple(mode for mode in dict.fromkeys(claim.access_modes) if mode in ACCESS_MODES),
         volume_mode=claim.volume_mode,
         fs_type=known_file_system(volume.fs_type),
+        metadata=portable(claim.labels, claim.annotations),
     )
 
 
@@ -193,7 +213,7 @@ def to_tags(source: ClaimedVolume, namespace: str) -> dict[str, str]:
         "volume-mode": str(source.volume_mode),
         "fs-type": source.fs_type,
     }
-    return {TAG + key: value for key, value in tags.items() if value}
+    return {TAG + key: value for key, value in tags.items() if value} | metadata_tags(source.metadata)
 
 
 def from_tags(tags: Mapping[str, str]) -> ClaimedVolume | None:
@@ -202,17 +222,18 @@ def from_tags(tags: Mapping[str, str]) -> ClaimedVolume | None:
     The tags come from a bank, so they are not trusted: a value that is not valid for its field is ignored.
     """
     name = tags.get(TAG + "name", "")
-    if not _OBJECT_NAME.fullmatch(name):
+    if not is_object_name(name):
         return None
     modes = tags.get(TAG + "access-modes", "")[:200].split(",")
     storage_class = tags.get(TAG + "storage-class", "")
     return ClaimedVolume(
         name=name,
         persistent_volume="",
-        storage_class=storage_class if _OBJECT_NAME.fullmatch(storage_class) else "",
+        storage_class=storage_class if is_object_name(storage_class) else "",
         access_modes=tuple(mode for mode in ACCESS_MODES if mode in modes),
         volume_mode=volume_mode_of(tags.get(TAG + "volume-mode")),
         fs_type=known_file_system(tags.get(TAG + "fs-type", "")),
+        metadata=metadata_of(tags),
     )
 
 
@@ -234,6 +255,10 @@ class Claims(Protocol):
     def find_claim(self, name: str) -> ClaimFacts | None: ...
 
     def find_persistent_volume(self, name: str) -> PersistentVolumeFacts | None: ...
+
+    def find_claim_of(self, volume_id: VolumeId) -> tuple[ClaimFacts, PersistentVolumeFacts] | None:
+        """The claim of this namespace that is bound to the Cinder volume. A repeated search MUST NOT cost a request for
+        each claim."""
 
     def has_nodes_in(self, zone: str) -> bool:
         """True if the CSI driver reports a node in this Cinder zone."""

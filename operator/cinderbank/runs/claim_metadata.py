@@ -1,0 +1,114 @@
+"""Which labels and annotations of a claim a backup keeps, and how they are stored in its tags.
+
+The same filter runs when they are recorded and when they are read, because a bank is not trusted.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from itertools import count, takewhile
+
+from cinderbank.lineage import CLAIM_METADATA_TAG, MARKS
+
+MOST_CHARACTERS = 32 << 10
+"""Of all labels and annotations together, as JSON. Each VolumeBackup has them in its status."""
+MOST_ENTRIES = 512
+MOST_NAMED = 16
+MOST_KEY_CHARACTERS = 253 + 1 + 63
+PART_CHARACTERS = 4096
+"""The longest tag that bank format 1 allows."""
+OTHERS = "others"
+"""In `left_out`: stands for keys that are too many to be named, or are invalid."""
+
+_NAME = "[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
+_DOMAIN_PART = "[a-z0-9]([a-z0-9-]*[a-z0-9])?"
+_KEY = re.compile(rf"((?=[^/]{{1,253}}/){_DOMAIN_PART}(\.{_DOMAIN_PART})*/)?{_NAME}")
+_LABEL_VALUE = re.compile(f"({_NAME})?")
+_ANNOTATION_VALUE = re.compile("[^\ud800-\udfff]*")
+
+_OF_THE_CLUSTER = re.compile(
+    r"([^/]+\.)?(pv|volume|storage|topology|failure-domain|control-plane|kubectl)(\.alpha|\.beta)?\.(kubernetes|k8s)\.io/"
+    r"|([^/]+\.)?cinder\.csi\.openstack\.org/|k8s\.io/|kapp\.k14s\.io/original|velero\.io/(backup|restore)-name"
+)
+"""Binding, provisioner, node, zone, resizer, and copies of the old object."""
+
+_OF_AN_OWNER = re.compile(
+    r"(app\.kubernetes\.io/(instance|managed-by)|heritage|argocd\.argoproj\.io/(instance|tracking-id|installation-id)"
+    r"|(kustomize|helm)\.toolkit\.fluxcd\.io/(name|namespace)|config\.k8s\.io/owning-inventory)$"
+    r"|(meta\.helm\.sh|applyset\.kubernetes\.io|kapp\.k14s\.io|objectset\.rio\.cattle\.io)/"
+)
+"""Deployment tools find their objects by these, and delete those that their source does not have. Marks that forbid
+pruning are not among them."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClaimMetadata:
+    labels: Mapping[str, str] = field(default_factory=dict)
+    annotations: Mapping[str, str] = field(default_factory=dict)
+    left_out: tuple[str, ...] = ()
+    """Keys that would have been kept, but are too large or invalid."""
+
+
+def portable(labels: Mapping[str, object], annotations: Mapping[str, object]) -> ClaimMetadata | None:
+    """What is valid and does not belong to the cluster, as far as it fits: labels first, short ones first. None if
+    there is nothing."""
+    room, left_out = MOST_CHARACTERS, []
+    kept: tuple[dict[str, str], dict[str, str]] = {}, {}
+    for given, into, valid in zip((labels, annotations), kept, (_LABEL_VALUE, _ANNOTATION_VALUE), strict=True):
+        for size, key in sorted((len(json.dumps([key, value])), key) for key, value in given.items()):
+            value = given[key]
+            if not _is_key(key.lower() if valid is _ANNOTATION_VALUE and key.isascii() else key):
+                left_out.append(OTHERS)
+            elif key in MARKS or _OF_THE_CLUSTER.match(key):
+                continue
+            elif isinstance(value, str) and size <= room and len(into) < MOST_ENTRIES and valid.fullmatch(value):
+                into[key] = value
+                room -= size
+            else:
+                left_out.append(key)
+    return ClaimMetadata(*kept, _named(left_out)) if any(kept) or left_out else None
+
+
+def _is_key(key: object) -> bool:
+    return isinstance(key, str) and len(key) <= MOST_KEY_CHARACTERS and _KEY.fullmatch(key) is not None
+
+
+def _named(keys: list[str]) -> tuple[str, ...]:
+    names = sorted(set(keys), key=lambda key: (key == OTHERS, key))
+    return tuple(names if len(names) <= MOST_NAMED else [*names[: MOST_NAMED - 1], OTHERS])
+
+
+def without_owner(metadata: ClaimMetadata) -> ClaimMetadata:
+    """For a claim of another name or namespace, which the owner of the original does not know."""
+    labels, annotations = (
+        {key: value for key, value in each.items() if not _OF_AN_OWNER.match(key)}
+        for each in (metadata.labels, metadata.annotations)
+    )
+    return replace(metadata, labels=labels, annotations=annotations)
+
+
+def metadata_tags(metadata: ClaimMetadata | None) -> dict[str, str]:
+    """One JSON text in numbered parts. Every reader of format 1 opens and copies these."""
+    if metadata is None:
+        return {}
+    fields = {"labels": dict(metadata.labels), "annotations": dict(metadata.annotations), "leftOut": metadata.left_out}
+    text = json.dumps({name: value for name, value in fields.items() if value}, sort_keys=True, separators=(",", ":"))
+    starts = range(0, len(text), PART_CHARACTERS)
+    return {f"{CLAIM_METADATA_TAG}{number}": text[at : at + PART_CHARACTERS] for number, at in enumerate(starts)}
+
+
+def metadata_of(tags: Mapping[str, str]) -> ClaimMetadata | None:
+    """Reads `metadata_tags`. Never raises: what cannot be used counts as left out."""
+    text = "".join(takewhile(bool, (tags.get(f"{CLAIM_METADATA_TAG}{number}", "") for number in count())))
+    if not text:
+        return None
+    try:
+        fields = json.loads(text[: 2 * MOST_CHARACTERS])
+        found = portable(fields.get("labels", {}), fields.get("annotations", {})) or ClaimMetadata()
+        earlier = [key if _is_key(key) else OTHERS for key in fields.get("leftOut", ())]
+    except (ValueError, TypeError, AttributeError, RecursionError):
+        return ClaimMetadata(left_out=(OTHERS,))
+    return replace(found, left_out=_named([*found.left_out, *earlier]))
