@@ -11,7 +11,17 @@ from typing import Any
 from cinderbank.backup.sets import SetFacts, SetMemory, SetRequest, tags_of
 from cinderbank.backup.subject import NOT_DESCRIBED, Subject
 from cinderbank.errors import CinderbankError, OverQuota
-from cinderbank.facts import BackupId, BankFacts, Device, ImageFacts, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
+from cinderbank.facts import (
+    BackupId,
+    BankFacts,
+    Device,
+    ImageFacts,
+    Loss,
+    SnapshotFacts,
+    SnapshotId,
+    VolumeFacts,
+    VolumeId,
+)
 from cinderbank.ports import BackupDescription, BackupTransfer
 from cinderbank.runs import intents
 from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
@@ -67,6 +77,8 @@ class BackupMemory(Memory):
     manifest_digest: str | None = None
     base_id: BackupId | None = None
     set: SetMemory | None = None
+    loss: Loss | None = None
+    """Written by `banks.losses`; ticks only keep it."""
     source_tags: Mapping[str, str] | None = None
     """With the next field and `claim`: what `backup.subject` has found."""
     server_description: str | None = None
