@@ -60,9 +60,9 @@ rules:
 - apiGroups: [""]  # what deleted namespaces have left in a cloud
   resources: ["configmaps"]
   verbs: ["list", "create", "delete"]
-- apiGroups: ["events.k8s.io"]
+- apiGroups: ["events.k8s.io"]  # list: why a Job gets no Pod
   resources: ["events"]
-  verbs: ["create"]
+  verbs: ["create", "list"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -140,6 +140,11 @@ class ObjectJobs:
     forget: Callable[[], None]
 
 
+def refuse_start(request: Request) -> None:
+    """`Jobs.start` of an object that has no access to its bank."""
+    raise Unavailable("no job is started while the BackupBank cannot be opened", reason="BankUnavailable")
+
+
 Running = Sequence[tuple[Hashable, Collection[str]]]
 """The namespace and `JobAccess.places` of each running job."""
 

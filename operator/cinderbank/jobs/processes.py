@@ -23,7 +23,18 @@ from typing import IO, Any, Generic, TypeVar
 
 from cinderbank.errors import Conflict, Unavailable
 from cinderbank.facts import JobAbsent, JobRunning
-from cinderbank.jobs.job import CLAIM_SECONDS, MAX_LINE_BYTES, Events, Job, JobAccess, Kind, ObjectJobs, Request, Slots
+from cinderbank.jobs.job import (
+    CLAIM_SECONDS,
+    MAX_LINE_BYTES,
+    Events,
+    Job,
+    JobAccess,
+    Kind,
+    ObjectJobs,
+    Request,
+    Slots,
+    refuse_start,
+)
 from cinderbank.openstack.calls import tidy
 from cinderbank.ports import Jobs
 from cinderbank.process import write_secret_files
@@ -93,9 +104,10 @@ class JobProcesses(Generic[K]):
         self._closed = False
         self._children: dict[K, _Child] = {}
 
-    def of(self, key: K, access: JobAccess) -> Jobs[Any, Any]:
+    def of(self, key: K, access: JobAccess | None) -> Jobs[Any, Any]:
         """Return the jobs of one object; `key` must not change while the operator runs."""
-        return ObjectJobs(partial(self.observe, key), partial(self.start, key, access), partial(self.forget, key))
+        start = refuse_start if access is None else partial(self.start, key, access)
+        return ObjectJobs(partial(self.observe, key), start, partial(self.forget, key))
 
     def observe(self, key: K) -> Any:
         with self._lock:

@@ -10,7 +10,7 @@ it, and the API server refuses a second one. `observe` returns:
 | running, evicted, no log | any | `PodLost`: the node does not answer |
 | not started | ended | `PodLost` |
 | not started | without its Secret | JobAbsent: an operator died between creating the Job and its Secret |
-| not started | with its Secret | JobRunning; after START_SECONDS `PodNotStarted`, with the cause |
+| not started | with its Secret | JobRunning, with what it waits for; after START_SECONDS `PodNotStarted` |
 
 `PodLost` and `PodNotStarted` say nothing about a backup, so the next attempt starts and they do not count as failures.
 Errors of the API server are raised as Unavailable.
@@ -36,7 +36,7 @@ from typing import Any, Protocol
 
 from cinderbank.errors import CinderbankError, Conflict, Permanent, Unavailable
 from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning
-from cinderbank.jobs.job import Events, Job, JobAccess, Kind, ObjectJobs, Request, Running, Slots
+from cinderbank.jobs.job import Events, Job, JobAccess, Kind, ObjectJobs, Request, Running, Slots, refuse_start
 from cinderbank.jobs.processes import KEPT_LINES, TERM_SECONDS, TUNING, describe_end
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.inventory import Key, Raw
@@ -69,6 +69,9 @@ LOG_LINES = 20
 """More than one, because the container runtime splits lines of more than 16 KiB."""
 START_SECONDS = 600.0
 """Enough to add a node and to pull an image."""
+USUAL_WAITS = frozenset({"ContainerCreating", "PodInitializing"})
+MOUNT_SECONDS = 15.0
+"""Warnings about a younger Pod are not shown: its Secret is created after its Job, so the first mount may fail."""
 END_SECONDS = 15.0
 """How long `forget` waits for the end of a Pod before it raises Unavailable."""
 FORCE_SECONDS = 300.0
@@ -83,8 +86,8 @@ KEPT_SECONDS = 86_400
 class Runner(Protocol):
     """Starts, observes and ends the jobs of one kind, for all objects."""
 
-    def of(self, key: Key, access: JobAccess) -> Jobs[Any, Any]:
-        """Return the jobs of one object."""
+    def of(self, key: Key, access: JobAccess | None) -> Jobs[Any, Any]:
+        """Return the jobs of one object. Without `access` none can be started."""
 
     def forget(self, key: Key) -> None:
         """As `Jobs.forget`; also for a deleted object."""
@@ -103,11 +106,12 @@ class _Seen:
     """None until the container was seen running or ended."""
     ended: JobFailed | None = None
     """A failure that the job did not report itself."""
-    waiting: str = ""
+    pending: JobRunning[Any] = field(default_factory=lambda: JobRunning(None))
+    """The answer until the container runs."""
 
     @property
     def answer(self) -> Any:
-        return self.ended or (JobRunning(None, waiting=self.waiting) if self.events is None else self.events.facts)
+        return self.ended or (self.pending if self.events is None else self.events.facts)
 
 
 class KubeJobs:
@@ -130,9 +134,9 @@ class KubeJobs:
         self._closed = threading.Event()
         threading.Thread(target=self._watch, name=f"{kind.name}-jobs", daemon=True).start()
 
-    def of(self, key: Key, access: JobAccess) -> Jobs[Any, Any]:
-        observe = partial(self.observe, key, access)
-        return ObjectJobs(observe, partial(self.start, key, access), partial(self.forget, key))
+    def of(self, key: Key, access: JobAccess | None) -> Jobs[Any, Any]:
+        start = refuse_start if access is None else partial(self.start, key, access)
+        return ObjectJobs(partial(self.observe, key, access), start, partial(self.forget, key))
 
     def close(self) -> None:
         """Start no more Jobs and call `on_end` no more."""
@@ -140,7 +144,7 @@ class KubeJobs:
 
     # Observing a Job.
 
-    def observe(self, key: Key, access: JobAccess) -> Any:
+    def observe(self, key: Key, access: JobAccess | None) -> Any:
         with _as_unavailable():
             job = self._api.get(self._path("jobs", self._name(key)))
             if job is None or "deletionTimestamp" in job["metadata"]:
@@ -149,6 +153,8 @@ class KubeJobs:
             seen = self._seen.get(key)
             if seen is None or seen.uid != job["metadata"]["uid"]:
                 seen = self._seen[key] = _Seen(job["metadata"]["uid"])
+            if access is None:  # its log is not read, because the secrets to remove from it are not known
+                return seen.answer
             if isinstance(seen.answer, JobRunning) and not self._look(job, seen, access):
                 return JobAbsent()
             return seen.answer
@@ -192,33 +198,54 @@ class KubeJobs:
         name = job["metadata"]["name"]
         end = next((found for each in ("Complete", "Failed") if (found := _condition(job, each))), None)
         if end is not None:
-            seen.ended = _lost(f"Job {name} has ended without a result: {end.get('message') or end['type']}")
+            why = _pod_problem(pod) or end.get("message") or end["type"]
+            seen.ended = _lost(f"Job {name} has ended without a result: {why}")
             return True
         [volume] = [each for each in job["spec"]["template"]["spec"]["volumes"] if each["name"] == JOB_VOLUME]
         if self._api.get(secret_path(self._namespace, volume["secret"]["secretName"])) is None:
             return False
-        seen.waiting = ""
         if job["spec"].get("suspend"):
+            seen.since = time.monotonic()
+            seen.pending = JobRunning(None, waiting=f"Job {self._namespace}/{name} is suspended", is_suspended=True)
             return True
-        waiting = state.get("waiting") or _condition(pod, "PodScheduled", "False") or {}
-        why = " ".join(str(waiting[each]) for each in ("reason", "message") if waiting.get(each))
-        why = why or f"see kubectl -n {self._namespace} describe job {name}"
-        if volume_id := job["metadata"].get("annotations", {}).get(VOLUME_ID):
-            seen.waiting = self._attach_problem(pod, volume_id) or why  # spec.timeouts.attach limits this
-        elif time.monotonic() - seen.since > START_SECONDS:
+        age, volume_id = time.monotonic() - seen.since, job["metadata"].get("annotations", {}).get(VOLUME_ID)
+        unattached, refusal = self._attachment(pod, volume_id) if volume_id else ("", "")
+        problem = refusal or _pod_problem(pod)
+        if not problem and (pod is None or age > MOUNT_SECONDS):
+            problem = self._last_warning(pod or job)
+        usual = "it has no Pod" if pod is None else f"its Pod is {state.get('waiting', {}).get('reason', 'Pending')}"
+        why = problem or f"{usual}; see kubectl -n {self._namespace} describe job {name}"
+        if unattached:
+            why = f"{unattached}: {problem or 'the CSI driver has not answered yet'}"
+        seen.pending = JobRunning(None, waiting=why, is_starting=not problem)
+        if not volume_id and age > START_SECONDS:  # with a device, spec.timeouts.attach limits this
             seen.ended = JobFailed("PodNotStarted", f"the Pod of Job {name} has not started: {why}", retryable=True)
         return True
 
-    def _attach_problem(self, pod: Raw | None, volume_id: str) -> str:
-        """Return why the volume is not attached to the Pod's node; empty if it is, or if the Pod has no node."""
+    def _attachment(self, pod: Raw | None, volume_id: str) -> tuple[str, str]:
+        """Return that the volume is not attached to the Pod's node, and the driver's error. Both are empty if it is, or
+        if the Pod has no node."""
         node = None if pod is None else pod["spec"].get("nodeName")
         if node is None:
-            return ""
+            return "", ""
         # Kubernetes names a VolumeAttachment so (getAttachmentName in pkg/volume/csi/csi_attacher.go).
         name = "csi-" + hashlib.sha256(f"{volume_id}{CSI_DRIVER}{node}".encode()).hexdigest()
         status = (self._api.get(f"/apis/storage.k8s.io/v1/volumeattachments/{name}") or {}).get("status", {})
-        said = status.get("attachError", {}).get("message", "the CSI driver has not answered yet")
-        return "" if status.get("attached") else f"volume {volume_id} is not attached to node {node}: {said}"
+        if status.get("attached"):
+            return "", ""
+        return f"volume {volume_id} is not attached to node {node}", status.get("attachError", {}).get("message", "")
+
+    def _last_warning(self, about: Raw) -> str:
+        """Return the newest warning about a Job or Pod. Only an Event says that a quota or a webhook refuses a Pod, or
+        that a mount fails. Empty if there is none, or if Events cannot be read."""
+        path = f"/apis/events.k8s.io/v1/namespaces/{self._namespace}/events"
+        try:
+            found = list(self._api.list_all(path, "", f"regarding.uid={about['metadata']['uid']},type=Warning"))
+        except CinderbankError as error:
+            log.debug("cannot list Events: %s", error.message)
+            return ""
+        newest = max(found, key=lambda each: str(each["metadata"].get("creationTimestamp")), default={})
+        return _words(newest, "reason", "note")
 
     # Starting and ending a Job.
 
@@ -425,6 +452,19 @@ def _state(pod: Raw | None) -> Raw:
     state: Raw = found.get(_container(pod), {})
     # If the node is gone, only the phase is updated.
     return {} if "running" in state and pod["status"].get("phase") == "Failed" else state
+
+
+def _pod_problem(pod: Raw | None) -> str:
+    """Return what the status of a Pod says against its start; empty if nothing."""
+    status = (pod or {}).get("status", {})
+    containers = [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
+    waits = [(each.get("state") or {}).get("waiting") for each in containers]
+    unusual = next((each for each in waits if each and each.get("reason") not in USUAL_WAITS), None)
+    return _words(unusual or _condition(pod, "PodScheduled", "False") or status, "reason", "message")
+
+
+def _words(found: Raw, *keys: str) -> str:
+    return " ".join(str(found[key]) for key in keys if found.get(key))
 
 
 def _condition(raw: Mapping[str, Any] | None, kind: str, status: str = "True") -> Raw | None:

@@ -131,7 +131,7 @@ _FORMAT_TEXTS = re.compile(r"disk.?format|does not match schema 'image'|is not o
 """A 400 about the disk_format: Glance's own texts, which Cinder repeats."""
 _IMAGE_GONE_TEXTS = re.compile(r"invalid image identifier|unable to access requested image", re.IGNORECASE)
 _PROTECTED_TEXTS = re.compile(r"(property|attribute)\b.{0,300}\b(protected|reserved|read-?only)", re.IGNORECASE)
-"""In a 403: Glance's property protections. A role in the project does not help against them."""
+"""Glance's property protections, in its 403 or in the 400 that Cinder makes of it. A role in the project does not help against them."""
 _TYPE_GONE_TEXTS = re.compile(r"volume type .*could not be found|volume type .*not found", re.IGNORECASE)
 
 _NEVER_SENT = (
@@ -266,6 +266,8 @@ _KINDS: Mapping[int, type[CinderbankError]] = {
 
 
 def _kind(status: int, text: str, call: Call, *, from_service: bool) -> tuple[type[CinderbankError], str | None]:
+    if status in (400, 403) and _PROTECTED_TEXTS.search(text):
+        return Unsupported, "ImagePropertyProtected"
     if status == 400:
         return _kind_of_bad_request(text, call)
     if status == 404:
@@ -273,8 +275,6 @@ def _kind(status: int, text: str, call: Call, *, from_service: bool) -> tuple[ty
             # A proxy without a back end also answers 404. That a resource does not exist must be proven.
             return Unavailable, UNEXPECTED_ANSWER
         return (InvalidSpec if _TYPE_GONE_TEXTS.search(text) else call.not_found), None
-    if status == 403 and _PROTECTED_TEXTS.search(text):
-        return Unsupported, "ImagePropertyProtected"
     if status == 415 and call.disk_format != "raw":
         return Unsupported, IMAGE_FORMAT_REFUSED
     if status in _KINDS:

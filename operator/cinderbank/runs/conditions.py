@@ -6,10 +6,10 @@ kstatus, which evaluates Reconciling first, then Stalled:
 | situation | Ready | Reconciling | Stalled | kstatus says |
 |---|---|---|---|---|
 | in progress, or backing off after an outage | False | True | False | InProgress |
-| someone has to correct something; retried automatically | False | False | True | Failed |
+| someone has to correct something, or a delay lasts; retried automatically | False | False | True | Failed |
 | being deleted, and something is unreachable or spec.hold is set | False | False | True | (Terminating) |
 | committed, clean-up in progress | False | True | False | InProgress |
-| committed, clean-up fails repeatedly | True | False | False | Current |
+| committed, clean-up fails repeatedly or lasts | True | False | False | Current |
 | Completed | True | False | False | Current |
 | Failed, Canceled | False | False | True | Failed |
 
@@ -26,11 +26,14 @@ from typing import Any
 from cinderbank.errors import CinderbankError, Retryable, needs_human
 from cinderbank.facts import Condition
 from cinderbank.runs import intents
+from cinderbank.runs.clean_up import IN_ORDER_SECONDS
+from cinderbank.runs.delay import cause_of, is_lasting
 from cinderbank.runs.failure import NO_TRANSFER_SLOT
-from cinderbank.runs.record import LastError, Memory, Phase, Temporary
+from cinderbank.runs.record import LastError, Memory, Outcome, Phase, Temporary
 from cinderbank.runs.rules import HELD, is_stubborn
 
 PHASE_MESSAGES = {
+    Phase.PENDING: "checking what spec names",
     Phase.SNAPSHOTTING: "taking a snapshot of the volume",
     Phase.CLONING: "creating a temporary volume from the snapshot",
     Phase.IMAGING: "copying the temporary volume into an image",
@@ -39,6 +42,7 @@ PHASE_MESSAGES = {
     Phase.COMMITTING: "committing the backup to the bank",
     Phase.CREATING_VOLUME: "creating the new volume",
     Phase.COMPARING: "comparing the scratch volume with the backup",
+    Phase.CLEANING_UP: "deleting the temporary resources",
     Phase.DELETING: "being deleted",
 }
 
@@ -79,19 +83,30 @@ def kstatus(s: Situation) -> tuple[Condition, ...]:
         return stalled(HELD, s.working_message)
     if s.deleting and trouble is not None:
         return stalled(trouble.reason, trouble.message)
-    if outcome is not None and outcome.final:
-        if outcome.phase is Phase.COMPLETED:
-            return ready(outcome.reason, outcome.message)
-        return stalled(outcome.reason, outcome.message)
+    cause = cause_of(s.memory)
+    if s.deleting and cause is not None and is_lasting(s.memory):
+        return stalled(cause.reason, cause.message)
     if outcome is not None:
-        if outcome.phase is Phase.COMPLETED and is_stubborn(s.memory):
-            return ready(outcome.reason, f"{outcome.message}; the clean-up still fails")
-        return reconciling("CleaningUp", f"{outcome.message}; {s.working_message}")
-    if trouble is not None and needs_human(trouble.reason, retryable=trouble.retryable):
-        return stalled(trouble.reason, trouble.message)
-    if trouble is not None:
-        return reconciling(trouble.reason, trouble.message)
-    return reconciling(s.working_reason, s.working_message)
+        return _after(s, outcome)
+    needs_person = trouble is not None and needs_human(trouble.reason, retryable=trouble.retryable)
+    is_stalled = needs_person or (cause is not None and (cause.needs_person or is_lasting(s.memory)))
+    return (stalled if is_stalled else reconciling)(*_doing(s))
+
+
+def _after(s: Situation, outcome: Outcome) -> tuple[Condition, ...]:
+    is_safe, (_, doing) = outcome.phase is Phase.COMPLETED, _doing(s)
+    if outcome.final:
+        return (ready if is_safe else stalled)(outcome.reason, outcome.message)
+    if is_safe and (is_stubborn(s.memory) or is_lasting(s.memory)):
+        return ready(outcome.reason, f"{outcome.message}; the clean-up still fails")
+    message = outcome.message if doing in outcome.message else f"{outcome.message}; {doing}"
+    return stalled(outcome.reason, message) if is_lasting(s.memory) else reconciling("CleaningUp", message)
+
+
+def _doing(s: Situation) -> tuple[str, str]:
+    """Reason and message of what holds the run up, or else of its work."""
+    found = _trouble(s.memory) or cause_of(s.memory)
+    return (s.working_reason, s.working_message) if found is None else (found.reason, found.message)
 
 
 def _trouble(memory: Memory) -> LastError | None:
@@ -159,7 +174,8 @@ def cleaned_up(s: Situation) -> Condition:
         if not left:
             return Condition("CleanedUp", "True", "NothingTemporary", "there are no temporary resources")
         return Condition("CleanedUp", "False", "InUse", f"in use: {left}")
-    trouble = _trouble(s.memory)
-    reason = "CleanUpFailing" if is_stubborn(s.memory) else "CleaningUp"
-    parts = (f"left: {left}" if left else "", s.working_message, trouble.message if trouble else "")
+    delay = s.memory.delay  # that of a run which was given up is older than its clean-up
+    is_late = delay is not None and (delay.at - outcome.at).total_seconds() >= IN_ORDER_SECONDS and is_lasting(s.memory)
+    reason = "CleanUpFailing" if is_stubborn(s.memory) or is_late else "CleaningUp"
+    parts = (f"left: {left}" if left else "", _doing(s)[1])
     return Condition("CleanedUp", "False", reason, "; ".join(part for part in parts if part))

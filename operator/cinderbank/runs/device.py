@@ -11,11 +11,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from cinderbank.errors import CinderbankError, OverQuota, Permanent, Retryable, Unsupported
 from cinderbank.facts import GIB, Device, JobFailed, JobRunning, NoDevice, VolumeFacts
 from cinderbank.runs import intents
+from cinderbank.runs.delay import worked_seconds
 from cinderbank.runs.failure import poll_seconds
 from cinderbank.runs.record import M, Observed, Temporary, Transport, TransportChoice, known
 from cinderbank.runs.rules import L, age_seconds, counted, delete_volumes, end_transfer, settling
@@ -24,7 +25,11 @@ from cinderbank.runs.steps import Effect, Step, TickContext, Wait, owner_of
 ATTACHED = frozenset({"reserved", "attaching", "in-use", "detaching"})
 OFFERED = "awaiting-transfer"
 NOT_MOVED = "an encrypted volume is not moved into the project of the nodes"
-SLOW_DETACH_SECONDS = 120.0
+SLOW_DETACH_SECONDS = 20.0
+RELEASE_SECONDS = 600.0
+"""How long a run waits for the end of its PersistentVolume if Cinder shows the volume as detached. Kubernetes itself
+waits six minutes for a lost node."""
+LONGEST_REATTACH_SECONDS = 12 * 3600
 
 
 # What a tick observes.
@@ -170,7 +175,7 @@ def why_no_device(o: Observed) -> NoDevice:
 
 def device_of(o: Observed, volume: VolumeFacts) -> Device | Step:
     """The device once a Job can ask for it, or the step that it needs before."""
-    found, limit = o.device, o.request.timeouts.attach
+    found, limit = o.device, _attach_limit(o)
     if found is not None and found.volume_id == volume.id and found.is_bound:
         return Device(volume.id, found.name, volume.size_gib * GIB, volume.encrypted)
     if found is not None and found.volume_id == volume.id and not found.is_broken:
@@ -180,6 +185,9 @@ def device_of(o: Observed, volume: VolumeFacts) -> Device | Step:
         return Wait(poll_seconds(age), "Attaching", f"PersistentVolumeClaim {found.name} is not bound yet")
     if step := detach(o, [volume]):
         return step
+    if kept := device_kept(o):  # a new one would have the same name
+        is_late = age_seconds(o, DeleteDevice.intent) > limit.total_seconds()
+        return GiveUpDevice("AttachFailed", kept.message) if is_late else kept
     if o.memory.nodes_project is None or volume.id in o.moved:
         return CreateDevice(volume)
     if volume.encrypted:
@@ -187,18 +195,28 @@ def device_of(o: Observed, volume: VolumeFacts) -> Device | Step:
     return MoveVolume(volume)
 
 
+def _attach_limit(o: Observed) -> timedelta:
+    """spec.timeouts.attach. If a Job has had the device before, also the time that it would take to repeat the work."""
+    memory = o.memory
+    has_run = memory.furthest_bytes or any(
+        intents.find(memory, each) for each in (intents.TRANSFER_OUTAGES, intents.WRITTEN)
+    )
+    more = min(worked_seconds(memory, o.now), LONGEST_REATTACH_SECONDS) if has_run else 0
+    return o.request.timeouts.attach + timedelta(seconds=more)
+
+
 def not_attached(o: Observed, step: str, *, is_needed: bool) -> Step | None:
     """What follows if the Job of `step` did not get a usable device. If nothing else can do the work, a Job that has not started
     is tried again, up to `retry_limit` times."""
-    job, limit = o.transfer, o.request.timeouts.attach
+    job, limit = o.transfer, _attach_limit(o)
     if isinstance(job, JobFailed) and job.reason == "DeviceUnusable":
         return GiveUpDevice(job.reason, job.message)
-    if not isinstance(job, JobRunning) or not job.waiting:
+    if not isinstance(job, JobRunning) or not job.waiting or job.is_suspended:
         return None
     age = age_seconds(o, step)
     if age <= limit.total_seconds():
         return Wait(max(poll_seconds(age), 1.0), "Attaching", f"the Job has not started yet: {job.waiting}")
-    message = f"the Job has not started within spec.timeouts.attach ({limit}): {job.waiting}"
+    message = f"the Job has not started within {limit} (see spec.timeouts.attach): {job.waiting}"
     if is_needed or o.request.transport is Transport.DEVICE:
         return counted(o, Retryable(message, reason="AttachFailed"))
     return GiveUpDevice("AttachFailed", message)
@@ -208,26 +226,44 @@ def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
     """Delete Job, claim and PersistentVolume. None once they are gone, and no volume is attached or offered.
 
     The driver's attacher keeps a PersistentVolume until its last VolumeAttachment is gone. So nothing attaches later.
+    A driver that fails keeps it for ever, but only tries to detach. After RELEASE_SECONDS it is left to `device_kept`.
     """
     found, age = o.device, age_seconds(o, DeleteDevice.intent)
-    if found is not None and (step := end_transfer(o) or (None if found.is_deleted else DeleteDevice())):
+    if found is not None and not (found.is_deleted and intents.find(o.memory, DeleteDevice.intent)):
+        return end_transfer(o) or DeleteDevice()
+    is_awaited = found is not None and age <= RELEASE_SECONDS
+    if (is_awaited or (found is not None and o.memory.transport is Transport.DEVICE)) and (step := end_transfer(o)):
         return step
     left = [f"volume {each.id} is {each.status}" for each in volumes if each.status in ATTACHED]
-    left += [f"{each.kind} {each.name} still exists" for each in device_temporaries(o)]
+    left += [f"{each.kind} {each.name} still exists" for each in device_temporaries(o) if is_awaited]
     if left:
         message = f"waiting until the volume is detached: {', '.join(left)}"
         if age > SLOW_DETACH_SECONDS:
             message += (
-                ". Its node may be down, or another server has it: see `kubectl get volumeattachments`"
-                " and `openstack volume show`"
+                ". If this lasts, its node is down, the CSI driver fails, or another server has it: see"
+                " `kubectl get volumeattachments` and `openstack volume show`"
             )
+        if o.memory.no_device is not None:
+            message += f". The device was given up: {o.memory.no_device.message}"
         return Wait(poll_seconds(age or age_seconds(o, intents.VOLUME)), "Detaching", message)
     offered = (WithdrawOffer(each) for each in volumes if each.status == OFFERED)
     return settling(o, intents.MOVE) or next(offered, None)
 
 
 def clean_device(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
-    """Detach the volumes, and delete those in the project of the nodes. None if nothing of a device is left."""
+    """Detach the volumes, and delete those in the project of the nodes. None if nothing of a device is in the way."""
     if not (o.device or o.memory.nodes_project or intents.find(o.memory, intents.DEVICE)):
         return None
     return detach(o, volumes) or delete_volumes(o, [each for each in volumes if each.id in o.moved])
+
+
+def device_kept(o: Observed) -> Wait | None:
+    """Wait for a deleted claim or PersistentVolume that Kubernetes keeps. An object that is being deleted does not wait:
+    they disappear without its help."""
+    if o.device is None or o.identity.deleting:
+        return None
+    message = (
+        f"Kubernetes keeps the deleted {' and '.join(o.device.uids)} {o.device.name}, because the CSI driver has not"
+        " confirmed that the volume is detached; `kubectl describe volumeattachments` shows its error"
+    )
+    return Wait(poll_seconds(age_seconds(o, DeleteDevice.intent)), "Detaching", message)

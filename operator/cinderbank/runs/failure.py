@@ -2,12 +2,14 @@
 
 | error | consequence |
 |---|---|
-| Retryable, and every unknown one | retried without limit; `retry_limit` counts failed resources, not outages |
+| Retryable, and every unknown one | retried; `retry_limit` counts failed resources, not outages |
 | Forbidden | retried every 5 minutes and shown as Stalled: a role can be granted in the meantime; for an hour while temporaries are held |
 | OverQuota | retried; for about two hours while temporaries are held, because they use quota that others wait for |
 | InvalidSpec while observing | retried and shown as Stalled: a BackupBank or a Secret can be corrected in place |
 | InvalidSpec while performing, SourceGone, Unsupported, ResourceFailed, DataCorrupt | the run ends as Failed |
 | any error once the outcome is decided | retried without limit: a failed clean-up never spoils a backup |
+
+runs/delay.py limits all retries of a run that holds resources in the cloud.
 
 The wait grows with each failure up to a limit. Its random part is computed from the object's uid and the number of
 failures, so that a thousand objects do not retry in the same second, and a test can predict it.

@@ -13,18 +13,19 @@ The clean-up of a backup deletes in this order: image, volume, snapshot. That of
 
 The order is that of Ceph: a snapshot with a clone is busy. Cinder accepts its delete with 202, and the snapshot becomes
 `available` again with only a user message. So a delete counts as done only once a listing no longer shows the resource.
-Until then it is repeated, with growing waits and without limit.
+Until then it is repeated, with growing waits and without limit. A clean-up that is stuck leaves the order: runs/clean_up.py.
 
 A transfer that runs, or has ended:
 
 | transfer | step |
 |---|---|
 | absent | None: the earlier stage decides whether the next attempt starts |
+| its Pod has not started | wait, and say why |
 | running | wait; without progress for too long: discard it, counted as a failure |
 | succeeded | None: what it created is checked |
 | failed because a right is missing, or the bank is another one | discard it, not counted, retried every 5 minutes |
 | failed, and not retryable for another reason | Failed |
-| failed because of an outage | discard it, not counted: retried with back-off, without limit |
+| failed because of an outage | discard it, not counted: retried with back-off, as long as runs/delay.py allows |
 | failed for another reason | discard it, counted; Failed after `retry_limit` more attempts |
 
 The finalizer and `kubectl delete`:
@@ -45,6 +46,7 @@ namespace is being deleted is released earlier (kube/left.py).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from datetime import datetime
 from typing import TypeVar
 
 from cinderbank.errors import CinderbankError, Forbidden, ResourceFailed, Retryable, Unavailable
@@ -200,11 +202,16 @@ MENDABLE = frozenset(
 meantime, and during an upgrade a job may have another version than the operator (InvalidJob)."""
 
 POLL_SECONDS = 5.0
+SILENT_SECONDS = 25.0
+"""After this time without progress, the status no longer says that data moves."""
 
 
 def transfer_step(o: Observed) -> Step | None:
     """What follows from the state of the transfer; see the table above."""
     match o.transfer:
+        case JobRunning(waiting=waiting) as job if waiting:
+            reason = "JobSuspended" if job.is_suspended else "Starting" if job.is_starting else "PodNotStarted"
+            return Wait(POLL_SECONDS, reason, f"the Job has not started yet: {waiting}")
         case JobRunning(progress=progress, moved_at=moved_at):
             if moved_at is not None and o.now - moved_at > o.request.timeouts.no_progress:
                 message = (
@@ -214,7 +221,7 @@ def transfer_step(o: Observed) -> Step | None:
                 return counted(o, Retryable(message, reason="NoProgress"))
             # Kubernetes reports the end of a Job some seconds after that of its container, so look when that is expected.
             left = POLL_SECONDS if progress is None or progress.eta_seconds is None else progress.eta_seconds
-            return Wait(min(max(left, 0.5), POLL_SECONDS), "Transferring", "data is being transferred")
+            return Wait(min(max(left, 0.5), POLL_SECONDS), "Transferring", _movement(moved_at, o.now))
         case JobFailed(reason=reason, message=message, retryable=retryable):
             if reason in MENDABLE:
                 return ForgetTransfer(Forbidden(message, reason=reason), counts=False)
@@ -225,6 +232,14 @@ def transfer_step(o: Observed) -> Step | None:
             return counted(o, Retryable(message, reason=reason))
         case _:
             return None
+
+
+def _movement(moved_at: datetime | None, now: datetime) -> str:
+    if moved_at is None:
+        return "the Job runs, but its progress is not known: the log of its Pod cannot be read"
+    if (now - moved_at).total_seconds() > SILENT_SECONDS:
+        return f"the transfer waits for the cloud or the bank: no data has moved since {moved_at:%Y-%m-%dT%H:%M:%SZ}"
+    return "data is being transferred"
 
 
 def counted(o: Observed, error: CinderbankError) -> ForgetTransfer:
@@ -327,6 +342,8 @@ def undeletable_volume(volume: VolumeFacts) -> str:
             "its cinder-volume has died, and only an administrator can reset it: "
             f"openstack volume set --state available {volume.id}"
         )
+    if volume.status == "deleting":
+        return f"Cinder is still deleting volume {volume.id}"
     return f"volume {volume.id} is {volume.status}; Cinder deletes it only when it is available"
 
 

@@ -27,9 +27,21 @@ from cinderbank.errors import (
 from cinderbank.facts import Condition, TransferProgress
 from cinderbank.runs import intents
 from cinderbank.runs.conditions import PHASE_MESSAGES, Situation, phase_of
+from cinderbank.runs.delay import WORK_FACTOR, cause_of, is_lasting, overdue, with_delay
 from cinderbank.runs.failure import NO_TRANSFER_SLOT, as_cinderbank_error, recovered, with_error
 from cinderbank.runs.record import Identity, M, Memory, Observed, Phase, Record, Report, Temporary
-from cinderbank.runs.steps import BackOff, Effect, Idle, Offline, Records, RemoveFinalizer, Step, TickContext, Wait
+from cinderbank.runs.steps import (
+    BackOff,
+    Conclude,
+    Effect,
+    Idle,
+    Offline,
+    Records,
+    RemoveFinalizer,
+    Step,
+    TickContext,
+    Wait,
+)
 
 L = TypeVar("L", bound=Observed)
 
@@ -49,6 +61,8 @@ class Kind(Generic[L]):
     conditions: Callable[[Situation, Any], tuple[Condition, ...]]
     temporaries: Callable[[L], tuple[Temporary, ...]]
     progress: Callable[[L, Any], TransferProgress | None]
+    may_be_in_use: Callable[[L], bool] = lambda o: False
+    """True if somebody may use what the run has created. Then no delay ends it."""
 
 
 AFTER_EFFECT_SECONDS = 0.05
@@ -63,7 +77,8 @@ MADE_OF_TEMPORARIES = (intents.VOLUME, intents.IMAGE, intents.DRILL_IMAGE)
 """Steps that begin when a temporary snapshot, volume or image already exists."""
 
 REFUSED_TRIES = 12
-"""About an hour in which a role can be granted, or two in which a quota can be raised."""
+"""About an hour in which a role can be granted, or two in which a quota can be raised. Others may need what is held,
+so these refusals end a run sooner than runs/delay.py does, unless it has worked for long."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,8 +104,8 @@ def tick(kind: Kind[L], record: Record, context: TickContext) -> TickResult:
 def tick_blocked(kind: Kind[L], record: Record, offline: Offline, error: CinderbankError) -> TickResult:
     """Record why a tick was not possible: a Secret is missing, a bank cannot be reached, ...
 
-    Memory is kept, except for the number of failures. The run never fails because of this, since a Secret or a
-    BackupBank can be corrected in place; it is retried, ever less often. Steps that need neither cloud nor bank are
+    A Secret or a BackupBank can be corrected in place, so it is retried, ever less often. The run fails only if it holds
+    resources in the cloud for too long (runs/delay.py). Steps that need neither cloud nor bank are
     taken anyway: an object that has ended, or that never began, can be deleted.
     """
     identity, request, now = record.identity, record.request, offline.clock.now()
@@ -146,21 +161,27 @@ def _perform(step: Step, observed: Observed, context: Offline, memory: M) -> M:
         raise Conflict(error.message, request_id=error.request_id) from error
     except (Forbidden, OverQuota) as error:
         last = observed.memory.last_error
-        is_lasting = observed.memory.failures >= REFUSED_TRIES and last is not None and last.reason == error.reason
-        if step.intent not in MADE_OF_TEMPORARIES or not is_lasting:
+        is_repeated = observed.memory.failures >= REFUSED_TRIES and last is not None and last.reason == error.reason
+        delay = observed.memory.delay
+        is_worth_waiting = delay is not None and delay.held_seconds < WORK_FACTOR * delay.worked_seconds
+        if step.intent not in MADE_OF_TEMPORARIES or not is_repeated or is_worth_waiting:
             raise
-        message = f"{error.message}. It was refused {REFUSED_TRIES} times, so the temporary resources are deleted"
+        message = (
+            f"{error.message}. It was refused {observed.memory.failures} times, so the temporary resources are deleted"
+        )
         raise ResourceFailed(message, reason=error.reason, request_id=error.request_id) from error
 
 
 def _report(kind: Kind[L], initial: L, memory: Memory, observed: L | None, waiting: Wait | None) -> Report:
     phase = phase_of(memory, initial.identity.deleting, kind.phases)
     left = _remembered(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
+    if observed is not None and observed.unread is not None:
+        left += tuple(each for each in _remembered(memory) if each.id not in {seen.id for seen in left})
     situation = Situation(
         memory=memory,
         deleting=initial.identity.deleting,
         working_reason=waiting.reason if waiting else str(phase),
-        working_message=waiting.message if waiting else "",
+        working_message=waiting.message if waiting else PHASE_MESSAGES.get(phase, ""),
         temporaries=left,
         is_observed=observed is not None,
     )
@@ -191,6 +212,10 @@ def _publish(
 ) -> TickResult:
     waiting = step if isinstance(step, Wait) else None
     name = "" if step is None else type(step).__name__
+    seen = observed or replace(initial, is_offline=True)
+    memory = with_delay(memory, seen, step, error)
+    if (outcome := overdue(memory, seen.now)) and not kind.may_be_in_use(seen):
+        memory = Conclude(outcome).perform(seen, context, memory)
     try:
         report = _report(kind, initial, memory, observed, waiting)
         if not _is_leaving(initial.identity, step, error):
@@ -211,12 +236,14 @@ def _not_stored(kind: Kind[L], initial: L, context: Offline, step: Step | None, 
 
 
 def _emit_events(kind: Kind[L], initial: L, records: Records, memory: Memory) -> None:
-    """Create Events: one for each phase and one for each kind of error, but not for each retry."""
+    """Create Events: one for each phase, each kind of error and each delay that lasts, but not for each retry."""
     before, deleting = initial.memory, initial.identity.deleting
     phase, outcome = phase_of(memory, deleting, kind.phases), memory.outcome
     if phase is not phase_of(before, deleting, kind.phases):
         message = PHASE_MESSAGES.get(phase, "") if outcome is None else outcome.message
         records.event(str(phase), message, warning=phase is Phase.FAILED)
+    if outcome is None and is_lasting(memory) and not is_lasting(before) and (cause := cause_of(memory)):
+        records.event(cause.reason, cause.message, warning=True)
     error = memory.last_error
     if error is None or error == before.last_error:
         return

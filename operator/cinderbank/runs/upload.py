@@ -3,16 +3,26 @@
 If possible the image has the format VDI, which contains only used data. Cinder may unpack data that looks like a disk
 image when it converts the volume, and some clouds convert none. Then Auto continues with a raw image.
 
-A failed image is created again, up to `retry_limit` times.
+A failed image is created again, up to `retry_limit` times. Cinder gives the image the volume's image properties, which
+Glance may refuse in many ways (Cinder bug 1945500). Nothing needs them there, so they are removed before a second try.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
 
-from cinderbank.errors import CinderbankError, DataCorrupt, ResourceFailed, Unsupported
+from cinderbank.errors import (
+    CinderbankError,
+    DataCorrupt,
+    InvalidSpec,
+    Permanent,
+    ResourceFailed,
+    Retryable,
+    Unsupported,
+)
 from cinderbank.facts import ImageFacts, JobFailed, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.failure import UPLOAD_TO_IMAGE, cinder_failure, poll_seconds
@@ -30,10 +40,12 @@ from cinderbank.runs.rules import (
     unwanted_image,
 )
 from cinderbank.runs.steps import DeleteImage, Effect, FallBack, Step, TickContext, Wait, refused_format
-from cinderbank.runs.transport import CONVERTED, fallback, with_way_out
+from cinderbank.runs.transport import CONVERTED, IMAGE_FORMAT_REFUSED, fallback, with_way_out
 
 NOT_THE_VOLUME = frozenset({"ImageSizeMismatch", "ImageUnsupported"})
 """Reasons of a transfer that read a VDI image and found that it does not contain the volume."""
+
+REMOVAL_TRIES = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,9 +75,34 @@ class UploadToImage(Effect):
             image_id = context.cinder.upload_to_image(
                 self.volume.id, image_name=self.image_name, disk_format=disk_format
             )
-        except Unsupported as error:
+        except (Unsupported, InvalidSpec) as error:
+            if error.reason != IMAGE_FORMAT_REFUSED and _has_properties_to_remove(o, self.volume):
+                raise Retryable(error.message, reason=error.reason, request_id=error.request_id) from error
+            if not isinstance(error, Unsupported):
+                raise
             return refused_format(error, upload.asked, upload.transport).perform(o, context, memory)
         return intents.answered(memory, self.intent, image_id)
+
+
+@dataclass(frozen=True, slots=True)
+class RemoveImageProperties(Effect):
+    """Remove those image properties of the temporary volume that Cinder lets us. The backup has those of its source."""
+
+    intent = "image-properties"
+    volume: VolumeFacts
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        for key in self.volume.image_metadata:
+            with suppress(Permanent):  # the next upload shows whether this one matters
+                context.cinder.delete_image_metadata(self.volume.id, [key])
+        return intents.answered(memory, self.intent, self.volume.id)
+
+
+def _has_properties_to_remove(o: Observed, volume: VolumeFacts) -> bool:
+    last = intents.find(o.memory, RemoveImageProperties.intent)
+    return bool(volume.image_metadata) and (
+        last is None or (last.resource_id != volume.id and last.tries < REMOVAL_TRIES)
+    )
 
 
 def finished_image(o: Observed, upload: Upload, found: Iterable[ImageFacts]) -> ImageFacts | Step | None:
@@ -102,6 +139,8 @@ def upload_stage(o: Observed, create: UploadToImage) -> Step:
         return Wait(poll_seconds(age), "Imaging", f"volume {volume.id} is {volume.status}")
     if wait := settling(o, step):
         return wait
+    if intents.find(o.memory, step) and _has_properties_to_remove(o, volume):
+        return RemoveImageProperties(volume)
     if intents.made_something(o.memory, step) and (raw := _no_conversion(o, create.upload)):
         return raw
     error = _upload_failed(o, create.upload, f"Cinder deleted the image of volume {volume.id} again")

@@ -1,0 +1,44 @@
+"""Lets a clean-up that is stuck at one resource, or at one service, go on with the others."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from cinderbank.errors import CinderbankError
+from cinderbank.runs.record import Observed
+from cinderbank.runs.rules import L
+from cinderbank.runs.steps import BackOff, Effect, Step
+
+IN_ORDER_SECONDS = 600.0
+"""For this long a clean-up deletes one resource after the other."""
+SNAPSHOT_LAST_SECONDS = 3600.0
+"""For this long a snapshot waits for the volume that was created from it. Only some back ends can delete it earlier."""
+
+
+def cleaning_seconds(o: Observed) -> float:
+    outcome = o.memory.outcome
+    return 0.0 if outcome is None else (o.now - outcome.at).total_seconds()
+
+
+def if_readable(seen: L, read: Callable[[L], L]) -> L:
+    """`read(seen)`. If that fails in a late clean-up, `seen` with the error in `unread`; else the error is raised."""
+    try:
+        return read(seen)
+    except CinderbankError as error:
+        if cleaning_seconds(seen) < IN_ORDER_SECONDS:
+            raise
+        return replace(seen, unread=seen.unread or error)
+
+
+def each_of(o: Observed, *steps: Step | None) -> Step | None:
+    """One of `steps`, which MUST be safe in any order, and with parts of `o` unread. None only if all was read and
+    nothing is left to do.
+
+    At first it is the first one. Later a wait lets the effects behind it pass, and effects that fail take turns.
+    """
+    left = [step for step in steps if step is not None]
+    effects = [step for step in left if isinstance(step, Effect)]
+    if effects and cleaning_seconds(o) >= IN_ORDER_SECONDS:
+        return effects[o.memory.failures % len(effects)]
+    return BackOff(o.unread) if o.unread else next(iter(left), None)
