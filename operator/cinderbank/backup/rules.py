@@ -59,7 +59,8 @@ from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Resourc
 from cinderbank.facts import GIB, Device, ImageFacts, JobRunning, TransferSucceeded, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.claim import source_problem
-from cinderbank.runs.device import clean_device, device_choice, device_of, not_attached
+from cinderbank.runs.clean_up import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of
+from cinderbank.runs.device import clean_device, device_choice, device_kept, device_of, not_attached
 from cinderbank.runs.failure import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
 from cinderbank.runs.record import Outcome, Phase, Transport, known
 from cinderbank.runs.rules import (
@@ -205,7 +206,7 @@ def in_set(o: BackupObserved) -> Step | None:
 def committed(o: BackupObserved) -> Step | None:
     outcome = o.memory.outcome
     if outcome is not None and outcome.phase is Phase.COMPLETED:
-        return _clean_cloud(o) or Finish(replace(outcome, final=True))
+        return _clean_cloud(o) or device_kept(o) or Finish(replace(outcome, final=True))
     if o.bank is None or not o.bank.sealed:
         return None
     if o.bank.not_ours:
@@ -220,7 +221,7 @@ def committed(o: BackupObserved) -> Step | None:
 def ending(o: BackupObserved) -> Step | None:
     if o.memory.outcome is None:
         return None
-    return _clean_cloud(o) or _clean_bank(o) or Finish(replace(o.memory.outcome, final=True))
+    return _clean_cloud(o) or _clean_bank(o) or device_kept(o) or Finish(replace(o.memory.outcome, final=True))
 
 
 def canceled(o: BackupObserved) -> Step | None:
@@ -295,13 +296,15 @@ def transfer(o: BackupObserved) -> Step | None:
 
 def _clean_cloud(o: BackupObserved) -> Step | None:
     """None if no resource of this backup exists, and none can appear any more."""
-    return (
-        end_transfer(o)
-        or clean_device(o, o.volumes)
-        or delete_images(o, o.images)
-        or delete_volumes(o, o.volumes)
-        or _delete_snapshots(o)
-        or wait_until_settled(o, intents.SESSION, intents.SNAPSHOT, intents.VOLUME, intents.IMAGE)
+    snapshots_wait = (o.volumes or o.unread) and cleaning_seconds(o) < SNAPSHOT_LAST_SECONDS
+    return each_of(
+        o,
+        end_transfer(o),
+        clean_device(o, o.volumes),
+        delete_images(o, o.images),
+        delete_volumes(o, o.volumes),
+        None if snapshots_wait else _delete_snapshots(o),
+        wait_until_settled(o, intents.SESSION, intents.SNAPSHOT, intents.VOLUME, intents.IMAGE),
     )
 
 
@@ -445,7 +448,8 @@ def _volume_to_upload(o: BackupObserved) -> Step:
         return upload_stage(o, UploadToImage(volume, intents.image_name(known(o.memory.backup_id)), _upload(o)))
     if volume.status == "creating" and age > limit.total_seconds():
         raise timed_out("VolumeTimeout", f"volume {volume.id} is still creating", limit)
-    return Wait(poll_seconds(age), "Cloning", f"volume {volume.id} is {volume.status}")
+    what = f"volume {volume.id} is {volume.status}"
+    return Wait(poll_seconds(age), "Cloning", what, lacks_timeout=volume.status == "deleting")
 
 
 def _snapshot_to_copy(o: BackupObserved) -> Step:
@@ -470,7 +474,7 @@ def _snapshot_to_copy(o: BackupObserved) -> Step:
         return remove_failed(o, intents.SNAPSHOT, DeleteSnapshot(snapshot.id, because=failed), failed)
     if snapshot.status != "deleting" and age > limit.total_seconds():
         raise timed_out("SnapshotTimeout", what, limit)
-    return Wait(poll_seconds(age), "Snapshotting", what)
+    return Wait(poll_seconds(age), "Snapshotting", what, lacks_timeout=snapshot.status == "deleting")
 
 
 def _source_to_snapshot(o: BackupObserved) -> Step:

@@ -23,6 +23,7 @@ from cinderbank.facts import (
 )
 from cinderbank.runs import intents
 from cinderbank.runs.claim import source_problem
+from cinderbank.runs.clean_up import if_readable
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
 from cinderbank.runs.device import device_temporaries, with_check, with_device
 from cinderbank.runs.failure import messages_about
@@ -81,15 +82,17 @@ def _with_resources(
         seen = replace(seen, no_room=context.take_turn())
     if seen.no_room is not None and memory.source is not None and not intents.find(memory, intents.SESSION):
         return seen  # thousands may wait, so that must cost no request
-    seen = replace(seen, transfer=context.transfers.observe())
+    seen = if_readable(seen, lambda o: replace(o, transfer=context.transfers.observe()))
+    tag = (intents.BACKUP_TAG, backup_id)
     # Nothing exists before its intent. Not asking for it saves a sixth of all requests to the cloud.
     if cleaning or intents.find(memory, intents.SNAPSHOT):
-        seen = replace(seen, snapshots=context.cinder.snapshots_tagged(intents.BACKUP_TAG, backup_id))
+        seen = if_readable(seen, lambda o: replace(o, snapshots=context.cinder.snapshots_tagged(*tag)))
     if cleaning or intents.find(memory, intents.VOLUME):
-        seen = replace(seen, volumes=context.cinder.volumes_tagged(intents.BACKUP_TAG, backup_id))
-        seen = with_device(seen, context, intents.BACKUP_TAG, backup_id)
+        seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)))
+        seen = if_readable(seen, lambda o: with_device(o, context, *tag))
     if intents.find(memory, intents.IMAGE) or (cleaning and memory.transport is not Transport.DEVICE):
-        seen = replace(seen, images=context.glance.images_named(intents.image_name(backup_id)))
+        name = intents.image_name(backup_id)
+        seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)))
     seen = _with_bank(seen, context, backup_id, tolerant=cleaning)
     if cleaning:
         return seen

@@ -200,7 +200,7 @@ class KubeRecords:
 
 
 def _without_progress(status: Mapping[str, Any]) -> dict[str, Any]:
-    return {key: value for key, value in status.items() if key != "progress"}
+    return {key: value for key, value in status.items() if key not in ("progress", "furthestBytes")}
 
 
 def _percent(status: Mapping[str, Any]) -> float:

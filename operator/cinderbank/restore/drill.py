@@ -28,6 +28,7 @@ from cinderbank.ports import CompareTransfer
 from cinderbank.restore.encryption import not_read_back
 from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, id_of
 from cinderbank.runs import intents
+from cinderbank.runs.clean_up import if_readable
 from cinderbank.runs.intents import DRILL_TAG, RESTORE_TAG, drill_volume_name
 from cinderbank.runs.record import Outcome, Phase, Transport, known
 from cinderbank.runs.rules import transfer_step
@@ -119,8 +120,8 @@ def with_drill_images(seen: RestoreObserved, context: TickContext) -> RestoreObs
         for volume in seen.volumes
         if volume.name == intents.drill_volume_name(uid) and intents.DRILL_TAG in volume.metadata
     ]
-    images = context.glance.images_named(intents.drill_image_name(uid))
-    return replace(seen, volumes=volumes, drill_images=images)
+    seen, name = replace(seen, volumes=volumes), intents.drill_image_name(uid)
+    return if_readable(seen, lambda o: replace(o, drill_images=context.glance.images_named(name)))
 
 
 # What comes next.

@@ -97,7 +97,8 @@ from cinderbank.restore.steps import (
     source_of,
 )
 from cinderbank.runs import intents
-from cinderbank.runs.device import clean_device, device_choice
+from cinderbank.runs.clean_up import each_of
+from cinderbank.runs.device import clean_device, device_choice, device_kept
 from cinderbank.runs.failure import COPY_FROM_IMAGE, SCHEDULE, cinder_failure, has_message_about, poll_seconds
 from cinderbank.runs.intents import RESTORE_TAG, without_tags
 from cinderbank.runs.record import Outcome, Phase, Transport, TransportChoice, known
@@ -231,14 +232,13 @@ def restored(o: RestoreObserved) -> Step | None:
         return None
     image = _delete_image(o)
     image_stays = isinstance(image, (Wait, RemoveFinalizer))
+    unpin = _unpin(o) if image_stays else None  # the image may exist for years
     return (
-        end_transfer(o)
-        or delete_volumes(o, _second_volumes(o))
-        or (_unpin(o) if image_stays else None)  # the image may exist for years
-        or image
+        each_of(o, end_transfer(o), delete_volumes(o, _second_volumes(o)), unpin, image)
         or secret_cleanup(o)
         or wait_until_settled(o, intents.IMAGE, intents.SECRET)
         or _unpin(o)
+        or device_kept(o)
         or Finish(replace(outcome, final=True))
     )
 
@@ -292,18 +292,24 @@ def ending(o: RestoreObserved) -> Step | None:
     """
     if o.memory.outcome is None:
         return None
+    claim = claim_cleanup(o)
+    volumes = () if claim else o.volumes
+    in_cloud = (
+        end_transfer(o),
+        clean_device(o, unfinished(o)),
+        claim,
+        delete_images(o, o.drill_images),
+        delete_volumes(o, [each for each in volumes if each.status in DELETABLE_VOLUME]),
+        _delete_images(o),
+        delete_volumes(o, [each for each in volumes if each.status not in DELETABLE_VOLUME]),
+    )
     return (
-        end_transfer(o)
-        or clean_device(o, unfinished(o))
-        or claim_cleanup(o)
-        or delete_images(o, o.drill_images)
-        or delete_volumes(o, [each for each in o.volumes if each.status in DELETABLE_VOLUME])
-        or _delete_images(o)
-        or delete_volumes(o, o.volumes)
+        each_of(o, *in_cloud, report(o) if any(in_cloud) else None)  # a difference is reported even if these are stuck
         or secret_cleanup(o)
         or wait_until_settled(o, *CREATES)
         or report(o)
         or _unpin(o)
+        or device_kept(o)
         or Finish(replace(o.memory.outcome, final=True))
     )
 
@@ -438,7 +444,8 @@ def volume_stage(o: RestoreObserved) -> Step:
     if volume is None:
         return settling(o, intents.VOLUME) or _transfer_stage(o)
     if volume.status == "deleting":
-        return Wait(poll_seconds(0), "CreatingVolume", f"volume {volume.id} is being deleted")
+        seconds = poll_seconds(age_seconds(o, DeleteVolume.intent) or age_seconds(o, intents.VOLUME))
+        return Wait(seconds, "CreatingVolume", f"volume {volume.id} is being deleted", lacks_timeout=True)
     if volume.status in USELESS_VOLUME:
         if step := _no_conversion(o, volume):
             return step

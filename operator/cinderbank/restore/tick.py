@@ -5,16 +5,18 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 
-from cinderbank.errors import Unavailable
+from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
 from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind
 from cinderbank.restore.device import with_own_volumes
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import mark_of, with_secrets
+from cinderbank.restore.handover import has_left_bank, may_be_in_use
 from cinderbank.restore.placement import Offered, Survey, over_quota
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.runs import intents
+from cinderbank.runs.clean_up import if_readable
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
 from cinderbank.runs.device import device_temporaries, with_check, with_device
 from cinderbank.runs.failure import messages_about
@@ -57,13 +59,14 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
 def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
     """Adds the transfer and what the restore has created."""
     request, memory, uid = seen.request, seen.memory, seen.identity.uid
-    seen = replace(seen, transfer=context.transfers.observe())
+    seen = if_readable(seen, lambda o: replace(o, transfer=context.transfers.observe()))
     # Nothing exists before its intent; see the tick of a backup.
     if cleaning or intents.find(memory, intents.VOLUME) or memory.transport is Transport.DEVICE:
-        seen = replace(seen, volumes=context.cinder.volumes_tagged(intents.RESTORE_TAG, uid))
-        seen = with_own_volumes(with_device(seen, context, intents.RESTORE_TAG, uid))
+        seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(intents.RESTORE_TAG, uid)))
+        seen = with_own_volumes(if_readable(seen, lambda o: with_device(o, context, intents.RESTORE_TAG, uid)))
     if memory.transport is not Transport.DEVICE:
-        seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
+        name = intents.restore_image_name(uid)
+        seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)))
     if request.drill:
         seen = with_drill_images(seen, context)
     seen = with_secrets(seen, context, cleaning=cleaning)
@@ -72,8 +75,12 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
     if memory.transport is None:
         seen = replace(seen, found=context.bank.find(seen.backup_id, memory.site))
     seen = with_claim_to_bind(seen, context)
-    if intents.is_done(memory, intents.PIN):
-        context.bank.heartbeat(uid)
+    try:
+        if intents.is_done(memory, intents.PIN):
+            context.bank.heartbeat(uid)
+    except CinderbankError:
+        if not has_left_bank(memory):
+            raise
     failed = [(volume, intents.VOLUME) for volume in seen.volumes if "error" in volume.status]
     failed += failed_uploads(seen, intents.DRILL_IMAGE, seen.drill_images)
     return replace(seen, messages=messages_about(failed, memory, context.cinder))
@@ -164,4 +171,5 @@ RESTORE = Kind(
     conditions=restore_conditions,
     temporaries=temporaries,
     progress=progress,
+    may_be_in_use=may_be_in_use,
 )
