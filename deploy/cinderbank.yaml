@@ -148,9 +148,9 @@ rules:
 - apiGroups: [""]  # what deleted namespaces have left in a cloud
   resources: ["configmaps"]
   verbs: ["list", "create", "delete"]
-- apiGroups: ["events.k8s.io"]
+- apiGroups: ["events.k8s.io"]  # list: why a Job gets no Pod
   resources: ["events"]
-  verbs: ["create"]
+  verbs: ["create", "list"]
 ---
 # Source: cinderbank/templates/replicas.yaml
 # Only the operator that holds the Lease `cinderbank-operator` works, also while an update replaces a single one.
