@@ -25,6 +25,7 @@ from cinderbank.kube.client import KubeApi
 from cinderbank.kube.inventory import Key, Raw
 from cinderbank.kube.kinds import object_path
 from cinderbank.process import logging_about
+from cinderbank.runs.reservations import Reservations
 
 log = logging.getLogger(__name__)
 
@@ -264,9 +265,13 @@ class Turns:
 
     Objects of one kind and namespace that name the same credentials and bank form a line, oldest first. So a cloud or a
     bank that is down delays only those that need it. After a restart the lines are rebuilt from the statuses.
+
+    The members of a set that hold their snapshots come before all others that wait, and one that waits for `quota` keeps
+    its position but not its turn. So whoever holds quota gets a turn, and frees it.
     """
 
     def __init__(self, slots: int, wake: Callable[[Key], None]) -> None:
+        self.quota = Reservations(wake)
         self._slots = slots
         self._wake = wake
         self._lines: dict[Hashable, list[_Place]] = {}
@@ -277,16 +282,23 @@ class Turns:
 
     def enter(self, key: Key, raw: Raw, *, has_turn: bool = False) -> None:
         """Puts an object into its line. If it is in the line already, it keeps its position, or its turn."""
-        name = _line_of(key, raw)
+        name, status = _line_of(key, raw), raw.get("status") or {}
         with self._lock:
             self._sizes_gib[key] = ((raw.get("status") or {}).get("source") or {}).get("sizeGiB", 0)
             if (old := self._places.get(key)) is not None:
-                if not (has_turn and old.waits):
+                has_turn = has_turn or not (old.waits or self.quota.is_waiting(key))
+                if has_turn != old.waits:
                     return
                 self._remove(old)
             created = raw["metadata"].get("creationTimestamp", "")
-            place = self._places[key] = _Place(not has_turn, created, next(self._arrivals), key, name)
-            insort(self._lines.setdefault(name, []), place)
+            arrival = next(self._arrivals) if old is None else old.arrival
+            holds_nothing = not ("set" in status and "snapshotTime" in status)
+            place = self._places[key] = _Place(not has_turn, holds_nothing, created, arrival, key, name)
+            insort(line := self._lines.setdefault(name, []), place)
+            if old is not None and place.waits:
+                for each in line[: self._slots]:
+                    if each.waits and not each.holds_nothing:
+                        self._wake(each.key)
 
     def take(self, key: Key, raw: Raw, at_once: int) -> Unavailable | None:
         """Returns why the object must wait. None: it has its turn, until `leave`."""
@@ -330,6 +342,7 @@ def _line_of(key: Key, raw: Raw) -> Hashable:
 
 class _Place(NamedTuple):
     waits: bool
+    holds_nothing: bool
     created: str
     arrival: int
     key: Key

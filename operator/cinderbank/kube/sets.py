@@ -127,8 +127,8 @@ class SetOf:
 
     index: SetIndex
     key: Key
-    at_once: int
-    queued: Callable[[], Mapping[Key, int]]
+    at_once: int = 1
+    queued: Callable[[], Mapping[Key, int]] = dict
     """The older backups in the queue, with their GiB. Without quota they would keep their turn until they fail."""
 
     def members(self) -> Sequence[Member]:

@@ -29,6 +29,7 @@ from cinderbank.local.records import NOT_WRITTEN, FileRecords
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.key_manager import OpenStackKeyManager
+from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.session import Connection
 from cinderbank.process import SystemClock, UlidMint
 from cinderbank.restore.tick import RESTORE
@@ -94,6 +95,7 @@ def _context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> T
         transfers=jobs.of(run, site.access),
         identities=UlidMint(clock),
         site=site.bank.site,
+        nova=lambda: OpenStackNova(site.connection),
         claims=cast(Claims, None),  # `request_of` refuses claims
     )
 
