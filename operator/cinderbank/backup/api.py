@@ -378,7 +378,9 @@ class VolumeBackupSpec(ApiModel):
             server=None if self.server is None else self.server.to_text(),
             claim_name=None if claim is None else claim.name,
             snapshot_id=None if source.snapshot_id is None else SnapshotId(source.snapshot_id),
-            set=sets.SetRequest(set_name, size, hooks) if set_name or hooks else None,
+            set=sets.SetRequest(set_name, size, hooks, bool(self.set and self.set.partial))
+            if set_name or hooks
+            else None,
         )
 
 

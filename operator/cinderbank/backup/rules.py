@@ -17,6 +17,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | source | no source volume is pinned yet | BackOff, Conclude(Failed), AddFinalizer, PinSource |
 | guarded | someone removed our finalizer | AddFinalizer |
 | queued | nothing is created yet, and other backups come first (`Turns` in kube/queue.py) | BackOff |
+| quota | the quota has no room for the backup, or for its temporary volume | see room.py |
 | session | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | transport | no transport is chosen yet | ChooseTransport |
 | sealing | the manifest exists and no transfer runs | Seal, or Conclude(Failed) if the manifest is not ours |
@@ -39,6 +40,7 @@ from cinderbank.backup.encryption import (
     require_device,
     with_image_size,
 )
+from cinderbank.backup.room import quota_step
 from cinderbank.backup.set_rules import set_step
 from cinderbank.backup.steps import (
     BackupMemory,
@@ -246,6 +248,10 @@ def source(o: BackupObserved) -> Step | None:
     return PinSource(found, o.subject.claim)
 
 
+def quota(o: BackupObserved) -> Step | None:
+    return quota_step(o, _delete_snapshots)
+
+
 def session(o: BackupObserved) -> Step | None:
     if o.bank is None:
         return _bank_unknown(o)
@@ -398,7 +404,7 @@ def _not_found(o: BackupObserved) -> SourceGone:
 # volume to copy into one? If not, a snapshot to create a volume from? If not, take a snapshot of the source.
 #
 # A resource that failed or disappeared is created again, up to `retry_limit` times. Three exceptions: a snapshot
-# that was once `available` is never taken again, because a later one would have other data; if Auto chose a VDI
+# that was once `available` is taken again only if room.py gave it back unused; if Auto chose a VDI
 # image, the next one is raw; and a snapshot of spec.source.snapshotID does not belong to cinderbank, so it is never
 # created again and never deleted. If it fails or disappears, so does the backup.
 
@@ -529,6 +535,7 @@ RULES = (
     source,
     guarded,
     queued,
+    quota,
     session,
     transport,
     sealing,

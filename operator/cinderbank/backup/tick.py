@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from cinderbank.backup.room import with_quota_for, with_quota_to_begin
 from cinderbank.backup.rules import next_step, with_updated_memory
 from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, EncryptedVolumes
@@ -28,6 +29,7 @@ from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
 from cinderbank.runs.device import device_temporaries, with_check, with_device
 from cinderbank.runs.failure import messages_about
 from cinderbank.runs.record import Phase, Temporary, Transport, known
+from cinderbank.runs.room import with_turn
 from cinderbank.runs.rules import USELESS_SNAPSHOT, first_usable, still_there
 from cinderbank.runs.steps import TickContext
 from cinderbank.runs.tick import Kind
@@ -79,8 +81,8 @@ def _with_resources(
 ) -> BackupObserved:
     memory = seen.memory
     if not cleaning and not has_turn(memory):
-        seen = replace(seen, no_room=context.take_turn())
-    if seen.no_room is not None and memory.source is not None and not intents.find(memory, intents.SESSION):
+        seen = with_turn(seen, context, with_quota_to_begin)
+    if (seen.no_room or seen.shortage) and memory.source is not None and not intents.find(memory, intents.SESSION):
         return seen  # thousands may wait, so that must cost no request
     seen = if_readable(seen, lambda o: replace(o, transfer=context.transfers.observe()))
     tag = (intents.BACKUP_TAG, backup_id)
@@ -103,7 +105,8 @@ def _with_resources(
         seen = _with_source(seen, context)
     if seen.given is None and not seen.volumes:
         seen = _with_given(seen, context)
-    return replace(seen, messages=messages_about(_suspects(seen), memory, context.cinder))
+    seen = with_updated_memory(replace(seen, messages=messages_about(_suspects(seen), memory, context.cinder)))
+    return with_quota_for(next_step(seen), seen, context)
 
 
 def _with_given(seen: BackupObserved, context: TickContext) -> BackupObserved:

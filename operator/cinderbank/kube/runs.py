@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, ClassVar
 
 from cinderbank.backup.api import VolumeBackupSpec, VolumeBackupStatus
+from cinderbank.backup.room import backup_standings
 from cinderbank.backup.set_rules import SetContext
 from cinderbank.backup.sets import Stage
 from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy
@@ -42,6 +43,7 @@ from cinderbank.kube.queue import LONGEST_RETRY_SECONDS
 from cinderbank.kube.records import KubeRecords
 from cinderbank.kube.sets import SetOf
 from cinderbank.restore.api import VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.restore.room import restore_standings
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreRequest
 from cinderbank.restore.tick import RESTORE
 from cinderbank.runs import intents
@@ -82,13 +84,29 @@ class Reconciler(ABC):
         self._opened_nodes.pop(key.uid, None)
         self._processed.pop(key.uid, None)
         self._reached.discard(key.uid)
+        self._leave(key)
+
+    def _leave(self, key: Key) -> None:
+        self._context.turns.quota.forget(key, self._context.clock.now())
         self._context.turns.leave(key)
 
     def see(self, key: Key, raw: Raw) -> None:
         """Puts a new object into its line before any tick, so that the order does not depend on which tick is first."""
         with suppress(InvalidSpec):  # its tick reports that
-            self.spec.read(raw.get("spec"), "spec")
-            self._line_up(key, raw, self.status.remembered(raw.get("status")))
+            spec, memory = self.spec.read(raw.get("spec"), "spec"), self.status.remembered(raw.get("status"))
+            if not self._context.turns.quota.knows(key):  # otherwise its last tick knew more than the watch
+                self._reserve(key, raw, self.request(key, spec, Named(BackupId(""), ""), lambda: False), memory)
+            self._line_up(key, raw, memory)
+
+    def _reserve(self, key: Key, raw: Raw, request: Any, memory: Any, project: str = "") -> None:
+        """Tells the other runs of the project what this one holds of the quota, and what it still needs."""
+        quota, now = self._context.turns.quota, self._context.clock.now()
+        if memory.outcome is not None and memory.outcome.final:
+            quota.forget(key, now)
+            return
+        standings = backup_standings if key.kind == VOLUME_BACKUP else restore_standings
+        found = standings(request, memory, now, project or memory.project or "")
+        quota.see(key, found, now, raw["metadata"].get("creationTimestamp", ""))
 
     def _line_up(self, key: Key, raw: Raw, memory: Memory, raised: CinderbankError | None = None) -> None:
         """A backup keeps its turn while it has resources in the cloud, a restore until its data has left the bank. Any
@@ -139,7 +157,7 @@ class Reconciler(ABC):
             memory: Any = self.status.remembered(raw.get("status"))
             spec = self.spec.read(raw.get("spec"), "spec")
         except InvalidSpec:
-            self._context.turns.leave(key)
+            self._leave(key)
             raise
 
         def request() -> Any:
@@ -157,7 +175,9 @@ class Reconciler(ABC):
         except CinderbankError as error:
             self._reached.discard(key.uid)
             offline = Offline(records, self._context.clock)
-            result = tick_blocked(self.kind, Record(identity, request(), memory), offline, error)
+            record = Record(identity, request(), memory)
+            result = tick_blocked(self.kind, record, offline, error)
+            self._reserve(key, raw, record.request, result.memory)
             self._line_up(key, raw, result.memory, error)
             self._measure(key, memory, result, started_at)
             return blocked_seconds(result, self._context.retry_seconds)
@@ -165,6 +185,7 @@ class Reconciler(ABC):
         record = Record(identity, request(), self._resumed(key, memory))
         result = tick(self.kind, record, world)
         after = result.memory.last_error
+        self._reserve(key, raw, record.request, result.memory, world.project)
         self._line_up(key, raw, result.memory, result.error)
         refused = after is not None and after != memory.last_error and after.reason == AuthRefused.default_reason
         if refused and result.step == "ForgetTransfer":
@@ -224,8 +245,7 @@ class Reconciler(ABC):
         build: Callable[..., TickContext] = TickContext
         if is_in_set(raw):
             context.sets.see(key, raw)  # the watch may not have brought its last status yet
-            at_once = sharing_transfers(bank.spec.limits, context.transfer_slots)
-            sets = SetOf(context.sets, key, at_once, partial(context.turns.older, key, raw))
+            sets = SetOf(context.sets, key)
             build = partial(SetContext, sets=sets, hooks=PodHooks(context.api, key.namespace))
         nodes = credentials.nodes_cloud_name
         open_nodes = partial(self._open_nodes, key, credentials.secret_name, nodes, is_ending) if nodes else None
@@ -243,6 +263,7 @@ class Reconciler(ABC):
             key_manager=cloud.key_manager,
             project=cloud.project,
             devices=KubeDevices(context, key, cloud, open_nodes),
+            ask_quota=partial(context.turns.quota.ask, key),
             take_turn=lambda: context.turns.take(key, raw, sharing_transfers(bank.spec.limits, context.transfer_slots)),
         )
 

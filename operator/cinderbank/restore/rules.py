@@ -19,7 +19,8 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | encryption_lost | the volume was encrypted, and memory does not say how | Conclude(Failed) |
 | guarded | someone removed our finalizer | AddFinalizer |
 | pinned | the backup is not protected in the bank yet | PinReader |
-| queued | nothing is created yet, and other restores come first or the quota is too small | BackOff |
+| queued | nothing is created yet, and other restores come first | BackOff |
+| without_quota | the quota has no room for the new volume | Wait, BackOff; see runs.room |
 | transport | a device was given up | ChooseTransport, Conclude(Failed) |
 | given_up | something of that device is left | see restore.device |
 | drill_stage | spec.drill is set, and the scratch volume is read back or compared | see restore.drill |
@@ -102,6 +103,7 @@ from cinderbank.runs.device import clean_device, device_choice, device_kept
 from cinderbank.runs.failure import COPY_FROM_IMAGE, SCHEDULE, cinder_failure, has_message_about, poll_seconds
 from cinderbank.runs.intents import RESTORE_TAG, without_tags
 from cinderbank.runs.record import Outcome, Phase, Transport, TransportChoice, known
+from cinderbank.runs.room import without_quota
 from cinderbank.runs.rules import (
     DELETABLE_VOLUME,
     OUTAGES,
@@ -633,6 +635,7 @@ RULES = (
     guarded,
     pinned,
     queued,
+    without_quota,
     transport,
     given_up,
     drill_stage,

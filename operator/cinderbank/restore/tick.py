@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import replace
 
-from cinderbank.errors import CinderbankError, Unavailable
-from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded
 from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind
 from cinderbank.restore.device import with_own_volumes
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import mark_of, with_secrets
 from cinderbank.restore.handover import has_left_bank, may_be_in_use
-from cinderbank.restore.placement import Offered, Survey, over_quota
+from cinderbank.restore.placement import Offered, Survey
+from cinderbank.restore.room import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.runs import intents
@@ -20,7 +20,8 @@ from cinderbank.runs.clean_up import if_readable
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
 from cinderbank.runs.device import device_temporaries, with_check, with_device
 from cinderbank.runs.failure import messages_about
-from cinderbank.runs.record import Phase, Temporary, Transport, known
+from cinderbank.runs.record import Phase, Temporary, Transport
+from cinderbank.runs.room import with_turn
 from cinderbank.runs.rules import still_there
 from cinderbank.runs.steps import TickContext
 from cinderbank.runs.tick import Kind
@@ -46,13 +47,10 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     if memory.source is None:
         return seen if cleaning else with_claim(_observe_backup(seen, context), context)
     if not cleaning and intents.is_done(memory, intents.PIN) and not intents.has_created(memory):
-        needed_gib = request.size_gib or size_gib(known(memory.size_bytes))
-        no_room = context.take_turn()
-        with suppress(Unavailable):  # the restore can work without this check
-            no_room = no_room or over_quota(context.cinder.quota_left(), needed_gib)
-        if no_room:
+        seen = with_turn(seen, context, with_quota_to_begin)
+        if seen.no_room or seen.shortage:
             context.bank.heartbeat(uid)
-            return replace(seen, no_room=no_room)
+            return seen
     return _observe_work(seen, context, cleaning=cleaning)
 
 
@@ -83,7 +81,8 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
             raise
     failed = [(volume, intents.VOLUME) for volume in seen.volumes if "error" in volume.status]
     failed += failed_uploads(seen, intents.DRILL_IMAGE, seen.drill_images)
-    return replace(seen, messages=messages_about(failed, memory, context.cinder))
+    seen = replace(seen, messages=messages_about(failed, memory, context.cinder))
+    return with_quota_for(next_step(with_updated_memory(seen)), seen, context) if seen.memory.nodes_project else seen
 
 
 def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObserved:

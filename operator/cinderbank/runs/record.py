@@ -29,6 +29,7 @@ from cinderbank.facts import (
     VolumeId,
 )
 from cinderbank.runs.claim import ClaimedVolume
+from cinderbank.runs.quota import Shortage
 
 
 class Phase(StrEnum):
@@ -266,7 +267,9 @@ class Observed(Record):
     is_offline: bool = False
     """True if the cloud or the bank cannot be reached. Then nothing below was observed."""
     no_room: CinderbankError | None = None
-    """Why nothing may be created in the cloud yet: others come first, or the quota is too small."""
+    """Why nothing may be created in the cloud yet: others come first."""
+    shortage: Shortage | None = field(default=None, kw_only=True)
+    """Why the quota does not allow the next step."""
     volumes: Sequence[VolumeFacts] = ()
     images: Sequence[ImageFacts] = ()
     transfer: TransferFacts = field(default_factory=JobAbsent)

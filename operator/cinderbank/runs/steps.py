@@ -22,6 +22,7 @@ from cinderbank.ports import Bank, Cinder, Clock, Devices, Glance, Identities, K
 from cinderbank.runs import intents
 from cinderbank.runs.claim import Claims
 from cinderbank.runs.failure import concluded, last_error, transfer_ended
+from cinderbank.runs.quota import Shortage
 from cinderbank.runs.record import (
     LastError,
     M,
@@ -34,6 +35,7 @@ from cinderbank.runs.record import (
     TransportChoice,
     known,
 )
+from cinderbank.runs.reservations import Question, ask_alone
 from cinderbank.runs.transport import IMAGE_FORMAT_REFUSED, fallback, fallen_back, with_choice, with_way_out
 
 
@@ -87,6 +89,8 @@ class TickContext(Offline):
     """Identifies the OpenStack project."""
     take_turn: Callable[[], CinderbankError | None] = lambda: None
     """Returns why the object must not create anything in the cloud yet; None once it is its turn."""
+    ask_quota: Callable[[Question], Shortage | None] = field(default=ask_alone, kw_only=True)
+    """Reserves quota for the object, or returns why it cannot."""
     devices: Devices | None = None
     """None without a cluster."""
     nova: Callable[[], Nova] | None = None
