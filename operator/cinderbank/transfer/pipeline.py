@@ -329,7 +329,7 @@ class Attempt:
 
     def _known(self, index: int) -> Sequence[StoredChunk]:
         """Return the stored chunks for one number: first those of our own session, then that of the base."""
-        known = self._earlier.at(index)
+        known = self._earlier.usable_at(index)
         lent = next(islice(self._lent, index - self._following, None), None)
         self._following = index + 1
         return known if lent is None else [*known, lent]
