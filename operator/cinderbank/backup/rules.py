@@ -58,7 +58,7 @@ from cinderbank.backup.steps import (
     StartTransfer,
 )
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, ResourceFailed, Retryable, SourceGone
-from cinderbank.facts import GIB, Device, ImageFacts, JobRunning, TransferSucceeded, VolumeFacts
+from cinderbank.facts import BANK_GONE, GIB, Device, ImageFacts, JobRunning, TransferSucceeded, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.claim import source_problem
 from cinderbank.runs.clean_up import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of
@@ -198,6 +198,8 @@ def _delete_from_bank(o: BackupObserved) -> Step | None:
         )
     if o.memory.backup_id is None or intents.is_done(o.memory, intents.FREE):
         return None
+    if o.memory.loss is not None and o.memory.loss.reason == BANK_GONE:
+        return None  # there is nothing to delete from, and the BackupBank would refuse for ever
     return DeleteFromBank()
 
 

@@ -25,7 +25,7 @@ from cinderbank.facts import (
 from cinderbank.runs import intents
 from cinderbank.runs.claim import source_problem
 from cinderbank.runs.clean_up import if_readable
-from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
+from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus, stalled
 from cinderbank.runs.device import device_temporaries, with_check, with_device
 from cinderbank.runs.failure import messages_about
 from cinderbank.runs.record import Phase, Temporary, Transport, known
@@ -237,7 +237,18 @@ def progress(o: BackupObserved, memory: BackupMemory) -> TransferProgress | None
 
 def backup_conditions(s: Situation, request: BackupRequest) -> tuple[Condition, ...]:
     of_set = () if request.set is None else set_conditions(request, s.memory)
-    return (*kstatus(s), accepted(s), _banked(s), cleaned_up(s), *of_set)
+    *health, banked = readiness(s)
+    return (*health, accepted(s), banked, cleaned_up(s), *of_set)
+
+
+def readiness(s: Situation) -> tuple[Condition, ...]:
+    """Ready, Reconciling, Stalled and Banked. What holds up a deletion is shown rather than a loss."""
+    loss, health = s.memory.loss, kstatus(s)
+    if loss is None:
+        return (*health, _banked(s))
+    if not s.deleting or health[0].status == "True":
+        health = stalled(loss.reason, loss.message)
+    return (*health, Condition("Banked", "False", loss.reason, loss.message))
 
 
 def _banked(s: Situation) -> Condition:
