@@ -26,6 +26,8 @@ from tests.fakes.contents import restored
 from tests.fakes.quota import FakeQuota
 
 NOT_CONVERTED = ("VOLUME_VOLUME_005_029", "The image disk format must be the same as the volume's.")
+REFUSED_PROPERTIES = {"stores", "direct_url", "self", "file", "schema", "location", "deleted", "deleted_at"}
+"""Glance lets nobody set these, and Cinder passes a volume's image metadata on to it."""
 DELETABLE = ("available", "error", "error_restoring", "error_extending", "error_managing")
 
 
@@ -233,6 +235,9 @@ class FakeCinder:
             if volume.status != "available":
                 raise Conflict(f"volume {volume_id} status must be available")
             cloud.refuse_format(disk_format)
+            if refused := REFUSED_PROPERTIES & volume.image_metadata.keys():
+                said = f"HTTP 400: HTTP 403 Forbidden: Attribute '{min(refused)}' is read-only."
+                raise Unsupported(said, reason="ImagePropertyProtected", status_code=400)
             if volume.encryption is not None and disk_format != "raw":
                 raise Unsupported("must use 'raw' disk_format", reason="ImageFormatRefused")
             made = cloud.uploaded(volume, disk_format)

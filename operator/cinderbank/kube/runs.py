@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 
 from cinderbank.backup.api import VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.backup.room import backup_standings
@@ -42,6 +42,8 @@ from cinderbank.kube.left import PATIENCE
 from cinderbank.kube.queue import LONGEST_RETRY_SECONDS
 from cinderbank.kube.records import KubeRecords
 from cinderbank.kube.sets import SetOf
+from cinderbank.kube.without_bank import ClosedBank, works_without_bank
+from cinderbank.ports import Bank
 from cinderbank.restore.api import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.restore.room import restore_standings
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreRequest
@@ -73,9 +75,9 @@ class Reconciler(ABC):
         self._handles = VolumeHandles()
         # A key is never worked on by two threads at once, so what is kept by uid needs no lock.
         self._processed: dict[str, int] = {}
-        self._reached: set[str] = set()
-        """The objects whose cloud and bank could be opened at the last tick."""
-        self._opened: dict[str, tuple[Cloud, OpenBank]] = {}
+        self._reached: dict[str, bool] = {}
+        """The objects whose cloud could be opened at the last tick, and whether their bank could."""
+        self._opened: dict[str, tuple[Cloud, OpenBank | None]] = {}
         """Cloud and bank of each object that is worked on, by uid: its Secrets may be deleted with it."""
         self._opened_nodes: dict[str, Cloud] = {}
 
@@ -83,7 +85,7 @@ class Reconciler(ABC):
         self._opened.pop(key.uid, None)
         self._opened_nodes.pop(key.uid, None)
         self._processed.pop(key.uid, None)
-        self._reached.discard(key.uid)
+        self._reached.pop(key.uid, None)
         self._leave(key)
 
     def _leave(self, key: Key) -> None:
@@ -170,10 +172,9 @@ class Reconciler(ABC):
             return None
         try:
             named = self.named(key.namespace, spec, memory)
-            is_ending = identity.deleting and (memory.outcome is None or not memory.outcome.final)
-            world = self._world(key, raw, spec, named.bank_name, records, is_ending)
+            world = self._world(key, raw, spec, named.bank_name, records, memory)
         except CinderbankError as error:
-            self._reached.discard(key.uid)
+            self._reached.pop(key.uid, None)
             offline = Offline(records, self._context.clock)
             record = Record(identity, request(), memory)
             result = tick_blocked(self.kind, record, offline, error)
@@ -182,7 +183,8 @@ class Reconciler(ABC):
             self._measure(key, memory, result, started_at)
             return blocked_seconds(result, self._context.retry_seconds)
         memory = replace(memory, project=memory.project or world.project)
-        record = Record(identity, request(), self._resumed(key, memory))
+        has_bank = not isinstance(world.bank, ClosedBank)
+        record = Record(identity, request(), self._resumed(key, memory, has_bank))
         result = tick(self.kind, record, world)
         after = result.memory.last_error
         self._reserve(key, raw, record.request, result.memory, world.project)
@@ -192,15 +194,15 @@ class Reconciler(ABC):
             # A job could not log in. Without its token the operator logs in again, under the limits of LogIns.
             self._opened[key.uid][0].connection.session.invalidate()
         self._measure(key, memory, result, started_at)
-        return next_seconds(result)
+        return next_seconds(result) if has_bank else blocked_seconds(result, self._context.retry_seconds)
 
-    def _resumed(self, key: Key, memory: M) -> M:
+    def _resumed(self, key: Key, memory: M, has_bank: bool) -> M:
         """Returns the memory without its back-off if cloud and bank could not be opened before. The back-off is meant
         for those that answer with errors. A missing Secret or BackupBank says nothing about them, and neither does a
         restart of the operator, which often is the fix."""
-        if key.uid in self._reached:
+        if self._reached.get(key.uid) == has_bank:
             return memory
-        self._reached.add(key.uid)
+        self._reached[key.uid] = has_bank
         return replace(memory, next_try_at=None)
 
     def _is_torn_down(self, key: Key, raw: Raw, least: timedelta = timedelta.min) -> bool:
@@ -229,18 +231,27 @@ class Reconciler(ABC):
             now=context.clock.now,
         )
 
-    def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, is_ending: bool) -> TickContext:
-        """Opens the cloud and the bank. Raises CinderbankError with a reason if something is missing. An unfinished run
-        that ends because it was deleted is cleaned up with what it had opened before."""
+    def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory) -> TickContext:
+        """Opens the cloud and the bank. Raises CinderbankError with a reason if something is missing. A run that is
+        ending cleans up with the cloud that it had opened before, and without a bank if it has to."""
         context, credentials = self._context, spec.cloud_credentials_ref
+        is_deleted = "deletionTimestamp" in raw["metadata"]
+        is_ending = (is_deleted or bool(spec.cancel)) if memory.outcome is None else not memory.outcome.final
+        cloud, bank = self._opened.get(key.uid, (None, None))
         try:
             cloud = context.clouds.open(key.namespace, credentials.secret_name, credentials.cloud_name)
-            bank = context.open_bank(key.namespace, bank_name)
-            self._opened[key.uid] = cloud, bank
         except CinderbankError:
-            if not is_ending or key.uid not in self._opened:
+            if not is_ending or cloud is None:
                 raise
-            cloud, bank = self._opened[key.uid]
+        try:
+            bank = context.open_bank(key.namespace, bank_name)
+        except CinderbankError as error:
+            if not (is_ending and is_deleted and bank):  # a BackupBank is deleted with its namespace
+                if not works_without_bank(memory, is_ending=is_ending):
+                    raise
+                bank, closed = None, cast(Bank, ClosedBank(error))
+        self._opened[key.uid] = cloud, bank
+        at_once = sharing_transfers(bank.spec.limits, context.transfer_slots) if bank else context.transfer_slots
         refusal = claims_refusal(cloud, context.csi_auth_urls)
         build: Callable[..., TickContext] = TickContext
         if is_in_set(raw):
@@ -252,19 +263,19 @@ class Reconciler(ABC):
         return build(
             cinder=cloud.cinder,
             glance=cloud.glance,
-            bank=bank.bank,
-            transfers=context.transfers.of(key, context.job_access(bank, cloud)),
+            bank=bank.bank if bank else closed,
+            transfers=context.transfers.of(key, context.job_access(bank, cloud) if bank else None),
             records=records,
             clock=context.clock,
             identities=context.identities,
-            site=bank.spec.site,
+            site=bank.spec.site if bank else memory.site or "",
             claims=KubeClaims(context.api, key.namespace, refusal, self._handles),
             nova=lambda: cloud.nova,
             key_manager=cloud.key_manager,
             project=cloud.project,
             devices=KubeDevices(context, key, cloud, open_nodes),
             ask_quota=partial(context.turns.quota.ask, key),
-            take_turn=lambda: context.turns.take(key, raw, sharing_transfers(bank.spec.limits, context.transfer_slots)),
+            take_turn=lambda: context.turns.take(key, raw, at_once),
         )
 
     def _open_nodes(self, key: Key, secret_name: str, cloud_name: str, is_ending: bool) -> Cloud:
@@ -430,6 +441,8 @@ def of_volume_backup(raw: Mapping[str, Any], where: str) -> Named:
     """Raises Unavailable (BackupNotCompleted), InvalidSpec."""
     status = raw.get("status") or {}
     backup_id, phase = status.get("backupID"), status.get("phase")
+    if phase == Phase.CLEANING_UP:  # a clean-up that is stuck must not hold up a restore
+        phase = (status.get("outcome") or {}).get("phase", phase)
     if phase in (Phase.FAILED, Phase.CANCELED):
         raise InvalidSpec(
             f"VolumeBackup {where} is {phase}, which never changes; restore another backup", reason="BackupNotCompleted"

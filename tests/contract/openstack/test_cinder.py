@@ -7,7 +7,7 @@ from uuid import uuid4
 
 import pytest
 
-from cinderbank.errors import Conflict, InvalidSpec, SourceGone
+from cinderbank.errors import Conflict, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import ImageId, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
 from tests.contract.openstack.site import Site
 
@@ -264,3 +264,21 @@ class TestVolumeFromImage:
 def test_deleting_what_is_not_there_is_done_already(site: Site) -> None:
     site.cinder.delete_volume(VolumeId(nobody()))
     site.cinder.delete_snapshot(SnapshotId(nobody()))
+
+
+def test_a_clone_inherits_an_image_property_that_glance_refuses(site: Site) -> None:
+    cinder, source_id, tag, had = site.cinder, site.blank_volume(), nobody(), {"stores": "ceph", "os_type": "linux"}
+    cinder.set_bootable(source_id, True)
+    cinder.set_image_metadata(source_id, had)
+    taken = cinder.create_snapshot(source_id, name=f"{site.run}-boot", description="", metadata={TAG: tag})
+    taken = snapshot_until(site, taken.id, tag, "available")
+    clone = cinder.create_volume_from_snapshot(taken, name=f"{site.run}-boot", description="", metadata={})
+    assert volume_until(site, clone.id, "available").image_metadata == had
+    with pytest.raises(Unsupported, match="'stores' is read-only") as refused:
+        cinder.upload_to_image(clone.id, image_name=f"{site.run}-boot", disk_format="vdi")
+    assert (refused.value.status_code, refused.value.reason) == (400, "ImagePropertyProtected")
+    cinder.delete_image_metadata(clone.id, [*had])
+    cinder.upload_to_image(clone.id, image_name=f"{site.run}-boot", disk_format="vdi")
+    site.until(lambda: site.glance.images_named(f"{site.run}-boot"), lambda it: [i.status for i in it] == ["active"])
+    assert volume_until(site, clone.id, "available").image_metadata == {}
+    assert volume_until(site, source_id, "available").image_metadata == had
