@@ -15,6 +15,8 @@ RULES = [
     "errors",
     "facts",
     "ports",
+    "bank/choice",
+    "bank/succession",
     "runs/claim",
     "runs/clean_up",
     "runs/conditions",

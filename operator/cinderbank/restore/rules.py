@@ -377,6 +377,7 @@ def backup(o: RestoreObserved) -> Step | None:
         bytes_to_move=(found.data_bytes or 0) if only_data else found.size_bytes,
         placement=placement,
         survey=o.survey,
+        of_choice=o.warnings,
         salvage=request.salvage,
     )
     return PinBackup(found, choice, placement, claim, plan)
@@ -474,14 +475,14 @@ def _hand_over(o: RestoreObserved, volume: VolumeFacts) -> Step:
         return step
     restored = f"volume {volume.id} ({volume.name}) is restored"
     message = ", but ".join([restored, *(words for _, words in differences(o, volume))])
-    lost = o.memory.lost
+    lost, warned = o.memory.lost, "".join(f"; {each.message}" for each in o.warnings)
     if lost is None:
-        return Conclude(Outcome(Phase.COMPLETED, "Restored", message, o.now))
+        return Conclude(Outcome(Phase.COMPLETED, "Restored", message + warned, o.now))
     message += (
         f", but {lost.lost_bytes} bytes in {lost.count} ranges are missing in the bank and were replaced by "
         "zeros; status.lost lists them"
     )
-    return Conclude(Outcome(Phase.COMPLETED, "Salvaged", message, o.now))
+    return Conclude(Outcome(Phase.COMPLETED, "Salvaged", message + warned, o.now))
 
 
 def _no_conversion(o: RestoreObserved, volume: VolumeFacts) -> FallBack | None:
