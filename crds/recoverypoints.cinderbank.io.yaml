@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 20646bc2392820b2
+    cinderbank.io/schema-hash: 8e7413c52581213c
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -57,6 +57,10 @@ spec:
       type: date
       description: Age of this object
       jsonPath: .metadata.creationTimestamp
+    - name: Claim
+      type: string
+      description: The PersistentVolumeClaim that had the volume
+      jsonPath: .status.claim
     - name: Volume-ID
       type: string
       description: Id of the volume in Cinder
@@ -235,6 +239,19 @@ spec:
                 description: Name of the volume when it was backed up.
                 type: string
                 maxLength: 255
+              claim:
+                description: NAMESPACE/NAME of the PersistentVolumeClaim that had the volume, if any.
+                type: string
+                maxLength: 317
+              lineage:
+                description: 'The metadata of the volume that tells where it comes from: the restore that
+                  made it, the first volume of its line (cinderbank.io/origin), and the claim that it
+                  was created for.'
+                type: object
+                additionalProperties:
+                  type: string
+                  maxLength: 255
+                maxProperties: 8
               volumeType:
                 description: Volume type of the volume at that site.
                 type: string

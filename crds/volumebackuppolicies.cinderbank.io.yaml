@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 21ff831e618097e4
+    cinderbank.io/schema-hash: 9bd94db266378474
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -738,6 +738,30 @@ spec:
                   dryRun:
                     description: Deletes nothing; status.retention.preview shows what would be deleted.
                     type: boolean
+              repeat:
+                description: 'How failed backups are repeated. Unset: three times, after 10, 40 and 160
+                  minutes. The volumes of a server, or all if there are hooks, are repeated together.'
+                type: object
+                properties:
+                  limit:
+                    description: Maximum number of repeats after each run; 0 for none. Each runs the hooks
+                      again.
+                    type: integer
+                    format: int64
+                    default: 3
+                    maximum: 6
+                    minimum: 0
+                  delay:
+                    description: Wait between a failure and the first repeat. Each further wait is four
+                      times as long.
+                    type: string
+                    default: 10m
+                    maxLength: 24
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
+                        as 15m or 1h30m
+                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
+                        duration(self) <= duration('720h')
               drill:
                 description: 'Restore drills: regularly, a backup of each volume is restored into a scratch
                   volume, compared and deleted there. See docs/verification.md.'
@@ -799,7 +823,9 @@ spec:
                   good backup of every volume is younger than spec.rpo. RetentionApplied is True if all
                   backups that should be deleted are deleted. BackupsMade is present, and False, only
                   if the last run could not create all its backups. Drilled is True if the last drill
-                  of each volume got every byte back.
+                  of each volume got every byte back. BackupsSucceeded is False if the last backup of
+                  a volume failed, is Stalled or is lost. Consistent, only with hooks, is True if the
+                  newest good backups of all volumes are of one freeze.
                 type: array
                 items:
                   description: One statement about the object. `kubectl wait` and GitOps tools read it.
@@ -884,6 +910,9 @@ spec:
                     description: The spec.trigger that started it; unset for a scheduled run.
                     type: string
                     maxLength: 256
+                  repeat:
+                    description: True if it only repeats failed backups.
+                    type: boolean
               scheduledUntil:
                 description: All scheduled times up to this one were run, missed or suspended.
                 type: string
@@ -892,6 +921,14 @@ spec:
                 description: The schedule and time zone for which scheduledUntil holds.
                 type: string
                 maxLength: 256
+              lastRepeatTime:
+                description: When failed backups of the last run were last repeated.
+                type: string
+                format: date-time
+              nextRepeatTime:
+                description: When failed backups are repeated next.
+                type: string
+                format: date-time
               deletedInRun:
                 description: Number of VolumeBackups that retention has deleted since the last run began.
                 type: integer
@@ -934,12 +971,56 @@ spec:
                       type: string
                       format: date-time
                 maxItems: 20
+              oldestRecoveryPoint:
+                description: 'The time from which spec.rpo counts for the worst volume. For one without
+                  a backup: when it, or the policy, was created.'
+                type: string
+                format: date-time
+              lostVolumes:
+                description: Some of the volumes that have dropped out of the selection and still exist.
+                type: array
+                items:
+                  description: A volume that the policy selects.
+                  type: object
+                  required:
+                  - volumeID
+                  properties:
+                    volumeID:
+                      description: Id of the volume in Cinder.
+                      type: string
+                      maxLength: 64
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    name:
+                      description: Name of the volume in Cinder.
+                      type: string
+                      maxLength: 255
+                    recoveryPoint:
+                      description: Snapshot time of its newest good backup; unset if it has none.
+                      type: string
+                      format: date-time
+                    createdTime:
+                      description: When the volume was created; only set if it has no good backup.
+                      type: string
+                      format: date-time
+                maxItems: 20
+              releasedVolumeIDs:
+                description: 'Volumes that have left the selection on purpose: by exclude, an edit of
+                  the selector, or a restore.'
+                type: array
+                items:
+                  type: string
+                  maxLength: 64
+                  pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                maxItems: 10000
+              observedSelector:
+                description: Digest of spec.selector without exclude, to notice an edit.
+                type: string
+                maxLength: 64
               retention:
                 description: Result of the retention rules.
                 type: object
                 required:
                 - kept
-                - toDelete
                 properties:
                   kept:
                     description: Number of VolumeBackups that are kept.

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 87030c6a3bc368c7
+    cinderbank.io/schema-hash: 725d0679b9a5148f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -183,7 +183,8 @@ spec:
                               rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                           volumeName:
                             description: Name that the volume had in its newest backup not later than
-                              asOf. If several volumes match, the restore fails.
+                              asOf. The name is followed to a restored volume that has replaced it. If
+                              other volumes match, too, the restore fails.
                             type: string
                             maxLength: 255
                             minLength: 1
@@ -201,7 +202,9 @@ spec:
                                 as paris-1
                               rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                           tags:
-                            description: Tags that the backup must have. It may have others.
+                            description: Tags that the backup must have. It may have others. The tags
+                              cinderbank.io/pvc-namespace and cinderbank.io/pvc-name together find every
+                              backup of that claim, also across restores.
                             type: object
                             additionalProperties:
                               type: string
@@ -226,6 +229,27 @@ spec:
                             (has(self.tags) && self.tags.size() > 0)
                         - message: set volumeID or volumeName, not both
                           rule: '!has(self.volumeID) || !has(self.volumeName)'
+                      warnings:
+                        description: 'With backupID: the warnings of the plan that chose this backup.
+                          `cinderbank restore` sets them, and status.resolved repeats them. They change
+                          nothing else.'
+                        type: array
+                        items:
+                          description: A warning. It does not stop the restore.
+                          type: object
+                          required:
+                          - reason
+                          - message
+                          properties:
+                            reason:
+                              description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                              type: string
+                              maxLength: 1024
+                            message:
+                              description: What the warning is about, and what to do.
+                              type: string
+                              maxLength: 32768
+                        maxItems: 16
                     x-kubernetes-validations:
                     - message: set exactly one of backupID and selector
                       rule: '[has(self.backupID), has(self.selector)].filter(one, one).size() == 1'
@@ -1259,6 +1283,26 @@ spec:
                     description: What was searched.
                     type: string
                     maxLength: 32768
+                  warnings:
+                    description: Newer backups that were passed over, each with its reason, and other
+                      volumes that may have been meant.
+                    type: array
+                    items:
+                      description: A warning. It does not stop the restore.
+                      type: object
+                      required:
+                      - reason
+                      - message
+                      properties:
+                        reason:
+                          description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                          type: string
+                          maxLength: 1024
+                        message:
+                          description: What the warning is about, and what to do.
+                          type: string
+                          maxLength: 32768
+                    maxItems: 16
               placement:
                 description: Volume type and availability zone of the new volume, and why they were chosen.
                 type: object

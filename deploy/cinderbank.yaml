@@ -1647,7 +1647,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 20646bc2392820b2
+    cinderbank.io/schema-hash: 8e7413c52581213c
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1696,6 +1696,10 @@ spec:
       type: date
       description: Age of this object
       jsonPath: .metadata.creationTimestamp
+    - name: Claim
+      type: string
+      description: The PersistentVolumeClaim that had the volume
+      jsonPath: .status.claim
     - name: Volume-ID
       type: string
       description: Id of the volume in Cinder
@@ -1874,6 +1878,19 @@ spec:
                 description: Name of the volume when it was backed up.
                 type: string
                 maxLength: 255
+              claim:
+                description: NAMESPACE/NAME of the PersistentVolumeClaim that had the volume, if any.
+                type: string
+                maxLength: 317
+              lineage:
+                description: 'The metadata of the volume that tells where it comes from: the restore that
+                  made it, the first volume of its line (cinderbank.io/origin), and the claim that it
+                  was created for.'
+                type: object
+                additionalProperties:
+                  type: string
+                  maxLength: 255
+                maxProperties: 8
               volumeType:
                 description: Volume type of the volume at that site.
                 type: string
@@ -2066,7 +2083,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 21ff831e618097e4
+    cinderbank.io/schema-hash: 9bd94db266378474
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2796,6 +2813,30 @@ spec:
                   dryRun:
                     description: Deletes nothing; status.retention.preview shows what would be deleted.
                     type: boolean
+              repeat:
+                description: 'How failed backups are repeated. Unset: three times, after 10, 40 and 160
+                  minutes. The volumes of a server, or all if there are hooks, are repeated together.'
+                type: object
+                properties:
+                  limit:
+                    description: Maximum number of repeats after each run; 0 for none. Each runs the hooks
+                      again.
+                    type: integer
+                    format: int64
+                    default: 3
+                    maximum: 6
+                    minimum: 0
+                  delay:
+                    description: Wait between a failure and the first repeat. Each further wait is four
+                      times as long.
+                    type: string
+                    default: 10m
+                    maxLength: 24
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
+                        as 15m or 1h30m
+                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
+                        duration(self) <= duration('720h')
               drill:
                 description: 'Restore drills: regularly, a backup of each volume is restored into a scratch
                   volume, compared and deleted there. See docs/verification.md.'
@@ -2857,7 +2898,9 @@ spec:
                   good backup of every volume is younger than spec.rpo. RetentionApplied is True if all
                   backups that should be deleted are deleted. BackupsMade is present, and False, only
                   if the last run could not create all its backups. Drilled is True if the last drill
-                  of each volume got every byte back.
+                  of each volume got every byte back. BackupsSucceeded is False if the last backup of
+                  a volume failed, is Stalled or is lost. Consistent, only with hooks, is True if the
+                  newest good backups of all volumes are of one freeze.
                 type: array
                 items:
                   description: One statement about the object. `kubectl wait` and GitOps tools read it.
@@ -2942,6 +2985,9 @@ spec:
                     description: The spec.trigger that started it; unset for a scheduled run.
                     type: string
                     maxLength: 256
+                  repeat:
+                    description: True if it only repeats failed backups.
+                    type: boolean
               scheduledUntil:
                 description: All scheduled times up to this one were run, missed or suspended.
                 type: string
@@ -2950,6 +2996,14 @@ spec:
                 description: The schedule and time zone for which scheduledUntil holds.
                 type: string
                 maxLength: 256
+              lastRepeatTime:
+                description: When failed backups of the last run were last repeated.
+                type: string
+                format: date-time
+              nextRepeatTime:
+                description: When failed backups are repeated next.
+                type: string
+                format: date-time
               deletedInRun:
                 description: Number of VolumeBackups that retention has deleted since the last run began.
                 type: integer
@@ -2992,12 +3046,56 @@ spec:
                       type: string
                       format: date-time
                 maxItems: 20
+              oldestRecoveryPoint:
+                description: 'The time from which spec.rpo counts for the worst volume. For one without
+                  a backup: when it, or the policy, was created.'
+                type: string
+                format: date-time
+              lostVolumes:
+                description: Some of the volumes that have dropped out of the selection and still exist.
+                type: array
+                items:
+                  description: A volume that the policy selects.
+                  type: object
+                  required:
+                  - volumeID
+                  properties:
+                    volumeID:
+                      description: Id of the volume in Cinder.
+                      type: string
+                      maxLength: 64
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    name:
+                      description: Name of the volume in Cinder.
+                      type: string
+                      maxLength: 255
+                    recoveryPoint:
+                      description: Snapshot time of its newest good backup; unset if it has none.
+                      type: string
+                      format: date-time
+                    createdTime:
+                      description: When the volume was created; only set if it has no good backup.
+                      type: string
+                      format: date-time
+                maxItems: 20
+              releasedVolumeIDs:
+                description: 'Volumes that have left the selection on purpose: by exclude, an edit of
+                  the selector, or a restore.'
+                type: array
+                items:
+                  type: string
+                  maxLength: 64
+                  pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                maxItems: 10000
+              observedSelector:
+                description: Digest of spec.selector without exclude, to notice an edit.
+                type: string
+                maxLength: 64
               retention:
                 description: Result of the retention rules.
                 type: object
                 required:
                 - kept
-                - toDelete
                 properties:
                   kept:
                     description: Number of VolumeBackups that are kept.
@@ -4510,7 +4608,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 87030c6a3bc368c7
+    cinderbank.io/schema-hash: 725d0679b9a5148f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4685,7 +4783,8 @@ spec:
                               rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                           volumeName:
                             description: Name that the volume had in its newest backup not later than
-                              asOf. If several volumes match, the restore fails.
+                              asOf. The name is followed to a restored volume that has replaced it. If
+                              other volumes match, too, the restore fails.
                             type: string
                             maxLength: 255
                             minLength: 1
@@ -4703,7 +4802,9 @@ spec:
                                 as paris-1
                               rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
                           tags:
-                            description: Tags that the backup must have. It may have others.
+                            description: Tags that the backup must have. It may have others. The tags
+                              cinderbank.io/pvc-namespace and cinderbank.io/pvc-name together find every
+                              backup of that claim, also across restores.
                             type: object
                             additionalProperties:
                               type: string
@@ -4728,6 +4829,27 @@ spec:
                             (has(self.tags) && self.tags.size() > 0)
                         - message: set volumeID or volumeName, not both
                           rule: '!has(self.volumeID) || !has(self.volumeName)'
+                      warnings:
+                        description: 'With backupID: the warnings of the plan that chose this backup.
+                          `cinderbank restore` sets them, and status.resolved repeats them. They change
+                          nothing else.'
+                        type: array
+                        items:
+                          description: A warning. It does not stop the restore.
+                          type: object
+                          required:
+                          - reason
+                          - message
+                          properties:
+                            reason:
+                              description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                              type: string
+                              maxLength: 1024
+                            message:
+                              description: What the warning is about, and what to do.
+                              type: string
+                              maxLength: 32768
+                        maxItems: 16
                     x-kubernetes-validations:
                     - message: set exactly one of backupID and selector
                       rule: '[has(self.backupID), has(self.selector)].filter(one, one).size() == 1'
@@ -5761,6 +5883,26 @@ spec:
                     description: What was searched.
                     type: string
                     maxLength: 32768
+                  warnings:
+                    description: Newer backups that were passed over, each with its reason, and other
+                      volumes that may have been meant.
+                    type: array
+                    items:
+                      description: A warning. It does not stop the restore.
+                      type: object
+                      required:
+                      - reason
+                      - message
+                      properties:
+                        reason:
+                          description: One stable CamelCase word, for example VolumeTypeSubstituted.
+                          type: string
+                          maxLength: 1024
+                        message:
+                          description: What the warning is about, and what to do.
+                          type: string
+                          maxLength: 32768
+                    maxItems: 16
               placement:
                 description: Volume type and availability zone of the new volume, and why they were chosen.
                 type: object
