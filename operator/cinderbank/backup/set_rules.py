@@ -5,7 +5,7 @@ leader: its `status.set.stage` tells the others what to do.
 
 | stage of the leader | the leader | the others |
 |---|---|---|
-| none, WaitingForQuota | waits until all have found their volumes, and until the quota is enough for all | wait |
+| none, WaitingForQuota | waits until all have found their volumes, and until quota is reserved for all (`runs/quota.py`) | wait |
 | Freezing | checks that all Pods can take part, then runs `before` of each hook (`freeze.py`) | record who leads them |
 | Snapshotting | takes its snapshot, waits for the others, and records whose snapshots are available (`taken`) | take theirs |
 | Thawing | runs `after` of each hook; each container says whether it was still frozen | wait |
@@ -19,18 +19,23 @@ deleted leads to the end before it cleans up. A member that comes too late begin
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from cinderbank.backup.freeze import EndSnapshots, FindPods, Freeze, Thaw, awaited_hook, thawing
+from cinderbank.backup.room import backup_standing
 from cinderbank.backup.sets import Hooks, Member, OnError, Problem, SetFacts, SetMemory, Sets, Stage
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
 from cinderbank.errors import ResourceFailed
 from cinderbank.facts import Condition
+from cinderbank.runs import intents
 from cinderbank.runs.failure import poll_seconds
-from cinderbank.runs.record import known
-from cinderbank.runs.rules import guarded
+from cinderbank.runs.quota import Need, Part
+from cinderbank.runs.record import M, known
+from cinderbank.runs.reservations import SHARED_READING
+from cinderbank.runs.room import TOO_SMALL_SINCE, WAITING_FOR_QUOTA, with_quota, without_quota
+from cinderbank.runs.rules import age_seconds, guarded
 from cinderbank.runs.steps import Step, TickContext, Wait
 
 MISSING_MEMBER = timedelta(minutes=2)
@@ -57,16 +62,21 @@ def observe_set(o: BackupObserved, context: TickContext) -> BackupObserved:
         problem = problem_of(o.request, o.memory)
         if problem is None or not problem.fatal:
             return o
-    facts = SetFacts(context.sets.members(), at_once=context.sets.at_once)
+    facts = SetFacts(context.sets.members())
     o = replace(o, set=facts)
     if state is not None and state.stage is Stage.WAITING_FOR_RUN:
         facts = replace(facts, run_is_snapshotting=context.sets.run_is_snapshotting())
     if (state is None or not state.leader) and not _is_ending(o) and _gather(o) is None:
-        facts = replace(facts, ahead=context.sets.ahead())
-        if not _is_behind(facts):
-            # The quota is read last, so a snapshot that another set takes just now counts at least once.
-            facts = replace(facts, quota=context.cinder.quota_left())
+        o = _with_quota(o, context)
     return replace(o, set=facts)
+
+
+def _with_quota(o: BackupObserved, context: TickContext) -> BackupObserved:
+    """Reserves the snapshots of all members, and one temporary volume."""
+    members = [each for each in _without_leader(o) if each.backup_id]
+    needs = [Need(each.size_gib, each.volume_type, volume=Part.LATER) for each in members]
+    standing = replace(backup_standing(o.request, o.memory, o.now), leads=tuple(each.backup_id for each in members))
+    return with_quota(o, context, standing, needs, may_try=_must_hold(o.request))
 
 
 def is_snapshotting(o: BackupObserved) -> bool:
@@ -132,46 +142,23 @@ def _without_leader(o: BackupObserved) -> list[Member]:
 
 
 def _begin(o: BackupObserved) -> Step:
-    facts, limit = known(o.set), o.request.timeouts.snapshot
+    lack, limit = o.shortage, o.request.timeouts.snapshot
     members = [each for each in _without_leader(o) if each.backup_id]
     state = SetMemory(Stage.FREEZING, o.now, known(o.memory.backup_id), tuple(each.backup_id for each in members))
-    lack = "an older set waits for quota" if _is_behind(facts) else _lack_of_quota(facts, members)
     if lack is None:
         return FindPods(state)
-    deadline = known(o.memory.started_at) + limit
-    will_be_freed = any(not each.is_stuck for each in facts.ahead) and (o.now <= deadline or _can_fit(facts, members))
-    if not will_be_freed and (not _must_hold(o.request) or o.now > deadline):
-        problem = Problem("SetExceedsQuota", f"{lack}. Free some quota or ask for more", _must_hold(o.request))
-        return MoveOn(replace(state, stage=Stage.DONE, problem=problem))
+    must_hold = _must_hold(o.request)
+    # Giving up cannot be undone, so it takes a second reading at least.
+    left_seconds = (limit if must_hold else SHARED_READING).total_seconds() - age_seconds(o, TOO_SMALL_SINCE)
+    if not lack.passes and left_seconds <= 0:
+        then = "" if must_hold else ", so they are taken one by one"
+        message = f"the snapshots of the set do not fit together{then}: {lack.message}. Free or raise it in the project"
+        return GiveUpSet(replace(state, stage=Stage.DONE, problem=Problem("SetExceedsQuota", message, must_hold)))
     if o.memory.set is None:
-        return MoveOn(SetMemory(Stage.WAITING_FOR_QUOTA, deadline))
-    return Wait(WOKEN_SECONDS * (10 if _is_behind(facts) else 1), "WaitingForQuota", lack)
-
-
-def _is_behind(facts: SetFacts) -> bool:
-    return any(each.stage is Stage.WAITING_FOR_QUOTA and each.is_active for each in facts.ahead)
-
-
-def _can_fit(facts: SetFacts, members: Sequence[Member]) -> bool:
-    """False if the quota is too small even when each backup ahead has freed a snapshot and a temporary volume."""
-    if (left := facts.quota) is None:
-        return True
-    gib = None if left.gib is None else left.gib + 2 * sum(each.size_gib for each in facts.ahead)
-    snapshots = None if left.snapshots is None else left.snapshots + len(facts.ahead)
-    return _lack_of_quota(replace(facts, ahead=(), quota=replace(left, gib=gib, snapshots=snapshots)), members) is None
-
-
-def _lack_of_quota(facts: SetFacts, members: Sequence[Member]) -> str | None:
-    """Snapshots must leave room for the temporary volumes. Otherwise no backup could end and free its snapshot."""
-    if facts.quota is None:
-        return None
-    everyone = [*members, *(each for each in facts.ahead if each.is_active)]
-    wanted = [each.size_gib for each in everyone if not each.has_snapshot]
-    gib = sum(wanted) + sum(sorted(each.size_gib for each in everyone)[-facts.at_once :])
-    for unit, needed, left in (("snapshots", len(wanted), facts.quota.snapshots), ("GiB", gib, facts.quota.gib)):
-        if left is not None and needed > left:
-            return f"taking the snapshots together needs quota for {needed} {unit}, and the project has {left} left"
-    return None
+        return MoveOn(SetMemory(Stage.WAITING_FOR_QUOTA, o.now + limit))
+    if not lack.passes and not must_hold:
+        return Wait(left_seconds + 1, WAITING_FOR_QUOTA, lack.message)
+    return known(without_quota(o, f"without it all backups of the set fail after spec.timeouts.snapshot ({limit})"))
 
 
 # The leader.
@@ -227,7 +214,7 @@ def _follow(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | N
 
 def _wait_for(leader: Member) -> Wait:
     if leader.stage is Stage.WAITING_FOR_QUOTA:  # thousands may wait
-        return Wait(10 * WOKEN_SECONDS, "WaitingForQuota", f"the set waits for quota; see VolumeBackup {leader.name}")
+        return Wait(10 * WOKEN_SECONDS, WAITING_FOR_QUOTA, f"the set waits for quota; see VolumeBackup {leader.name}")
     return _wait(f"waiting for VolumeBackup {leader.name}, which leads the set{awaited_hook(leader.set)}")
 
 
@@ -255,6 +242,14 @@ class MoveOn(Step):
         if self.state.stage is Stage.DONE and (problem := problem_of(o.request, memory)):
             context.records.event(problem.reason, problem.message, warning=True)
         return memory
+
+
+@dataclass(frozen=True, slots=True)
+class GiveUpSet(MoveOn):
+    """The same, for a set that does not fit. Its leader alone may fit."""
+
+    def begun(self, memory: M, now: datetime) -> M:
+        return intents.drop(memory, TOO_SMALL_SINCE)
 
 
 def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condition, ...]:

@@ -12,8 +12,6 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Protocol
 
-from cinderbank.facts import QuotaLeft
-
 MOST_MEMBERS = 64
 """Each member needs three requests or more to Cinder while the application is frozen."""
 MOST_HOOKS = 8
@@ -121,6 +119,7 @@ class Member:
     is_stuck: bool = False
     """True if it has an error that will not pass soon."""
     set: SetMemory | None = None
+    volume_type: str = ""
 
     @property
     def is_active(self) -> bool:
@@ -146,24 +145,14 @@ class SetFacts:
 
     members: Sequence[Member]
     """Sorted by name."""
-    ahead: Sequence[Member] = ()
-    quota: QuotaLeft | None = None
-    at_once: int = 1
     run_is_snapshotting: bool = False
 
 
 class Sets(Protocol):
     """The set of ONE backup, and the other sets of its namespace and credentials. No method sends a request."""
 
-    @property
-    def at_once(self) -> int:
-        """How many backups have a temporary volume at the same time."""
-
     def members(self) -> Sequence[Member]:
         """The members of this set, including this backup, sorted by name."""
-
-    def ahead(self) -> Sequence[Member]:
-        """The unfinished backups that get quota first: older ones, and the members of other sets that have begun."""
 
     def run_is_snapshotting(self) -> bool:
         """True if another set of the same run of a policy is about to take snapshots."""

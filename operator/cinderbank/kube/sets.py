@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import sys
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -17,6 +17,7 @@ from cinderbank.backup.sets import Member, SetMemory, Stage
 from cinderbank.errors import InvalidSpec, OverQuota
 from cinderbank.kube.inventory import Key, Raw
 from cinderbank.policy.selection import POLICY_LABEL, RUN_LABEL
+from cinderbank.runs.room import QUOTA_TOO_SMALL
 
 STUCK_FAILURES = 3
 
@@ -26,15 +27,10 @@ class _Set:
     project: str
     """Namespace and credentials."""
     run: tuple[str, str] | None
-    order: tuple[str, str]
     members: dict[Key, Member] = field(default_factory=dict)
 
     def is_in(self, *stages: Stage | None) -> bool:
         return any(each.stage in stages and each.is_active for each in self.members.values())
-
-    def has_begun(self) -> bool:
-        """False while a late member waits for quota: two sets must never wait for each other."""
-        return any(each.leader for each in self.members.values()) and not self.is_in(Stage.WAITING_FOR_QUOTA)
 
 
 class SetIndex:
@@ -44,8 +40,6 @@ class SetIndex:
         self._wake = wake
         self._sets: dict[tuple[str, str], _Set] = {}
         self._unfinished: set[_Set] = set()
-        self._waiting: dict[Key, _Set] = {}
-        """The leaders that wait for quota."""
         self._seen: dict[Key, tuple[tuple[str, str], int]] = {}
         """The set and the resourceVersion of each member. A list may bring an older version than the watch."""
         self._lock = threading.Lock()
@@ -61,8 +55,7 @@ class SetIndex:
             if key in self._seen and version < self._seen[key][1]:
                 return
             self._seen[key] = (project, name), version
-            new = _Set(project, run, (metadata.get("creationTimestamp", ""), name))
-            ours = self._sets.setdefault((project, name), new)
+            ours = self._sets.setdefault((project, name), _Set(project, run))
             before, ours.members[key] = ours.members.get(key), member
             if member != before:
                 self._changed(ours, key, member)
@@ -81,9 +74,6 @@ class SetIndex:
         self._unfinished.discard(ours)
         if not all(each.is_finished for each in ours.members.values()):
             self._unfinished.add(ours)
-        self._waiting.pop(key, None)
-        if member.stage is Stage.WAITING_FOR_QUOTA and member.is_active and key in ours.members:
-            self._waiting[key] = ours
         # A leader concerns all members. Any other member concerns only the leader, or the one that will lead.
         new = [each for each, of in ours.members.items() if not of.leader and of.is_active]
         next_leader = min(new, key=lambda each: each.name, default=None)
@@ -91,22 +81,10 @@ class SetIndex:
             listens = not of.is_finished and (of.stage is not Stage.DONE or of.is_ending)
             if each != key and listens and (member.leads or of.leads or each == next_leader):
                 self._wake(each)
-        if member.leads or member.is_finished:
-            waiting = [each for each, of in self._waiting.items() if of.project == ours.project]
-            if waiting:
-                self._wake(min(waiting, key=lambda each: self._waiting[each].order))
 
     def members(self, key: Key) -> Sequence[Member]:
         with self._lock:
             return sorted(self._set_of(key).members.values(), key=lambda each: each.name)
-
-    def ahead(self, key: Key, queued: Mapping[Key, int]) -> Sequence[Member]:
-        with self._lock:
-            ours = self._set_of(key)
-            others = (each for each in self._unfinished if each.project == ours.project and each is not ours)
-            first = (each for each in others if each.order < ours.order or each.has_begun())
-            plain = [Member(each.name, size_gib=gib) for each, gib in queued.items() if each not in self._seen]
-            return plain + [member for each in first for member in each.members.values() if not member.is_finished]
 
     def run_is_snapshotting(self, key: Key) -> bool:
         with self._lock:
@@ -127,15 +105,9 @@ class SetOf:
 
     index: SetIndex
     key: Key
-    at_once: int = 1
-    queued: Callable[[], Mapping[Key, int]] = dict
-    """The older backups in the queue, with their GiB. Without quota they would keep their turn until they fail."""
 
     def members(self) -> Sequence[Member]:
         return self.index.members(self.key)
-
-    def ahead(self) -> Sequence[Member]:
-        return self.index.ahead(self.key, self.queued())
 
     def run_is_snapshotting(self) -> bool:
         return self.index.run_is_snapshotting(self.key)
@@ -151,6 +123,8 @@ def _member(raw: Raw) -> Member:
     if "set" in status:
         with suppress(InvalidSpec):  # its own tick reports that
             memory = SetStatus.read(status["set"], "status.set").to(SetMemory)
+    if error.get("reason") == QUOTA_TOO_SMALL:
+        failures = 0  # that is about the whole set, so another leader would not help
     is_lasting = not error.get("retryable") or error.get("reason") == OverQuota.default_reason
     return Member(
         name=metadata["name"],
@@ -161,4 +135,5 @@ def _member(raw: Raw) -> Member:
         is_finished=bool((status.get("outcome") or {}).get("final")),
         is_stuck=failures >= (1 if is_lasting else STUCK_FAILURES),
         set=memory,
+        volume_type=(status.get("source") or {}).get("volumeType", ""),
     )

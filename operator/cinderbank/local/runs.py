@@ -1,6 +1,6 @@
 """Runs the ticks of backups and restores in one thread, until each has ended or cannot go on.
 
-The operator waits for people without a limit. A command must end, and cannot see a corrected file. So an error that needs
+The operator waits for people for hours. A command must end, and cannot see a corrected file. So an error that needs
 a person has one of two results:
 
 | when | result |
@@ -8,7 +8,9 @@ a person has one of two results:
 | before the first transfer | the run is cleaned up and Failed |
 | later, or during the clean-up | the run stops as it is, and a later command continues it |
 
-Other errors have the same results after PATIENT_TRIES, except in the middle of a run: there they are retried without limit.
+Other errors have the same results after PATIENT_TRIES, except in the middle of a run: there runs/delay.py limits them.
+The runs of one command reserve quota among themselves. Another command may hold some for a while, so a backup for which
+it is too small is tried PATIENT_TRIES times, too.
 """
 
 from __future__ import annotations
@@ -17,9 +19,11 @@ import time
 from collections.abc import Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
+from cinderbank.backup.room import backup_standings
 from cinderbank.backup.tick import BACKUP
 from cinderbank.bank.bank import StoredBank
 from cinderbank.errors import BrokenInvariant, needs_human
@@ -32,11 +36,14 @@ from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.session import Connection
 from cinderbank.process import SystemClock, UlidMint
+from cinderbank.restore.room import restore_standings
 from cinderbank.restore.tick import RESTORE
 from cinderbank.runs import intents
 from cinderbank.runs.claim import Claims
 from cinderbank.runs.failure import concluded
 from cinderbank.runs.record import Outcome, Phase
+from cinderbank.runs.reservations import Reservations
+from cinderbank.runs.room import QUOTA_TOO_SMALL
 from cinderbank.runs.steps import TickContext
 from cinderbank.runs.tick import Kind, tick
 
@@ -64,8 +71,11 @@ def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[Non
     canceled: dict[FileRecords, bool] = {}
     woken: set[FileRecords] = set()
     jobs = JobProcesses[FileRecords](TRANSFER, site.temporary_folder, at_once, lambda run: None, woken.add)
+    quota = Reservations[FileRecords](woken.add)
     with closing(jobs):
-        contexts = {run: _context(site, jobs, run) for run in runs}
+        contexts = {run: replace(_context(site, jobs, run), ask_quota=partial(quota.ask, run)) for run in runs}
+        for run in left[:at_once]:
+            _reserve(quota, run, contexts[run])
         while left:
             for run in left[:at_once]:
                 is_news = canceled.get(run) != run.is_canceled  # its first tick, or the first one after a cancel
@@ -74,13 +84,21 @@ def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[Non
                 canceled[run] = run.is_canceled
                 woken.discard(run)
                 seconds = _tick(run, contexts[run], forgets_failures=is_news)
+                _reserve(quota, run, contexts[run])
                 if seconds is None:
+                    quota.forget(run, contexts[run].clock.now())
                     jobs.forget(run)
                     left.remove(run)
                 else:
                     due_at[run] = time.monotonic() + seconds
             yield
             time.sleep(PAUSE_SECONDS)
+
+
+def _reserve(quota: Reservations[FileRecords], run: FileRecords, context: TickContext) -> None:
+    record: Any = run.record()
+    standings, now = backup_standings if run.is_backup else restore_standings, context.clock.now()
+    quota.see(run, standings(record.request, record.memory, now, context.project), now)
 
 
 def _context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> TickContext:
@@ -105,7 +123,7 @@ def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> 
     kind: Kind[Any] = BACKUP if run.is_backup else RESTORE
     record = run.record()
     if forgets_failures:
-        record = replace(record, memory=replace(record.memory, failures=0, next_try_at=None))
+        record = replace(record, memory=replace(record.memory, failures=0, next_try_at=None, delay=None))
     result = tick(kind, record, context)
     memory, error = result.memory, result.memory.last_error
     if result.error is not None and result.error.reason in (NOT_WRITTEN, BrokenInvariant.default_reason):
@@ -116,7 +134,9 @@ def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> 
     if error is None or not memory.failures:
         return result.requeue_after_seconds
     is_under_way = memory.outcome is None and not run.is_canceled and intents.has_created(memory)
-    if not needs_human(error.reason, retryable=error.retryable) and (is_under_way or memory.failures < PATIENT_TRIES):
+    may_pass = not needs_human(error.reason, retryable=error.retryable)
+    may_pass |= run.is_backup and error.reason == QUOTA_TOO_SMALL
+    if may_pass and (is_under_way or memory.failures < PATIENT_TRIES):
         return result.requeue_after_seconds
     if memory.outcome is not None or memory.transfer_attempt:
         return None

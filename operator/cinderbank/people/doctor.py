@@ -21,9 +21,13 @@ from cinderbank.people.clouds import connected
 from cinderbank.people.cluster import WORDS, Cluster, at, title
 from cinderbank.people.operators import absence, has_worked_lately, operators, setting
 from cinderbank.runs.claim import CSI_DRIVER
+from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, is_temporary
+from cinderbank.runs.quota import Need, Part, shortage
 
 DEFAULT_IMAGE_CAP_GIB = 1024
 NAMES_SHOWN = 5
+ANY_TYPE = " "
+"""No volume type has this name, so only the quotas of the whole project apply to it."""
 
 Level = Literal["ok", "note", "warning", "problem"]
 
@@ -155,15 +159,30 @@ def _larger(volumes: Sequence[VolumeFacts], gib: float) -> str:
 
 
 def quota_finding(left: QuotaLeft | None, volumes: Sequence[VolumeFacts]) -> Finding:
+    """Whether the backup of each volume would begin, once the running backups and drills have ended."""
     needs = "A running backup needs one snapshot, one volume, and twice the size of its volume."
     if left is None:
         return Finding("note", "quota", f"Cinder does not show it. {needs}")
-    counts = {"volumes": left.volumes, "snapshots": left.snapshots, "GiB": left.gib}
+    counts = {"volumes": left.volumes, "snapshots": left.snapshots, "GiB": left.gib, **left.of_types}
+    counts["GiB for one volume"] = left.per_volume_gib
     text = f"Left: {', '.join(f'{count} {unit}' for unit, count in counts.items() if count is not None) or 'no limit'}."
-    if 0 in counts.values():
+    if left.snapshots_take_gib is False:
+        needs = needs.replace("twice ", "")
+    running = [
+        Need(each.size_gib, each.volume_type, Part.HELD if BACKUP_TAG in each.metadata else Part.NONE, Part.HELD)
+        for each in volumes
+        if is_temporary(each) and {BACKUP_TAG, DRILL_TAG} & each.metadata.keys()
+    ]
+
+    def lack(size_gib: int, volume_type: str) -> str:
+        found = shortage(left, [Need(size_gib, volume_type)], running)
+        return "" if found is None or found.passes else found.message
+
+    if lack(1, ANY_TYPE):
         return Finding("problem", "quota", f"{text} {needs} Free or raise the quota.")
-    if left.gib is not None and (names := _larger(volumes, left.gib / 2)):
-        return Finding("warning", "quota", f"{text} That is too little for {names}. {needs} Free or raise the quota.")
+    if large := [each for each in volumes if not is_temporary(each) and lack(each.size_gib, each.volume_type)]:
+        text += f" That is too little for {_larger(large, 0)}: {lack(large[0].size_gib, large[0].volume_type)}."
+        return Finding("warning", "quota", f"{text} {needs} Free or raise the quota.")
     return Finding("ok", "quota", text)
 
 
