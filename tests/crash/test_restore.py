@@ -9,6 +9,7 @@ import pytest
 
 from cinderbank.errors import Forbidden, InvalidSpec, OutcomeUnknown, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, ChunksFound, QuotaLeft
+from cinderbank.lineage import marks_of_restored
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import RESTORE_TAG
@@ -36,7 +37,7 @@ def assert_restored(simulation: RestoreSimulation) -> None:
     (volume,) = simulation.cloud.volumes.values()
     assert (volume.id, volume.content, volume.status) == (memory.created_volume_id, "data", "available")
     assert (volume.name, volume.volume_type, volume.bootable) == ("db", "ssd", False)
-    assert volume.metadata == {"app": "shop", RESTORE_TAG: "uid-1"}
+    assert volume.metadata == {"app": "shop", RESTORE_TAG: "uid-1", **marks_of_restored(OLD.id, {}, volume.created_at)}
     assert volume.image_metadata == {}
     assert simulation.cloud.images == {}
     assert simulation.bank.pins == set()

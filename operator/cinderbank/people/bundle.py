@@ -28,6 +28,8 @@ FREE_TEXT = frozenset(
         "tags",
         "imageMetadata",
         "server",
+        "serverDescription",
+        "sourceTags",
         "before",
         "after",
         "args",

@@ -236,6 +236,13 @@ def test_the_transfer_is_told_whether_to_salvage(salvage: bool) -> None:
     assert step.salvage is salvage
 
 
+LINE = {
+    "cinderbank.io/restored-from": "source",
+    "cinderbank.io/origin": "source",
+    "cinderbank.io/restored-at": "2026-11-22T12:00:00Z",
+}
+
+
 def test_the_new_volume_is_like_the_old_one() -> None:
     source = volume(
         description="shop database",
@@ -260,7 +267,7 @@ def test_the_new_volume_is_like_the_old_one() -> None:
     )
     assert (step.name, step.description, step.size_gib) == ("db", "shop database", 3)
     assert (step.volume_type, step.availability_zone) == ("ssd", None)
-    assert step.metadata == {"app": "shop", RESTORE_TAG: "uid-1"}
+    assert step.metadata == {"app": "shop", RESTORE_TAG: "uid-1", **LINE}
 
 
 def test_what_was_asked_for_wins() -> None:
@@ -275,7 +282,7 @@ def test_what_was_asked_for_wins() -> None:
     step = created(request=asked, memory=restore_memory(image_proven="image", placement=placed))
     assert (step.name, step.description, step.size_gib) == ("db-copy", "", 9)
     assert (step.volume_type, step.availability_zone) == ("nvme", "az2")
-    assert step.metadata == {"app": "drill", RESTORE_TAG: "uid-1"}
+    assert step.metadata == {"app": "drill", RESTORE_TAG: "uid-1", **LINE}
 
 
 def test_a_dry_run_tells_what_it_found() -> None:
