@@ -14,7 +14,7 @@ from cinderbank.runs.claim import ClaimedVolume, NewClaim, NewPersistentVolume, 
 from cinderbank.runs.intents import RESTORE_TAG, persistent_volume_name
 from cinderbank.runs.record import Phase
 from tests.builders import BACKUP_ID
-from tests.crash.simulation import BackupSimulation, RestoreSimulation, Simulation, run
+from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, Simulation, run
 from tests.crash.test_failures import conditions_of
 from tests.crash.test_restore import assert_nothing_left
 
@@ -85,6 +85,9 @@ def test_a_claim_is_made_and_bound() -> None:
         "csi.storage.k8s.io/pvc/name": "data",
         "csi.storage.k8s.io/pv/name": PERSISTENT_VOLUME,
         RESTORE_TAG: "uid-1",
+        "cinderbank.io/restored-from": OLD.id,
+        "cinderbank.io/origin": OLD.id,
+        "cinderbank.io/restored-at": f"{volume.created_at:%Y-%m-%dT%H:%M:%SZ}",
     }
 
 

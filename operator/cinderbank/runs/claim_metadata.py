@@ -60,7 +60,7 @@ def portable(labels: Mapping[str, object], annotations: Mapping[str, object]) ->
     for given, into, valid in zip((labels, annotations), kept, (_LABEL_VALUE, _ANNOTATION_VALUE), strict=True):
         for size, key in sorted((len(json.dumps([key, value])), key) for key, value in given.items()):
             value = given[key]
-            if not _is_key(key.lower() if valid is _ANNOTATION_VALUE and key.isascii() else key):
+            if not _is_key(key, any_case=valid is _ANNOTATION_VALUE):
                 left_out.append(OTHERS)
             elif key in MARKS or _OF_THE_CLUSTER.match(key):
                 continue
@@ -72,8 +72,9 @@ def portable(labels: Mapping[str, object], annotations: Mapping[str, object]) ->
     return ClaimMetadata(*kept, _named(left_out)) if any(kept) or left_out else None
 
 
-def _is_key(key: object) -> bool:
-    return isinstance(key, str) and len(key) <= MOST_KEY_CHARACTERS and _KEY.fullmatch(key) is not None
+def _is_key(key: object, *, any_case: bool) -> bool:
+    """Only the prefix of an annotation may have capitals."""
+    return isinstance(key, str) and key.isascii() and _KEY.fullmatch(key.lower() if any_case else key) is not None
 
 
 def _named(keys: list[str]) -> tuple[str, ...]:
@@ -108,7 +109,7 @@ def metadata_of(tags: Mapping[str, str]) -> ClaimMetadata | None:
     try:
         fields = json.loads(text[: 2 * MOST_CHARACTERS])
         found = portable(fields.get("labels", {}), fields.get("annotations", {})) or ClaimMetadata()
-        earlier = [key if _is_key(key) else OTHERS for key in fields.get("leftOut", ())]
+        earlier = [key if _is_key(key, any_case=True) else OTHERS for key in fields.get("leftOut", ())]
     except (ValueError, TypeError, AttributeError, RecursionError):
         return ClaimMetadata(left_out=(OTHERS,))
     return replace(found, left_out=_named([*found.left_out, *earlier]))

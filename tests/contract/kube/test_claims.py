@@ -19,8 +19,10 @@ from cinderbank.runs.claim import (
     NewPersistentVolume,
     ReclaimPolicy,
     VolumeMode,
+    claimed,
     is_bound,
 )
+from cinderbank.runs.claim_metadata import ClaimMetadata
 from tests.fakes.claims import NAMESPACE, FakeClaims
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
@@ -144,3 +146,15 @@ def test_a_claim_that_names_no_volume_is_bound_to_the_one_reserved_for_it(bench:
     bench.create_volume()
     bench.until_bound()
     bench.claims.delete_claim("data", uid)
+
+
+def test_a_claim_is_found_by_its_volume_as_it_was_made(bench: Bench) -> None:
+    bench.wanted = replace(bench.wanted, metadata=ClaimMetadata({"app": "db"}, {"Example.org/owner": "Zoë\n"}))
+    bench.create_volume()
+    assert bench.claims.find_claim_of(VOLUME_ID) is None
+    bench.create_claim()
+    bench.until_bound()
+    claim, volume = bench.claims.find_claim_of(VOLUME_ID)
+    assert claimed(claim, volume) == bench.wanted
+    assert (volume.storage_class, volume.volume_mode) == (claim.storage_class, VolumeMode.BLOCK)
+    assert bench.claims.find_claim_of(VolumeId(VOLUME_ID.replace("0", "1"))) is None

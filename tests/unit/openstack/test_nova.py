@@ -8,10 +8,10 @@ from collections.abc import Callable
 import pytest
 from openstack.connection import Connection
 
-from cinderbank.backup.server import Flavor, Port
+from cinderbank.backup.server import AttachedVolume, Flavor, Port, Server
 from cinderbank.cli.servers import server_backups
 from cinderbank.errors import InvalidSpec, Unavailable
-from cinderbank.facts import ServerFacts, VolumeId
+from cinderbank.facts import Attachment, ServerFacts, VolumeId
 from cinderbank.jobs.job import JobCloud
 from cinderbank.openstack.nova import ATTACHED, OpenStackNova
 from cinderbank.runs.intents import BACKUP_TAG, UNFINISHED
@@ -123,3 +123,33 @@ def test_the_backup_of_a_node_leaves_out_our_temporary_volume(cloud: Cloud, tag:
     [spec] = server_backups(["db"], JobCloud("here", json.dumps(cloud.clouds_yaml()).encode())).values()
     assert (spec["source"], spec["set"]["size"]) == ({"volumeID": VOLUME}, 1)
     assert [each["excluded"] for each in spec["server"]["volumes"]] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("root", "bootable", "boots"),
+    [(None, "true", True), (None, "false", False), ("/dev/vda", "false", True), ("/dev/sda", "true", False)],
+)
+def test_a_server_that_shows_an_image_may_boot_from_a_volume(cloud, nova, root, bootable, boots):
+    answer_with(cloud, DETAILS | {"image": {"id": OTHER}, "OS-EXT-SRV-ATTR:root_device_name": root}, "/dev/vda")
+    volume = IN_CINDER | {"id": VOLUME, "bootable": bootable, "metadata": {}}
+    cloud.cinder("GET", f"/volumes/{VOLUME}", Answer(body={"volume": volume}))
+    found = nova.describe(KNOWN, "one")
+    assert (found.image, found.volumes[0].boot) == (None if boots else OTHER, boots)
+
+
+def test_a_stored_description_with_an_image_gets_its_boot_volume():
+    volumes = AttachedVolume(volume_id=OTHER, device="/dev/vdaa"), AttachedVolume(volume_id=VOLUME, device="/dev/vda")
+    found = Server(id=ID, name="db", set_id="one", image="debian", volumes=volumes).with_boot_volume()
+    assert (found.image, [(it.volume_id, it.boot) for it in found.volumes]) == (None, [(VOLUME, True), (OTHER, False)])
+
+
+def test_one_of_several_volumes_does_not_get_the_description_of_its_server(cloud, nova):
+    answer_with(cloud, DETAILS, "/dev/vda", "/dev/vdb")
+    assert nova.attachment(ID, VOLUME, "one") == Attachment("db", "/dev/vda", is_boot=True)
+    assert nova.attachment(ID, VolumeId(OTHER), "one") is None
+    assert nova.attachment(OTHER, VOLUME, "one") is None
+
+
+def test_the_only_volume_of_a_server_is_a_complete_set(cloud, nova):
+    answer_with(cloud, DETAILS, "/dev/vda")
+    assert Server.from_text(nova.attachment(ID, VOLUME, "one").whole_server) == nova.describe(nova.find_server(ID), "one")

@@ -1,0 +1,78 @@
+"""What a restored volume inherits of its source, and what a plan says about a claim that was not recorded."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from cinderbank import lineage
+from cinderbank.restore.steps import ClaimRequest
+from cinderbank.runs.claim import ClaimedVolume, VolumeMode, to_tags
+from cinderbank.runs.claim_metadata import ClaimMetadata
+from tests.builders import BACKUP_ID
+from tests.crash.simulation import OLD, RestoreSimulation, run
+from tests.fakes.devices import FakeDevices
+
+
+@pytest.fixture(params=["Glance", "Device"])
+def restored(request):
+    def metadata(had, of_driver=()):
+        site = RestoreSimulation(replace(OLD, metadata=had))
+        if request.param == "Device":
+            site.transfers.devices = FakeDevices(site.cloud)
+        [volume] = run(site, until=lambda s: bool(s.cloud.volumes)).cloud.volumes.values()
+        volume.metadata.update(of_driver)
+        assert run(site).stored.record.memory.outcome.phase == "Completed"
+        return volume.metadata
+
+    return metadata
+
+
+@pytest.mark.parametrize(
+    ("had", "of_driver", "wanted"),
+    [
+        ({"LUNIndex": "source"}, {"LUNIndex": "own"}, {"LUNIndex": "own"}),
+        ({}, {"LUNIndex": "own"}, {"LUNIndex": "own"}),
+        ({"unlisted": "source", "app": "db"}, {"unlisted": "own"}, {"unlisted": "own", "app": "db"}),
+        ({"vol_hex_id": "0A", "replication": "{}", "app": "db"}, {}, {"app": "db"}),
+        ({"replication": "primary", "Workload": "db"}, {}, {"replication": "primary", "Workload": "db"}),
+    ],
+)
+def test_a_volume_has_the_metadata_of_its_own_driver_only(restored, had, of_driver, wanted):
+    assert {key: value for key, value in restored(had, of_driver).items() if key not in lineage.MARKS} == wanted
+
+
+@pytest.mark.parametrize(("had", "origin"), [("", OLD.id), ("first", "first"), ("x" * 300, OLD.id)], ids=len)
+def test_a_volume_names_its_source_and_the_first_of_its_line(restored, had, origin):
+    found = restored({lineage.ORIGIN: had, lineage.RESTORED_FROM: "earlier"})
+    assert (found[lineage.RESTORED_FROM], found[lineage.ORIGIN], set(found)) == (OLD.id, origin, set(lineage.MARKS))
+
+
+def warnings_of(site):
+    return {each.reason: each.message for each in run(site).stored.record.memory.plan.warnings}
+
+
+@pytest.mark.parametrize(
+    ("asked", "unknown"),
+    [
+        ({}, ["volumeMode", "fsType", "storageClassName"]),
+        ({"volume_mode": VolumeMode.FILESYSTEM, "storage_class": ""}, ["fsType"]),
+        ({"volume_mode": VolumeMode.BLOCK}, ["storageClassName"]),
+        ({"fs_type": "xfs", "storage_class": "fast"}, []),
+    ],
+)
+def test_the_plan_names_each_default_for_a_backup_that_has_only_the_name_of_its_claim(asked, unknown):
+    old = replace(OLD, metadata={lineage.CSI_CLAIM_NAMESPACE: "shop", lineage.CSI_CLAIM_NAME: "data"})
+    found = warnings_of(RestoreSimulation(old, claim=ClaimRequest("data", **asked), dry_run=True))
+    said = found.get("ClaimNotRecorded", "")
+    assert [field for field in ("volumeMode", "fsType", "storageClassName") if field in said] == unknown
+    assert "ClaimLabelsNotRestored" in found
+
+
+def test_the_plan_names_the_labels_that_an_existing_claim_lacks():
+    site = RestoreSimulation(claim=ClaimRequest("data"), dry_run=True)
+    had = ClaimedVolume("data", "", metadata=ClaimMetadata({"app": "db", "backup": "daily"}))
+    site.bank.sessions[BACKUP_ID].tags = to_tags(had, "shop")
+    site.claims.add_claim("data", labels={"app": "db"})
+    assert "does not get backup, as it exists" in warnings_of(site)["ClaimLabelsNotRestored"]
