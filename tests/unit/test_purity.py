@@ -14,6 +14,7 @@ ROOT = Path(cinderbank.__file__).parent
 RULES = [
     "errors",
     "facts",
+    "lineage",
     "ports",
     "bank/choice",
     "bank/succession",
