@@ -1,37 +1,34 @@
-"""Finds the backup that a selector describes, with a limited number of requests.
+"""Reads as much of a bank as `bank.choice` needs to decide on a selector, with a limited number of requests.
 
 The volume's id is in the key of a seal. Names, tags and times are in manifests, and each costs a GET. So keys are
-listed (one LIST per 1000), the newest MAX_KEYS of them are kept, and at most MAX_MANIFESTS manifests are read, volume
-by volume, newest first:
+listed (one LIST per 1000), the newest MAX_KEYS of them are kept, and at most MAX_MANIFESTS manifests are read:
 
-| the selector names | manifests read |
-|---|---|
-| volume_id | of this volume, until one matches |
-| volume_name | one of each volume, and of the volume with that name until one matches |
-| neither | of each volume until one matches: all of them where none does |
+1. The newest of each volume. It has the volume's name and claim.
+2. Of the volumes with the wanted name or claim, until one matches. A selector with neither wants every volume.
+3. Those that may still be newer than the match; without a match, all that may match.
 
-"Newest" means started last; an id that claims to be of the future counts as the oldest. A volume belongs to one site:
-another site may have a volume with the same id. Its name is the one in its newest readable backup that is not later
-than asOf. Backups that cannot be read are skipped and counted, so they hide no other backup. When a limit was reached
-before it was certain that no other volume matches, no backup is selected.
+A limit that is reached in the first two steps leaves open which volume is meant, so no backup is selected. In the third
+it is a warning.
 """
 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 
-from cinderbank.bank import catalog, scrub, state
-from cinderbank.bank.inventory import Volume
+from cinderbank import lineage
+from cinderbank.bank import catalog, choice, scrub, state
+from cinderbank.bank.choice import Decision, Point, Volume
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.scrub import Damage
 from cinderbank.bank.store import ObjectStore, OutOfTime
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
-from cinderbank.facts import BackupSelector, Chosen, ChunksFound, NoneChosen, Selection
-from cinderbank.ports import BackupDescription
+from cinderbank.facts import BackupSelector, Chosen, ChunksFound, NoneChosen, PointKey, Selection, Warned
+from cinderbank.ports import BackupDescription, Unreadable
 
 MAX_KEYS = 20_000
 """Some 300 bytes each."""
@@ -39,8 +36,15 @@ MAX_MANIFESTS = 2_000
 """One GET each: some 5 ms with a nearby store."""
 MAX_VERIFIED = 20
 """The maximum number of backups whose chunks are checked when only verified ones are wanted."""
+MAX_UNREADABLE = 3
+"""After so many unreadable backups a volume is left to the third step, so that it does not use up MAX_MANIFESTS."""
+MAX_RIVALS_SHOWN = 5
 CLOCK_SKEW = timedelta(hours=1)
 """Tolerance for `asOf`: the id of a backup has the time of our clock, its snapshot that of the cloud's clock."""
+
+
+class _LimitReachedError(Exception):
+    """MAX_MANIFESTS or MAX_VERIFIED."""
 
 
 @dataclass
@@ -55,67 +59,74 @@ class Search:
     find_chunks: Callable[[SealKey], ChunksFound]
     now: datetime
     _damage: Damage = field(default_factory=Damage)
-    """The known damage of the listed backups; damaged ones are not selected."""
-    _keys: int = 0
+    _sealed_at: dict[SealKey, datetime | None] = field(default_factory=dict)
+    """The listed backups, the last begun first."""
+    _volumes: dict[Volume, list[SealKey]] = field(default_factory=dict)
+    _read: dict[PointKey, Point | None] = field(default_factory=dict)
+    """None for what turned out to be no backup."""
+    _unconfirmed: dict[PointKey, str] = field(default_factory=dict)
+    """The digests of the manifests that were not compared with their seals yet."""
+    _verified: set[PointKey] = field(default_factory=set)
     _is_cut: bool = False
     """True when a limit was reached: other backups may match too."""
     _late: str = ""
     """The error message when the time limit was reached."""
-    _manifests: int = 0
-    _verified: int = 0
-    _skipped: int = 0
-    _first_problem: str = ""
     _key_problem: InvalidSpec | None = None
-    _near: str = ""
-    """The newest backup that nearly matches, and why it does not."""
 
     def select(self) -> Selection:
         """Search the bank. Raises what the store raises when the store itself fails, and InvalidSpec (BankKeyMissing,
-        BankKeyWrong, ...) when nothing matches and some backups could not be read for lack of a key."""
-        fitting: dict[Volume, Chosen] = {}
-        try:
-            self._look(fitting)
-        except OutOfTime as error:
-            self._is_cut, self._late = True, error.message
-        if len(fitting) > 1:
-            return self._ambiguous(fitting)
-        if not fitting:
+        BankKeyWrong, ...) when a backup that may be the newest match cannot be read for lack of a key."""
+        with self._until_limit():
+            self._list()
+            self._read_volumes()
+        is_open = self._is_cut and None in (self.selector.volume_id, self.selector.site)
+        with self._until_limit():
+            self._read_doubtful()
+        decision = choice.choose(self._points(), self.selector)
+        if decision.rivals:
+            return _ambiguous(decision)
+        chosen = decision.chosen
+        if chosen is None or not self._is_proven(chosen):
             return self._none()
-        (((site, volume_id), chosen),) = fitting.items()
-        if self._is_cut and None in (self.selector.volume_id, self.selector.site):
+        site, backup_id, volume_id = chosen.key
+        if decision.locked:
+            older = f"name backup {backup_id}, or give --as-of {chosen.at.isoformat()} (backupID or asOf in a VolumeRestore)"
+            raise choice.needs_key(decision.locked, older)
+        if is_open:
             return self._too_wide(
-                f"backup {chosen.backup_id} of volume {volume_id} (site {site}) matches, but one of another volume"
+                f"backup {backup_id} of volume {volume_id} (site {site}) matches, but one of another volume"
                 f" may match too: add volumeID: {volume_id} and site: {site} if that is the volume"
             )
-        return chosen
+        warnings = decision.warnings
+        if self._is_cut:
+            limit = f"the search has reached its limit, so a newer backup may match: {self._looked()}"
+            warnings = (Warned(choice.NOT_ALL_SEARCHED, limit), *warnings)
+        usable = " and can be used" if any(each.reason == choice.PASSED_OVER for each in warnings) else ""
+        message = f"{chosen}, is the newest that matches{usable}; {self._looked()}"
+        return Chosen(backup_id, site, chosen.at, message, warnings)
 
-    def _look(self, fitting: dict[Volume, Chosen]) -> None:
-        """Search volume by volume, until the result is certain."""
-        volumes = self._by_volume()
-        listed = {key.session for backups in volumes.values() for key in backups}
-        self._damage = scrub.known_damage(self.store, listed, self.here, skips_unreadable=True)
-        for volume, backups in volumes.items():
-            chosen = self._first_good(backups)
-            if chosen is not None:
-                fitting[volume] = chosen
-            if len(fitting) > 1:
-                return
-            if self._manifests >= MAX_MANIFESTS:
-                self._is_cut = True
-                return
+    @contextmanager
+    def _until_limit(self) -> Iterator[None]:
+        try:
+            yield
+        except _LimitReachedError:
+            self._is_cut = True
+        except OutOfTime as error:
+            self._is_cut, self._late = True, error.message
 
-    def _by_volume(self) -> dict[Volume, list[SealKey]]:
-        """Return the backups of each volume, newest first; the volumes are in the same order."""
+    # Which backups are read
+
+    def _list(self) -> None:
         wanted = catalog.Filter(self.selector.site, self.selector.volume_id, until=self._until())
-        keys = catalog.sealed_keys(self.store, wanted)
+        sites = [wanted.site] if wanted.site else list(state.sites(self.store))
+        rows = (row for site in sites for row in catalog.dated_of_site(self.store, site, wanted))
         limit = self.now + catalog.FUTURE
-        newest = heapq.nlargest(MAX_KEYS + 1, keys, key=lambda key: catalog.rank(key, limit))
-        self._is_cut = len(newest) > MAX_KEYS
-        self._keys = min(len(newest), MAX_KEYS)
-        found: dict[Volume, list[SealKey]] = {}
-        for key in newest[:MAX_KEYS]:
-            found.setdefault((key.site, key.volume_id), []).append(key)
-        return found
+        newest = heapq.nlargest(MAX_KEYS + 1, rows, key=lambda row: catalog.rank(row[0], limit))
+        listed = {key.session for key, _ in newest}
+        self._damage = scrub.known_damage(self.store, listed, self.here, skips_unreadable=True)
+        self._is_cut, self._sealed_at = len(newest) > MAX_KEYS, dict(newest[:MAX_KEYS])
+        for key in self._sealed_at:
+            self._volumes.setdefault((key.site, key.volume_id), []).append(key)
 
     def _until(self) -> datetime | None:
         if self.selector.as_of is None:
@@ -123,111 +134,162 @@ class Search:
         latest = datetime.max.replace(tzinfo=UTC) - 2 * CLOCK_SKEW
         return min(self.selector.as_of.astimezone(UTC), latest) + CLOCK_SKEW
 
-    def _first_good(self, backups: list[SealKey]) -> Chosen | None:
-        """Return the newest backup of one volume that matches and is not damaged."""
-        wanted, is_named = self.selector, self.selector.volume_name is None
-        for key in backups:
-            if self._manifests >= MAX_MANIFESTS:
-                self._is_cut = True
-                return None
-            about = self._read(key)
-            if about is None:
-                continue
-            if not is_named and about.volume_name != wanted.volume_name:
-                if self._is_later(about):
+    def _read_volumes(self) -> None:
+        """The first two steps."""
+        heads = list(filter(None, map(self._newest, self._volumes)))
+        called = [each for each in heads if choice.is_called(each, self.selector)]
+        claims = {each.last_claim for each in called} - {None}
+        heads = [each for each in heads if choice.is_called(each, self.selector) or each.last_claim in claims]
+        # Volumes that have left the wanted claim have long runs of backups that do not match: the third step reads them.
+        claim = choice.claim_wanted(self.selector)
+        for head in (each for each in heads if claim in (None, each.claim)):
+            self._read_to_match(head.volume)
+        if len(heads) > 1:
+            for head in heads:  # the oldest backup tells since when a volume exists, and whether it ever had the claim
+                self._point(self._volumes[head.volume][-1])
+
+    def _in_time(self, volume: Volume) -> Iterator[Point]:
+        for key in self._volumes[volume]:
+            if (point := self._point(key)) and choice.is_in_time(point, self.selector):
+                yield point
+
+    def _newest(self, volume: Volume) -> Point | None:
+        some = zip(range(MAX_UNREADABLE), self._in_time(volume), strict=False)
+        return next((point for _, point in some if not point.unreadable), None)
+
+    def _read_to_match(self, volume: Volume) -> None:
+        """Read up to the first good match, and one more: two backups need not take their snapshots in order."""
+        points = self._in_time(volume)
+        for point in points:
+            sealed = self._confirmed(point) if choice.has_tags(point, self.selector) else None
+            if sealed and not sealed.problem:
+                next(points, None)
+                return
+
+    def _read_doubtful(self) -> None:
+        """The third step. A new match changes what is in doubt."""
+        while not (decision := self._decide()).rivals:
+            for key in self._doubtful(decision.chosen):
+                point = self._point(key)
+                if (
+                    not point
+                    or not choice.is_in_time(point, self.selector)
+                    or not choice.has_tags(point, self.selector)
+                ):
                     continue
-                return None
-            if self._is_later(about):
-                if self._has_names(about):
-                    self._nearly(about, "its snapshot is later than asOf")
-                continue
-            is_named = True
-            if not self._has_names(about):
-                continue
-            problem = self._problem(key)
-            if not problem:
-                return Chosen(about.backup_id, about.site, about.snapshot_at, self._looked(about))
-            self._nearly(about, problem)
-        return None
+                if decision.chosen is None or point.rank > decision.chosen.rank:
+                    break
+            else:
+                self._decide()
+                return
 
-    def _read(self, key: SealKey) -> BackupDescription | None:
-        """Read a manifest. Returns None, and counts the backup, when it cannot be read."""
-        try:
-            read = state.read_manifest(self.store, *key, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
-            if read is None:
-                raise DataCorrupt(f"backup {key.backup_id} of site {key.site} has no manifest")
-            # Checked before its names are used: a forged manifest could claim any volume name.
-            state.refuse_plain(read[0], self.keyring)
-        except CinderbankError as error:
-            self._skip(error)
-            read = None
-        self._manifests += 1
-        return None if read is None else read[0].description
+    def _doubtful(self, chosen: Point | None) -> Iterator[SealKey]:
+        """The unread backups that may match and be newer than `chosen`."""
+        volumes = choice.by_volume(each for each in self._points() if choice.is_in_time(each, self.selector))
+        claim, unlikely = choice.claim_wanted(self.selector), []
+        for key, sealed_at in self._sealed_at.items():
+            if key in self._read:
+                continue
+            own = volumes.get((key.site, key.volume_id))
+            is_newer = chosen is None or key.backup_id > chosen.key.backup_id
+            if own is None or (claim and own[0].last_claim is None and not (chosen and chosen.volume == own[0].volume)):
+                if is_newer:
+                    yield key
+            elif choice.is_called(own[0], self.selector) or (chosen and chosen.volume == own[0].volume):
+                # A snapshot is earlier than its seal, however long its backup has waited.
+                if is_newer or (chosen and sealed_at and sealed_at > chosen.at):
+                    yield key
+            elif claim and chosen is None:
+                unlikely.append(key)  # its volume has gone to another claim
+        yield from unlikely
 
-    def _skip(self, error: CinderbankError) -> str:
-        """Count a backup that cannot be read, and return the message. Raises the error again when the store itself
-        fails."""
+    def _decide(self) -> Decision:
+        """Decide on what was read, until the chosen backup passes its checks."""
+        while (chosen := (decision := choice.choose(self._points(), self.selector)).chosen) and not self._is_proven(
+            chosen
+        ):
+            if chosen.key in self._unconfirmed:
+                self._confirmed(chosen)
+            else:
+                self._verify(chosen)
+            if self._read[chosen.key] != chosen:
+                self._read_to_match(chosen.volume)
+        return decision
+
+    # Reading one backup
+
+    def _points(self) -> list[Point]:
+        return list(filter(None, self._read.values()))
+
+    def _point(self, key: SealKey) -> Point | None:
+        if key not in self._read:
+            if len(self._read) >= MAX_MANIFESTS:
+                raise _LimitReachedError
+            try:
+                read = state.read_manifest(self.store, *key, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
+                if read is None:
+                    raise DataCorrupt(f"backup {key.backup_id} of site {key.site} has no manifest")
+                # Checked before its names are used: a forged manifest could claim any volume name.
+                state.refuse_plain(read[0], self.keyring)
+                self._read[key], self._unconfirmed[key] = self._described(read[0].description), read[1]
+            except CinderbankError as error:
+                self._read[key] = self._unreadable(key, error)
+        return self._read[key]
+
+    def _described(self, about: BackupDescription) -> Point:
+        point = Point.of(about, choice.DAMAGED if self._damage.has_backup(about.site, about.backup_id) else "")
+        is_future = max(point.at, catalog.begun_at(about.backup_id)) >= self.now + catalog.FUTURE
+        return replace(choice.lean(point, self.selector.tags), is_future=is_future)
+
+    def _unreadable(self, key: SealKey, error: CinderbankError) -> Point | None:
+        """None if its seal is void or gone. Raises the error again when the store itself fails."""
         if state.is_of_store(error):
             raise error
-        self._skipped += 1
-        self._first_problem = self._first_problem or error.message
+        if catalog.entry(self.store, key) is None:
+            return None
         if isinstance(error, InvalidSpec):
             self._key_problem = self._key_problem or error
-        return error.message
+        return Point(key, catalog.begun_at(key.backup_id), unreadable=Unreadable(error.reason, error.message))
 
-    def _is_later(self, about: BackupDescription) -> bool:
-        return self.selector.as_of is not None and about.snapshot_at > self.selector.as_of
+    def _confirmed(self, point: Point) -> Point | None:
+        """Compare a manifest with its seal, and return what the backup turns out to be."""
+        key = SealKey(*point.key)
+        if key in self._unconfirmed:
+            try:
+                sealed = state.read_seal(self.store, *key)
+                if sealed is None or not sealed.is_ok:
+                    self._read[key] = None
+                elif sealed.seal.manifest_digest != self._unconfirmed[key]:
+                    manifest = state.sealed_manifest(self.store, sealed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
+                    self._read[key] = self._described(manifest.description)
+            except CinderbankError as error:
+                self._read[key] = self._unreadable(key, error)
+            del self._unconfirmed[key]
+        return self._read[key]
 
-    def _has_names(self, about: BackupDescription) -> bool:
-        wanted = self.selector
-        return wanted.backup_name in (None, about.backup_name) and all(
-            about.tags.get(name) == value for name, value in wanted.tags.items()
-        )
-
-    def _problem(self, key: SealKey) -> str:
-        """Return why this backup cannot be selected; empty when it can."""
-        if self._damage.has_backup(*key.session):
-            return "a check or a restore drill found it damaged"
+    def _verify(self, point: Point) -> None:
+        if len(self._verified) >= MAX_VERIFIED:
+            raise _LimitReachedError
+        key = SealKey(*point.key)
         try:
-            if not state.open_manifest(self.store, key, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES):
-                return "it is not committed, or was deleted in the meantime"
-            return self._unverified(key) if self.selector.require_verified else ""
+            if not (look := self.find_chunks(key)).is_whole:
+                lost = f"{look.looked} of {look.total} chunks were checked, and {look.missing} are lost"
+                self._read[key] = replace(point, fault=look.problem or lost)
         except CinderbankError as error:
-            return self._skip(error)
+            self._read[key] = self._unreadable(key, error)
+        self._verified.add(key)
 
-    def _unverified(self, key: SealKey) -> str:
-        if self._verified >= MAX_VERIFIED:
-            self._is_cut = True
-            return f"{MAX_VERIFIED} others were checked before it, and none of them is complete"
-        self._verified += 1
-        look = self.find_chunks(key)
-        if look.is_whole:
-            return ""
-        return look.problem or f"{look.looked} of {look.total} chunks were checked, and {look.missing} are lost"
+    def _is_proven(self, point: Point) -> bool:
+        is_verified = point.key in self._verified or not self.selector.require_verified
+        return is_verified and point.key not in self._unconfirmed
 
-    def _nearly(self, about: BackupDescription, why: str) -> None:
-        self._near = self._near or f"the closest is {_shown(about)}: {why}"
+    # Messages
 
-    def _looked(self, about: BackupDescription | None = None) -> str:
-        """Describe the search for the user, and the selected backup, if any."""
-        said = "" if about is None else f"{_shown(about)}, is the newest that matches; "
-        said += f"{self._manifests} of {self._keys} backups were read"
-        if self._skipped:
-            said += f", {self._skipped} could not be read (the first: {self._first_problem[:500]})"
+    def _looked(self) -> str:
+        said = f"{len(self._read)} of {len(self._sealed_at)} backups were read"
+        if skipped := [each.unreadable for each in self._points() if each.unreadable]:
+            said += f", {len(skipped)} could not be read (the first: {skipped[0].message[:500]})"
         return said
-
-    def _ambiguous(self, fitting: dict[Volume, Chosen]) -> NoneChosen:
-        both = " and ".join(
-            f"backup {chosen.backup_id} of volume {volume_id} (site {site})"
-            for (site, volume_id), chosen in fitting.items()
-        )
-        sites, volumes = zip(*fitting, strict=True)
-        tell = [name for name, of in (("volumeID", volumes), ("site", sites)) if len(set(of)) > 1]
-        return NoneChosen(
-            "SelectorAmbiguous",
-            f"spec.source.bank.selector matches different volumes: {both}. Select one with {' or '.join(tell)} in"
-            " a new VolumeRestore",
-        )
 
     def _too_wide(self, what: str) -> NoneChosen:
         late = f"The time limit was reached: {self._late}. " if self._late else ""
@@ -240,19 +302,38 @@ class Search:
     def _none(self) -> NoneChosen:
         if self._key_problem is not None:
             raise self._key_problem
-        near = self._near or "none is similar"
-        if self.selector.as_of is not None and not self._near:
-            near += " among those up to asOf, so try a later time"
         if self._is_cut:
-            return self._too_wide(f"none of them matches; {near}")
+            return self._too_wide(f"none of them matches; {self._closest()}")
         return NoneChosen(
             "NoBackupFits",
-            f"no backup matches spec.source.bank.selector: {self._looked()}; {near}. Check the bank's bucket"
+            f"no backup matches spec.source.bank.selector: {self._looked()}; {self._closest()}. Check the bank's bucket"
             " and prefix and the selector, and make a new VolumeRestore",
         )
 
+    def _closest(self) -> str:
+        """The newest backup that nearly matches, and why it does not."""
+        wanted = self.selector
+        for point in sorted(self._points(), key=lambda each: each.rank, reverse=True):
+            if choice.is_called(point, wanted) and choice.has_tags(point, wanted, choice.claim_wanted(wanted)):
+                if not choice.is_in_time(point, wanted):
+                    return f"the closest is {point}: its snapshot is later than asOf"
+                if not choice.has_tags(point, wanted):
+                    return f"the closest is {point}: its volume had left the claim"
+                return f"the closest is {point}" + (point.problem and f": {point.problem}")
+        return "none is similar" + (" among those up to asOf, so try a later time" if wanted.as_of else "")
 
-def _shown(about: BackupDescription) -> str:
-    """Describe a backup in a message; the volume's name comes from a manifest and is shortened."""
-    name = about.volume_name if len(about.volume_name) <= 80 else f"{about.volume_name[:79]}…"
-    return f"backup {about.backup_id} of volume {about.volume_id} ({name!r}), of {about.snapshot_at.isoformat()}"
+
+def _ambiguous(decision: Decision) -> NoneChosen:
+    shown = " and ".join(
+        f"backup {each.key.backup_id} of volume {each.key.volume_id} (site {each.key.site}), of {each.at.isoformat()}"
+        + (", a restored volume" if lineage.RESTORE_UID in each.metadata else "")
+        for each in decision.rivals[:MAX_RIVALS_SHOWN]
+    )
+    sites, volumes = zip(*(each.volume for each in decision.rivals), strict=True)
+    tell = [name for name, of in (("volumeID", volumes), ("site", sites)) if len(set(of)) > 1]
+    why = " They were backed up side by side, so one is a copy." if decision.are_copies else ""
+    return NoneChosen(
+        "SelectorAmbiguous",
+        f"spec.source.bank.selector matches different volumes: {shown}.{why} Select one with {' or '.join(tell)} in"
+        " a new VolumeRestore",
+    )

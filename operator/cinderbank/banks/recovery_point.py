@@ -19,7 +19,9 @@ from typing import Annotated, Any
 from pydantic import Field
 
 from cinderbank.backup.server import Server
+from cinderbank.bank.choice import lineage_in
 from cinderbank.facts import Condition, PointKey
+from cinderbank.lineage import CLAIM_METADATA_TAG, CSI_CLAIM_NAME, ORIGIN, claim_of, origin_of
 from cinderbank.ports import Described, Unreadable
 from cinderbank.runs.model import (
     AGE,
@@ -58,6 +60,8 @@ writers of a bank store."""
 MAX_SERVER_BYTES = 16 << 10
 """A longer description of a server is left out, for the same reason. One with 128 volumes takes 10 KiB."""
 MAX_NAME = 255
+MAX_CLAIM = 63 + 1 + 253
+MAX_MARK = 64
 MAX_DESCRIPTION = 1024
 MAX_MESSAGE = 512
 
@@ -100,6 +104,11 @@ class RecoveryPointStatus(ApiModel):
     """Description of the backup."""
     volume_name: Name | None = None
     """Name of the volume when it was backed up."""
+    claim: Annotated[str, Field(max_length=MAX_CLAIM)] | None = None
+    """NAMESPACE/NAME of the PersistentVolumeClaim that had the volume, if any."""
+    lineage: Annotated[dict[str, Name], Field(max_length=8)] | None = None
+    """The metadata of the volume that tells where it comes from: the restore that made it, the first volume of its line
+    (cinderbank.io/origin), and the claim that it was created for."""
     volume_type: Name | None = None
     """Volume type of the volume at that site."""
     bootable: bool | None = None
@@ -131,19 +140,25 @@ class RecoveryPointStatus(ApiModel):
 def status_of(
     found: Described | Unreadable, degraded: bool, previous: object, generation: int, now: datetime
 ) -> dict[str, Any]:
-    """Returns the status as JSON. Besides `server` it has at most 7 KiB of ASCII text or 24 KiB of any text, whatever
+    """Returns the status as JSON. Besides `server` it has at most 8 KiB of ASCII text or 28 KiB of any text, whatever
     the bank contains."""
     conditions = merge_conditions(_conditions(found, degraded), previous, generation, now)
     if isinstance(found, Unreadable):
         return RecoveryPointStatus(conditions=conditions, last_read_time=now).dump()
     about = found.about
     server = Server.from_text(about.server)
+    claim = claim_of(about.tags, about.volume_metadata)
+    marks = lineage_in(about.volume_metadata) | {ORIGIN: origin_of(about.volume_id, about.volume_metadata)}
     return RecoveryPointStatus(
         conditions=conditions,
         last_read_time=now,
         backup_name=shown_text(about.backup_name, MAX_NAME),
         description=shown_text(about.description, MAX_DESCRIPTION),
         volume_name=shown_text(about.volume_name, MAX_NAME),
+        claim=shown_text("/".join(claim), MAX_CLAIM) if claim else None,
+        lineage={
+            name: shown_text(value, MAX_NAME if name == CSI_CLAIM_NAME else MAX_MARK) for name, value in marks.items()
+        },
         volume_type=shown_text(about.volume_type, MAX_NAME),
         bootable=about.bootable,
         tags=shown_tags(about.tags),
@@ -195,9 +210,10 @@ def _shown(character: str) -> str:
 
 
 def shown_tags(tags: Mapping[str, str]) -> dict[str, str]:
-    """Returns the first tags by name, as many as fit into MAX_TAGS_CHARACTERS."""
+    """Returns our own tags and then the others by name, as many as fit into MAX_TAGS_CHARACTERS."""
     shown, left = {}, MAX_TAGS_CHARACTERS
-    for each in sorted(tags)[:MAX_TAGS]:
+    names = (name for name in tags if not name.startswith(CLAIM_METADATA_TAG))
+    for each in sorted(names, key=lambda name: (not name.startswith(f"{GROUP}/"), name))[:MAX_TAGS]:
         name, value = shown_text(each, MAX_TAG_NAME), shown_text(tags[each], MAX_NAME)
         left -= len(name) + len(value)
         if left < 0:
@@ -227,6 +243,7 @@ RECOVERY_POINT = Resource(
             "Ready", '.status.conditions[?(@.type=="Ready")].status', "True if the backup is readable and not damaged"
         ),
         AGE,
+        Column("Claim", ".status.claim", "The PersistentVolumeClaim that had the volume"),
         Column("Volume-ID", ".spec.volumeID", "Id of the volume in Cinder", wide=True),
         Column("Backup-ID", ".spec.backupID", "Id of the backup, valid at any site", wide=True),
         Column("Name", ".status.backupName", "Name of the backup", wide=True),

@@ -15,26 +15,30 @@ import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
+from datetime import datetime
 from pathlib import Path
 
 from cinderbank.bank import catalog
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.choice import Point
 from cinderbank.bank.health import validate
 from cinderbank.cli.bank import FILE_VARIABLE, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.bank_file import BankFile, open_bank
 from cinderbank.cli.cluster import say
 from cinderbank.cli.progress import Progress, report
-from cinderbank.cli.runs import agreed, backup_specs, restore_spec, restore_specs, selected
+from cinderbank.cli.runs import agreed, backup_specs, restore_spec, restore_specs, selected, with_superseded
 from cinderbank.cli.servers import ServerRestore
 from cinderbank.errors import InvalidSpec, SourceGone, StoreFull, Unsupported
+from cinderbank.facts import PointKey
 from cinderbank.jobs.job import JobAccess
 from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.local.records import FileRecords, RunFolder
 from cinderbank.local.runs import Site, work
+from cinderbank.people import points
 from cinderbank.people.clouds import connected, read_cloud
 from cinderbank.people.cluster import new, title
 from cinderbank.people.plan import Planned
-from cinderbank.people.servers import members_in_bank
+from cinderbank.people.servers import MOST_MANIFESTS, members_of
 from cinderbank.process import private_folder
 
 # A spec must name a BackupBank and a Secret. Nothing looks these up.
@@ -80,15 +84,23 @@ def _restore(arguments: argparse.Namespace) -> int:
             _clean_up_earlier(site, folder)
         servers = None
         if arguments.server:
+            listed = points.in_bank(site.bank, MOST_MANIFESTS)
             servers = ServerRestore(
-                arguments, members_in_bank(site.bank), lambda: read_cloud(arguments.clouds, arguments.cloud)
+                arguments,
+                members_of(listed),
+                lambda: read_cloud(arguments.clouds, arguments.cloud),
+                [each.point for each in listed],
             )
             specs = {label: restore_spec(arguments, each, CREDENTIALS) for label, each in servers.sources(BANK).items()}
         specs = specs or _all_volumes(site.bank, arguments)
         # A run that has begun keeps its backup, even if the bank has a newer one by now.
         begun = {label: run for label, spec in specs.items() if not arguments.dry_run and (run := folder.find(spec))}
         asked = {label: spec for label, spec in specs.items() if label not in begun}
-        plans, code = agreed(asked, lambda each: _plan(site, each), arguments) if asked else ([], OK)
+        plans, code = (
+            agreed(asked, lambda each: _noted(_plan(site, each), site.bank, servers, arguments), arguments)
+            if asked
+            else ([], OK)
+        )
         wanted = [(specs[label], run.raw) for label, run in begun.items()]
         wanted += [(specs[each.label], each.body) for each in plans]
         if not wanted:
@@ -155,6 +167,24 @@ def _all_volumes(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, R
         each: restore_spec(arguments, selected(arguments, BANK, {"site": site, "volumeID": each}), CREDENTIALS)
         for each in sorted(volumes[site])
     }
+
+
+def _noted(
+    plans: list[Planned], bank: StoredBank, servers: ServerRestore | None, arguments: argparse.Namespace
+) -> list[Planned]:
+    """Adds the warnings that concern more than one volume."""
+    if servers:
+        return list(map(servers.noted, plans))
+    return with_superseded(plans, _first_and_last(bank, arguments.as_of), arguments) if arguments.all else plans
+
+
+def _first_and_last(bank: StoredBank, until: datetime | None) -> list[Point]:
+    """The oldest backup of each volume and its two newest, of which one may be unreadable or too late."""
+    keys: dict[tuple[str, str], list[PointKey]] = {}
+    for key in catalog.sealed_keys(bank.store, catalog.Filter(until=until)):
+        own = keys.setdefault((key.site, key.volume_id), [])
+        own[1:] = [*own[1:][-1:], key]
+    return [each.point for each in points.read(bank, [key for own in keys.values() for key in own])]
 
 
 def _plan(site: Site, specs: Mapping[str, Raw]) -> list[Planned]:

@@ -5,13 +5,15 @@ from __future__ import annotations
 import argparse
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import redirect_stdout
+from contextlib import redirect_stdout, suppress
 from dataclasses import asdict
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
+from cinderbank.bank.choice import Point, superseded
 from cinderbank.bank.layout import is_backup_id, is_uuid
 from cinderbank.cli.answers import print_json, print_table
 from cinderbank.cli.bank import INTERRUPTED, OK, OUTPUT, SITE_NAME, TRY_AGAIN, Option, number, options
@@ -30,11 +32,12 @@ from cinderbank.cli.cluster import (
 )
 from cinderbank.cli.look import catalogue_state, named_objects, next_step
 from cinderbank.cli.progress import Progress, report
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec
 from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.people import points
 from cinderbank.people.advice import has_failed, is_ready, is_stalled
 from cinderbank.people.cluster import Cluster, at, kind_and_name, new, title
-from cinderbank.people.plan import Planned, plan, quota_warning, volumes_in
+from cinderbank.people.plan import Planned, plan, quota_warning, volumes_in, with_lost
 from cinderbank.people.specs import TIME_EXAMPLES, merged, past_time, with_fields
 from cinderbank.runs import claim
 from cinderbank.runs.model import parse_duration
@@ -214,8 +217,27 @@ def restore(arguments: argparse.Namespace) -> int:
             specs[volume_id] = restore_spec(arguments, source, credentials)
     if not specs:
         raise InvalidSpec("name what to restore; `cinderbank get points` lists the backups")
-    plans, code = agreed(specs, partial(plan, cluster), arguments)
+    plans, code = agreed(specs, partial(_plan_volumes, cluster, bank, arguments), arguments)
     return (start(cluster, [each.body for each in plans], arguments) if plans else OK) or code
+
+
+def _plan_volumes(cluster: Cluster, bank: Raw, arguments: argparse.Namespace, specs: dict[str, Raw]) -> list[Planned]:
+    """The operator's plans, with the warnings that only the objects of the cluster give."""
+    name, plans = bank["metadata"]["name"], plan(cluster, specs)
+    if any(at(spec, "source.bank.selector") for spec in specs.values()):
+        with suppress(Forbidden):  # a restore does not need the right to list backups
+            lost = [each.point for each in points.made_in(cluster, name) if each.point.fault]
+            plans = [with_lost(each, lost) for each in plans]
+    if arguments.all:
+        plans = with_superseded(plans, [each.point for each in points.in_cluster(cluster, name)], arguments)
+        plans = [each.noting(points.catalogue_gaps(bank)) for each in plans]
+    return plans
+
+
+def with_superseded(plans: Iterable[Planned], among: Iterable[Point], arguments: argparse.Namespace) -> list[Planned]:
+    """Adds a warning to the plan of each volume that a restored one had replaced by --as-of."""
+    found = superseded(each for each in among if not arguments.as_of or each.at <= arguments.as_of)
+    return [each.noting([found[each.volume]]) if each.volume in found else each for each in plans]
 
 
 def _check_server_options(arguments: argparse.Namespace) -> None:
@@ -235,14 +257,27 @@ def _check_server_options(arguments: argparse.Namespace) -> None:
 
 def _restore_servers(cluster: Cluster, bank: Raw, credentials: Raw, arguments: argparse.Namespace) -> int:
     from cinderbank.cli.servers import ServerRestore  # its SDK takes a second to load
-    from cinderbank.people.servers import members_in_cluster
+    from cinderbank.people.servers import Member, members_of
 
-    name, catalog = bank["metadata"]["name"], at(bank, "status.catalog") or {}
-    if not catalog.get("lastSyncTime") or any(map(catalog.get, ("pending", "leftOut", "unreadable", "reason"))):
-        say(f"Warning: the catalogue lacks some backups; {command(arguments, 'describe', title(bank))} shows why.")
-    servers = ServerRestore(arguments, members_in_cluster(cluster, name), partial(cluster.cloud, credentials))
+    def plan_newest(member: Member) -> Planned:
+        source = selected(arguments, name, {"site": member.site, "volumeID": member.volume_id})
+        return plan(cluster, {member.volume_id: restore_spec(arguments, source, credentials)})[0]
+
+    def planner(specs: dict[str, Raw]) -> list[Planned]:
+        return [servers.noted(each.noting(gaps)) for each in plan(cluster, specs)]
+
+    name, gaps = bank["metadata"]["name"], points.catalogue_gaps(bank)
+    listed = points.in_cluster(cluster, name)
+    try:
+        servers = ServerRestore(
+            arguments, members_of(listed), partial(cluster.cloud, credentials), [each.point for each in listed]
+        )
+    except CinderbankError:
+        print_labeled((("Warning:", each.message) for each in gaps), sys.stderr)
+        raise
+    servers.compare_with_bank(plan_newest)
     specs = {label: restore_spec(arguments, source, credentials) for label, source in servers.sources(name).items()}
-    plans, code = agreed(specs, partial(plan, cluster), arguments)
+    plans, code = agreed(specs, planner, arguments)
     return start(cluster, [each.body for each in plans], arguments, servers.finish) if plans else code
 
 
@@ -314,7 +349,9 @@ def show_plan(plans: Sequence[Planned], arguments: argparse.Namespace) -> None:
     """Prints to stdout if the plan is the result of the command, else to stderr."""
     rows = [each.row for each in plans if each.problem is None]
     problems = {each.label: each.problem for each in plans if each.problem}
-    warnings = [f"{each.label}: {text}" for each in plans for text in each.warnings]
+    # What the command has noted of a set or a catalogue is the same for many volumes.
+    shared = [each.message for each, count in Counter(it for each in plans for it in each.noted).items() if count > 1]
+    warnings = [*shared, *(f"{each.label}: {text}" for each in plans for text in each.warnings if text not in shared)]
     warnings += filter(None, [quota_warning(plans)])
     if arguments.dry_run and arguments.output == "json":
         refused = [{"name": label, **asdict(problem)} for label, problem in problems.items()]

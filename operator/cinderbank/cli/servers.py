@@ -8,20 +8,23 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from cinderbank.backup.sets import MOST_MEMBERS
+from cinderbank.bank.choice import LOCKED, PASSED_OVER, Point
 from cinderbank.cli.bank import OK
 from cinderbank.cli.cluster import FAILED, print_labeled, say
 from cinderbank.errors import CinderbankError, InvalidSpec, OutcomeUnknown, SourceGone, Unavailable
-from cinderbank.facts import BackupSelector, ServerFacts
+from cinderbank.facts import BackupSelector, ServerFacts, Warned
 from cinderbank.jobs.job import JobCloud
-from cinderbank.kube.inventory import Raw
+from cinderbank.kube.inventory import Raw, time_of
 from cinderbank.openstack.new_server import NewServer, ServerCreator
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.people.advice import is_ready
 from cinderbank.people.clouds import connected
 from cinderbank.people.cluster import POLL_SECONDS, at, title
+from cinderbank.people.plan import Planned
 from cinderbank.people.servers import Member, ServerSet, choose
 from cinderbank.policy.selection import run_label
 
@@ -65,16 +68,23 @@ def _named(servers: Sequence[ServerFacts], name: str) -> ServerFacts:
 class ServerRestore:
     """The servers of one `restore` command. Only --create-server calls `cloud`."""
 
-    def __init__(self, arguments: argparse.Namespace, members: Sequence[Member], cloud: Callable[[], JobCloud]) -> None:
+    def __init__(
+        self,
+        arguments: argparse.Namespace,
+        members: Sequence[Member],
+        cloud: Callable[[], JobCloud],
+        among: Sequence[Point] = (),
+    ) -> None:
         """Chooses and shows the sets. Raises SourceGone, InvalidSpec, also if a server could not be created."""
         self._arguments, self._cloud = arguments, cloud
+        self._known = {each.key.backup_id for each in among if not each.unreadable}
         wanted = BackupSelector(site=arguments.site, tags=dict(arguments.tag), as_of=arguments.as_of)
         self._sets: list[ServerSet] = []
         for name in arguments.server:
-            found, warnings = choose(members, name, wanted, incomplete=arguments.allow_incomplete)
-            if found not in self._sets:
+            found, _ = choose(members, name, wanted, incomplete=arguments.allow_incomplete, among=among)
+            if all((each.server, each.members) != (found.server, found.members) for each in self._sets):
                 self._sets.append(found)
-                _show(found, warnings)
+                _show(found, list(found.warnings()))
         if arguments.create_server:
             with connected(cloud()) as connection:
                 for found in self._sets:
@@ -87,6 +97,29 @@ class ServerRestore:
             for found in self._sets
             for each in found.members
         }
+
+    def compare_with_bank(self, plan_newest: Callable[[Member], Planned]) -> None:
+        """A catalogue is some minutes behind its bank. So this asks for the newest backup of one volume of each set, and
+        notes one that is not known. Raises InvalidSpec if it needs a key."""
+        for number, found in enumerate(self._sets):
+            newest = plan_newest(found.members[0])
+            if newest.problem and newest.problem.reason in LOCKED:
+                raise InvalidSpec(newest.problem.message, reason=newest.problem.reason)
+            resolved = at(newest.dry_run, "status.resolved") or {}
+            taken, more = time_of(resolved.get("snapshotTime")), [Warned(**it) for it in resolved.get("warnings", ())]
+            if taken and taken > found.snapshot_at and resolved["backupID"] not in self._known:
+                message = (
+                    f"the newer backup {resolved['backupID']} of volume {found.members[0].volume_id}, of"
+                    f" {taken.isoformat()}, is passed over: the catalogue does not have it. Wait for its next sync, or"
+                    " use a bank file"
+                )
+                more.append(Warned(PASSED_OVER, message))
+            self._sets[number] = replace(found, of_choice=(*more, *found.of_choice))
+
+    def noted(self, planned: Planned) -> Planned:
+        """Adds what was passed over when the set of this restore was chosen."""
+        own = (found for found in self._sets if any(each.backup_id == planned.label for each in found.members))
+        return planned.noting(each for found in own for each in found.of_choice)
 
     def finish(self, restores: Sequence[Raw]) -> int:
         """Creates each server whose volumes are restored, or prints the command for it. Returns the exit code."""

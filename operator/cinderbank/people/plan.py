@@ -7,15 +7,18 @@ and the plan follows the same rules as the restore.
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 
+from cinderbank.bank.choice import Point, bounded, has_tags, is_in_time, passed_over
 from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.facts import BackupSelector, Warned
 from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
 from cinderbank.people.advice import Problem, explained, is_ready, problems
 from cinderbank.people.cluster import Cluster, at, new, title
+from cinderbank.restore.api import Selector
 
 PATIENCE_SECONDS = 150.0
 """Dry runs are given up if none of them changes for this long. The search and the check of chunks take a minute each at
@@ -28,6 +31,16 @@ class Planned:
 
     label: str
     dry_run: Raw
+    noted: tuple[Warned, ...] = ()
+    """Warnings about the choice of the backup that the command has, and the dry run cannot know."""
+
+    def noting(self, warnings: Iterable[Warned]) -> Planned:
+        return replace(self, noted=bounded((*self.noted, *warnings)))
+
+    @property
+    def volume(self) -> tuple[str, str]:
+        """Site and id of the backed-up volume. Only without a problem."""
+        return at(self.dry_run, "status.resolved.site"), at(self.dry_run, "status.source.volumeID")
 
     @property
     def problem(self) -> Problem | None:
@@ -38,7 +51,8 @@ class Planned:
 
     @property
     def warnings(self) -> list[str]:
-        return [each["message"] for each in at(self.dry_run, "status.plan.warnings") or ()]
+        planned = (each["message"] for each in at(self.dry_run, "status.plan.warnings") or ())
+        return [*(each.message for each in self.noted), *planned]
 
     @property
     def row(self) -> dict[str, Any]:
@@ -60,9 +74,12 @@ class Planned:
 
     @property
     def body(self) -> Raw:
-        """The VolumeRestore to create. It names the backup of the plan, even if a newer one exists by then."""
+        """The VolumeRestore to create. It names the backup of the plan, even if a newer one exists by then, and
+        keeps the warnings about that choice."""
         resolved = self.dry_run["status"]["resolved"]
         bank = {"bankRef": {"name": resolved["bank"]}, "backupID": resolved["backupID"], "site": resolved["site"]}
+        if warnings := bounded((*self.noted, *(Warned(**each) for each in resolved.get("warnings", ())))):
+            bank["warnings"] = list(map(asdict, warnings))
         spec = {name: value for name, value in self.dry_run["spec"].items() if name != "dryRun"}
         return new(VOLUME_RESTORE, self.row["claim"] or self.row["target"] or "", {**spec, "source": {"bank": bank}})
 
@@ -91,6 +108,27 @@ def _are_answered(runs: Sequence[Raw]) -> bool:
     if any(seen) and not all(seen):  # the operator runs, and has many to do
         return False
     return all(is_ready(raw) or any(not each.passes for each in problems(raw)) for raw in runs)
+
+
+def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:
+    """Adds a warning for each of these backups that the selector would have preferred. Only their VolumeBackups tell of
+    them: the bank has no trace."""
+    selector, taken = (
+        at(planned.dry_run, "spec.source.bank.selector"),
+        time_of(at(planned.dry_run, "status.resolved.snapshotTime")),
+    )
+    if not selector or taken is None:
+        return planned
+    wanted = Selector.read(selector, "selector").to(BackupSelector)
+    return planned.noting(
+        passed_over(
+            (each, each.fault)
+            for each in lost
+            if each.at > taken and is_in_time(each, wanted) and has_tags(each, wanted)
+            if wanted.site in (None, each.key.site) and wanted.volume_id in (None, each.key.volume_id)
+            if each.volume == planned.volume or wanted.volume_name in (None, each.name)
+        )
+    )
 
 
 def quota_warning(plans: Sequence[Planned]) -> str | None:

@@ -58,7 +58,8 @@ def _without_rivals(change: Mapping[str, Any], parent: str = "") -> dict[str, An
     """Returns a change that also removes the fields that cannot be set together with the new one."""
     rivals = _RIVALS.get(parent, ())
     inner = {key: _without_rivals(value, key) if isinstance(value, dict) else value for key, value in change.items()}
-    return dict.fromkeys(rivals if change.keys() & rivals else ()) | inner
+    outdated = ("warnings",) if parent == "bank" else ()  # they are about the backup that was named before
+    return dict.fromkeys((*rivals, *outdated) if change.keys() & rivals else ()) | inner
 
 
 @cache

@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import BeforeValidator, Field, PlainSerializer, WithJsonSchema
 
+from cinderbank import facts
 from cinderbank.backup.api import CancelSwitch, RetryLimit, Timeouts
 from cinderbank.facts import MAX_LOST_RANGES, BackupId, BackupSelector, Named
 from cinderbank.restore.placement import Wanted
@@ -44,6 +45,18 @@ CinderText = Annotated[str, Field(max_length=255)]
 Name = Annotated[str, Field(min_length=1, max_length=255)]
 
 
+class Warned(ApiModel):
+    """A warning. It does not stop the restore."""
+
+    reason: Word
+    """One stable CamelCase word, for example VolumeTypeSubstituted."""
+    message: Text
+    """What the warning is about, and what to do."""
+
+
+Warnings = Annotated[tuple[Warned, ...], Field(max_length=16)]
+
+
 class Selector(ApiModel):
     """Criteria for the backup. All that are set must match. The newest matching backup is restored."""
 
@@ -59,14 +72,15 @@ class Selector(ApiModel):
     volume_id: VolumeUUID | None = None
     """Id of the volume at the site that wrote the backup."""
     volume_name: Name | None = None
-    """Name that the volume had in its newest backup not later than asOf. If several volumes match, the restore
-    fails."""
+    """Name that the volume had in its newest backup not later than asOf. The name is followed to a restored volume
+    that has replaced it. If other volumes match, too, the restore fails."""
     backup_name: Name | None = None
     """spec.backupName of the VolumeBackup."""
     site: SiteName | None = None
     """Site that wrote the backup. Defaults to any site."""
     tags: Annotated[Tags, Field(max_length=32)] = Field(default_factory=dict)
-    """Tags that the backup must have. It may have others."""
+    """Tags that the backup must have. It may have others. The tags cinderbank.io/pvc-namespace and
+    cinderbank.io/pvc-name together find every backup of that claim, also across restores."""
     as_of: Time | None = None
     """The snapshot must not be later than this, for example 2026-11-22T12:00:00Z. Defaults to the present time."""
     require_verified: bool = False
@@ -93,6 +107,9 @@ class BankSource(ApiModel):
     """Site that wrote the backup. Needed only if several sites have a backup with this id."""
     selector: Selector | None = None
     """Criteria for the backup, instead of its id. They are evaluated once; status.resolved shows the result."""
+    warnings: Warnings | None = None
+    """With backupID: the warnings of the plan that chose this backup. `cinderbank restore` sets them, and
+    status.resolved repeats them. They change nothing else."""
 
     def to_domain(self) -> Named:
         return Named(BackupId(self.backup_id or ""), self.bank_ref.name, self.site)
@@ -130,18 +147,8 @@ class Resolved(ApiModel):
     """NewestThatFits if a selector was used, otherwise Named."""
     message: Text = ""
     """What was searched."""
-
-
-class Warned(ApiModel):
-    """A warning. It does not stop the restore."""
-
-    reason: Word
-    """One stable CamelCase word, for example VolumeTypeSubstituted."""
-    message: Text
-    """What the warning is about, and what to do."""
-
-
-Warnings = Annotated[tuple[Warned, ...], Field(max_length=16)]
+    warnings: Warnings = ()
+    """Newer backups that were passed over, each with its reason, and other volumes that may have been meant."""
 
 
 class Placement(ApiModel):
@@ -386,6 +393,7 @@ class VolumeRestoreSpec(ApiModel):
             transport=record.Transport(self.transport),
             bank_name=bank_name,
             selector=selector,
+            warnings=tuple(each.to(facts.Warned) for each in (bank and bank.warnings) or ()),
             dry_run=self.dry_run,
             drill=self.drill,
             salvage=self.salvage,

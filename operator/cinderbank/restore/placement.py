@@ -18,6 +18,7 @@ from enum import StrEnum
 
 from cinderbank.errors import InvalidSpec, OverQuota
 from cinderbank.facts import ChunksFound, QuotaLeft, VolumeFacts, VolumeTypeFacts
+from cinderbank.facts import Warned as Warned
 
 NAMES_SHOWN = 30
 
@@ -29,15 +30,6 @@ class Why(StrEnum):
     MAPPED = "Mapped"
     SAME_NAME = "SameName"
     DEFAULT = "Default"
-
-
-@dataclass(frozen=True, slots=True)
-class Warned:
-    """A warning for the user. It does not stop the restore."""
-
-    reason: str
-    """One stable CamelCase word."""
-    message: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,9 +152,18 @@ class Plan:
     warnings: tuple[Warned, ...]
 
 
-def make_plan(*, size_gib: int, bytes_to_move: int, placement: Placement, survey: Survey, salvage: bool) -> Plan:
+def make_plan(
+    *,
+    size_gib: int,
+    bytes_to_move: int,
+    placement: Placement,
+    survey: Survey,
+    salvage: bool,
+    of_choice: Sequence[Warned] = (),
+) -> Plan:
+    """`of_choice` are the warnings about the choice of the backup."""
     quota, chunks = survey.quota_left, survey.chunks
-    warnings = [*placement.warnings]
+    warnings = [*of_choice, *placement.warnings]
     if error := over_quota(quota, size_gib):
         warnings.append(Warned(error.reason, error.message))
     warnings += damage_of(chunks, salvage=salvage)
@@ -195,7 +196,7 @@ def over_quota(quota: QuotaLeft | None, size_gib: int) -> OverQuota | None:
 def damage_of(look: ChunksFound, *, salvage: bool) -> list[Warned]:
     warnings = []
     if look.problem:
-        warnings.append(Warned("BackupDamaged", look.problem))
+        warnings.append(Warned(look.problem_reason, look.problem))
     if look.missing:
         then = "they would be replaced by zeros" if salvage else "set spec.salvage to restore the rest"
         message = f"{look.missing} of {look.looked} checked chunks are missing: {then}"

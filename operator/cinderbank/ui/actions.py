@@ -82,15 +82,19 @@ class Actions:
         self._planned: dict[str, tuple[Cluster, Raw]] = {}
 
     def view(self, request: object) -> Raw:
-        view, now = View.read(request, "request"), time.time()
+        view = View.read(request, "request")
         state = self._mirror.state()  # before the items: a list that ends in between must not make them look complete
+        lists = self._lists()
+        pages = {name: lists.page(name, view.search, view.start, view.size) for name in view.lists}
+        return {**state, "counts": lists.counts, "notes": lists.notes, "lists": pages}
+
+    def _lists(self) -> Lists:
         with self._lock:
+            now = time.time()
             version = self._mirror.changes, now // FRESH_SECONDS
             if self._computed is None or self._computed[0] != version:
                 self._computed = version, lists_of(self._mirror.items(), now)
-            lists = self._computed[1]
-        pages = {name: lists.page(name, view.search, view.start, view.size) for name in view.lists}
-        return {**state, "counts": lists.counts, "notes": lists.notes, "lists": pages}
+            return self._computed[1]
 
     def prepare(self, request: object) -> Raw:
         """Says whether the user may restore this backup, and suggests the credentials of the cloud."""
@@ -113,6 +117,10 @@ class Actions:
         [planned] = plan(cluster, {form.name: form.to_spec()})
         if planned.problem:
             return {"problem": asdict(planned.problem)}
+        backup = form.backup
+        planned = planned.noting(
+            self._lists().warnings.get((backup.namespace, backup.bank, backup.site, backup.backup_id), ())
+        )
         name = planned.body["metadata"]["generateName"] + secrets.token_hex(4)
         self._planned[name] = cluster, {**planned.body, "metadata": {"name": name}}
         return {"restore": name, "plan": planned.row, "warnings": planned.warnings}

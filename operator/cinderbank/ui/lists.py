@@ -6,11 +6,13 @@ import math
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any
 
+from cinderbank.bank.choice import Point, bounded, passed_over, superseded
 from cinderbank.errors import InvalidSpec
+from cinderbank.facts import Warned
 from cinderbank.kube.inventory import (
     BACKUP_BANK,
     BANK_CHECK,
@@ -51,6 +53,8 @@ class Lists:
     counts: Mapping[str, int]
     notes: list[str]
     """Which volumes and backups the lists may lack."""
+    warnings: Mapping[tuple[str, ...], tuple[Warned, ...]] = field(default_factory=dict)
+    """What is newer than the newest usable backup of a volume, by namespace, bank, site and id of that backup."""
 
     def page(self, name: str, search: str, start: int, size: int) -> Row:
         """Returns a part of the rows that contain every word of `search`. A `start` beyond the end gives the last part."""
@@ -68,8 +72,12 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
     for item in items:
         if not (item.raw and at(item.raw, "spec.dryRun")):
             of[item.kind].append(item)
-    backups = _backups(of)
+    backups, points = _backups(of)
+    warnings = dict(_warnings(points))
     volumes = [_volume_row(key, volume, now) for key, volume in _volumes(of, backups).items()]
+    for row in volumes:
+        newest = tuple(at(row, f"newest.{each}") for each in ("namespace", "bank", "site", "backupID"))
+        row["warnings"] = [each.message for each in warnings.get(newest, ())]
     volumes.sort(key=lambda row: (list(STATES).index(row["state"]), at(row, "newest.time") or 0, row["volume"]))
     runs = sorted((_run_row(item) for kind in RUN_KINDS for item in of[kind]), key=_run_order)
     rows = {
@@ -89,46 +97,63 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         "running": len(rows["running"]),
         "problems": len(_grouped(rows["problems"], 0)),
     }
-    return Lists(rows, counts, list(_notes(of)))
+    return Lists(rows, counts, list(_notes(of)), warnings)
 
 
 # Backups
 
 
-def _backups(of: Mapping[str, list[Item]]) -> list[Row]:
-    """One row for each backup in each bank, the newest first. A VolumeBackup says how it was made; only its
-    RecoveryPoint says whether it is still intact."""
+def _backups(of: Mapping[str, list[Item]]) -> tuple[list[Row], dict[Name, list[Point]]]:
+    """One row for each backup in each bank, the newest first, and the backups by bank. A VolumeBackup says how it was
+    made; only its RecoveryPoint says whether it is still intact."""
 
     def by_place(items: Iterable[Item]) -> dict[tuple[str, ...], Item]:
         return {(item.namespace, item.bank, item.site, item.volume_id, item.backup_id): item for item in items}
 
-    made = by_place(item for item in of[VOLUME_BACKUP] if item.ready and item.phase != "Deleting")
+    made = by_place(item for item in of[VOLUME_BACKUP] if (item.ready or item.point) and item.phase != "Deleting")
     points = by_place(item for item in of[RECOVERY_POINT] if item.reason != "Pending")
     own_sites = {(bank.namespace, bank.site) for bank in of[BACKUP_BANK]}
     catalogued_until = dict(_complete_catalogues(of[BACKUP_BANK], points.values()))
-    rows = []
+    rows, by_bank = [], defaultdict(list)
     for key, item in (points | made).items():
-        if point := points.get(key):
+        point = points.get(key)
+        if item.point and item.point.fault:
+            fault = item.reason
+        elif point:
             fault = "" if point.ready else point.reason
         else:
             fault = "BackupLost" if 0 < item.ended_at < catalogued_until.get((item.namespace, item.bank), 0) else ""
+        if shown := (point or item).point:
+            by_bank[item.namespace, item.bank].append(replace(shown, fault=shown.fault or fault))
         rows.append(
             {
                 "namespace": item.namespace,
                 "name": item.name if key in made else "",
                 "volume": item.volume_name,
+                "claim": item.claim,
                 "volumeID": item.volume_id,
                 "backupID": item.backup_id,
                 "bank": item.bank,
                 "site": item.site,
                 "own": key in made or (item.namespace, item.site) in own_sites,
                 "policy": item.policy,
-                "time": item.snapshot_at,
+                "time": item.snapshot_at or (shown.at.timestamp() if shown else 0),
                 "sizeGiB": item.size_gib,
                 "fault": fault,
             }
         )
-    return sorted(rows, key=lambda row: (row["time"], row["name"]), reverse=True)
+    return sorted(rows, key=lambda row: (row["time"], row["name"]), reverse=True), by_bank
+
+
+def _warnings(by_bank: Mapping[Name, list[Point]]) -> Iterator[tuple[tuple[str, ...], tuple[Warned, ...]]]:
+    for bank, points in by_bank.items():
+        replaced, volumes = superseded(points), defaultdict(list)
+        for point in points:
+            volumes[point.volume].append(point)
+        for volume, own in volumes.items():
+            if good := max((each for each in own if not each.problem), key=lambda each: each.rank, default=None):
+                passed = passed_over((each, each.problem) for each in own if each.is_newer_than(good))
+                yield (*bank, good.key.site, good.key.backup_id), bounded(filter(None, (replaced.get(volume), *passed)))
 
 
 def _complete_catalogues(banks: Sequence[Item], points: Iterable[Item]) -> Iterator[tuple[Name, float]]:
@@ -214,6 +239,7 @@ def _volume_row(key: Name, volume: Volume, now: float) -> Row:
         "namespace": key[0],
         "volumeID": key[1],
         "volume": volume.name,
+        "claim": good[0]["claim"] if good else next((row["claim"] for row in backups), ""),
         "state": state,
         "severity": STATES[state],
         "policy": ", ".join(policy.name for policy in volume.policies),
@@ -272,6 +298,7 @@ def _run_row(item: Item) -> Row:
         "namespace": item.namespace,
         "name": item.name,
         "volume": item.volume_name or item.volume_id,
+        "claim": item.claim,
         "phase": item.phase,
         "running": item.phase not in TERMINAL_PHASES,
         "time": item.ended_at or item.created_at,

@@ -11,11 +11,13 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
+from cinderbank.bank.choice import Point, lean
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, Raw, child_of, time_of
 from cinderbank.kube.kinds import PLURALS, collection_path
 from cinderbank.people.advice import is_ready, problems
 from cinderbank.people.cluster import NOT_INSTALLED, Cluster, at, condition
+from cinderbank.people.points import claim_in, point_of
 from cinderbank.policy.selection import POLICY_LABEL
 
 WATCH_SECONDS = 10
@@ -46,6 +48,9 @@ class Item:
     policy: str
     raw: Raw | None
     """The whole object. None for a good backup or RecoveryPoint: there are thousands of these."""
+    claim: str = ""
+    point: Point | None = None
+    """The backup that it shows."""
 
 
 def unix_time(value: object) -> float:
@@ -61,6 +66,7 @@ def item_of(raw: Raw) -> Item:
     metadata.pop("managedFields", None)
     child = child_of(raw) if kind == VOLUME_BACKUP else None
     is_good = kind in (VOLUME_BACKUP, RECOVERY_POINT) and is_ready(raw) and not problems(raw)
+    point = point_of(raw) if kind in (VOLUME_BACKUP, RECOVERY_POINT) else None
     return Item(
         kind=kind,
         namespace=metadata["namespace"],
@@ -85,6 +91,8 @@ def item_of(raw: Raw) -> Item:
         backup_id=first("status.backupID", "spec.backupID"),
         policy=metadata["labels"][POLICY_LABEL] if child else "",
         raw=None if is_good else raw,
+        claim=claim_in(raw),
+        point=point and lean(point),
     )
 
 

@@ -10,12 +10,16 @@ from typing import Any
 
 import pytest
 
+from cinderbank import lineage
 from cinderbank.backup.server import AttachedVolume, Flavor, Port, Server
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
+from cinderbank.bank.choice import Point
 from cinderbank.cli.servers import ServerRestore
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.facts import BackupSelector
+from cinderbank.facts import BackupSelector, PointKey
+from cinderbank.people.plan import Planned
 from cinderbank.people.servers import Member, choose
+from cinderbank.ports import Unreadable
 from tests.fakes.clock import START
 
 ROOT, DATA = AttachedVolume(volume_id="root", boot=True), AttachedVolume(volume_id="data", device="/dev/vdb")
@@ -96,3 +100,58 @@ def test_the_command_is_printed_while_volumes_are_missing(capsys: pytest.Capture
         "--",
         name,
     ]
+
+
+def restored_run(day, restored_on, **changes):
+    """The backups of a server that was made of the restored volumes of s1."""
+    volumes = (AttachedVolume(volume_id="root2", boot=True), AttachedVolume(volume_id="data2"))
+    return [
+        replace(each, metadata=lineage.marks_of_restored(each.volume_id[:-1], {}, START + timedelta(restored_on)))
+        for each in run(day, "data2 root2", id="s2", volumes=volumes, **changes)
+    ]
+
+
+def test_a_name_is_followed_to_the_restored_server():
+    members = run(1) + restored_run(3, 2)
+    backups, warning = chosen(members)
+    assert backups == "root2-3 data2-3" and "replaced server s1" in warning
+    assert chosen(members, as_of=START + timedelta(2)) == ("root-1 data-1", "")
+    backups, warning = chosen(members[:-1])
+    assert backups == "root-1 data-1" and "no good backup of root2" in warning
+
+
+def test_a_copy_of_a_server_does_not_take_its_name():
+    with pytest.raises(InvalidSpec, match="s1 at a, s2 at a"):
+        chosen(run(1) + run(3) + restored_run(3, 2))
+
+
+def test_a_restored_server_with_another_name_is_mentioned():
+    backups, warning = chosen(run(1) + restored_run(3, 2, name="db-new"))
+    assert backups == "root-1 data-1" and "'db-new'" in warning
+
+
+def test_newer_backups_outside_of_sets_are_named_and_a_locked_one_stops():
+    single = Point(PointKey("a", "alone", "data"), START + timedelta(2))
+    _, [warning] = choose(run(1), "db", BackupSelector(), among=[single])
+    assert "backup alone" in warning and "not part of a set" in warning
+    locked = replace(single, unreadable=Unreadable("BankKeyWrong", "configure key 12"))
+    with pytest.raises(InvalidSpec, match=r"configure key 12.*--as-of"):
+        choose(run(1), "db", BackupSelector(), among=[locked])
+    assert choose(run(1), "db", BackupSelector(as_of=START + timedelta(1.5)), among=[locked])[1] == []
+
+
+def test_a_backup_that_the_catalogue_lacks_is_named_in_the_plan():
+    unset = dict.fromkeys(("site", "as_of", "allow_incomplete", "create_server"))
+    servers = ServerRestore(Namespace(server=["db"], tag=[], **unset), run(1), None)
+    resolved = {"backupID": "root-2", "snapshotTime": (START + timedelta(2)).isoformat()}
+    status = {"resolved": resolved, "conditions": [{"type": "Ready", "status": "True"}]}
+    servers.compare_with_bank(lambda _: Planned("", {"kind": "VolumeRestore", "metadata": {}, "status": status}))
+    [warning] = servers.noted(Planned("data-1", {})).warnings
+    assert "backup root-2" in warning and "the catalogue does not have it" in warning
+
+
+@pytest.mark.parametrize("bootable", [True, False])
+def test_a_stored_image_gives_way_to_a_bootable_first_disk(bootable):
+    [member] = run(1, "root", image="debian", volumes=(AttachedVolume(volume_id="root", device="/dev/vda"),))
+    found, _ = choose([replace(member, bootable=bootable)], "db", BackupSelector())
+    assert (found.has_boot_volume, found.server.image) == (bootable, None if bootable else "debian")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from cinderbank import lineage
 from cinderbank.ui.lists import Lists, lists_of
 from cinderbank.ui.mirror import item_of
 from tests.stage.namespace import Object
@@ -91,3 +92,29 @@ def test_it_says_what_it_cannot_list() -> None:
     assert found.counts["atRisk"] == 70
     assert "70 volumes without a policy" in found.notes[0]
     assert "the 9 oldest backups" in found.notes[1]
+
+
+def test_a_volume_is_found_by_its_claim():
+    made, mirrored = backup("pvc-1", 2), point("pvc-2", 2)
+    made["status"]["source"]["metadata"] = {lineage.CSI_CLAIM_NAMESPACE: "shop", lineage.CSI_CLAIM_NAME: "data-0"}
+    mirrored["status"]["claim"] = "shop/data-1"
+    for name in ("volumes", "backups"):
+        rows = lists(made, mirrored, GOOD).page(name, "shop/data", 0, 9)["rows"]
+        assert {row["claim"] for row in rows} == {"shop/data-0", "shop/data-1"}
+
+
+def test_what_is_newer_than_the_offered_backup_is_named():
+    lost, locked = backup("db", 1, fault="BackupGone", phase="Completed"), point("db", 9, fault="BankKeyMissing")
+    lost["status"]["conditions"].append(condition("Banked", "BackupGone", "it was deleted", holds=False))
+    del locked["status"]["snapshotTime"]  # its id is the greater one
+    [row] = lists(GOOD, lost, locked, point("db", 1.5, fault="DamageFound")).rows["volumes"]
+    assert row["newest"]["backupID"] == GOOD["status"]["backupID"]
+    for warning, why in zip(row["warnings"], ("it was deleted", "damaged", "BankKeyMissing"), strict=True):
+        assert why in warning
+
+
+def test_a_replaced_volume_points_to_the_restored_one():
+    restored = point("restored-1", 0)
+    restored["status"]["lineage"] = lineage.marks_of_restored(GOOD["status"]["source"]["volumeID"], {}, NOW)
+    said = {row["volume"]: " ".join(row["warnings"]) for row in lists(GOOD, restored).rows["volumes"]}
+    assert restored["spec"]["backupID"] in said["db"] and not said["restored-1"]

@@ -14,7 +14,12 @@ const link = (place, ...contents) => el("a", { href: address(place), "data-key":
 const badge = (severity, text) => el(`span.badge.${severity}`, text);
 const lines = (first, second) => [el("div", first), second && el("small", second)];
 const when = (unixTime) => lines(age(unixTime), unixTime && date(unixTime));
+const claim = (row) => row.claim && `claim ${row.claim}`;
 const health = (fault, good) => (fault ? badge("bad", fault) : badge("good", good));
+
+/** The plan of the restore has all of them in full. */
+const newer = ([first, ...more]) => first && el("small.newer", badge("warning", "Not the newest"), " ", first,
+  more.length > 0 && ` (and ${more.length} more)`);
 
 function restoreButton(backup) {
   return el("button", "Restore", {
@@ -68,9 +73,9 @@ const LISTS = {
     show: table({
       Volume: (row) => lines(
         link({ view: "backups", search: row.volumeID }, el("b", row.volume || row.volumeID)),
-        joined(row.namespace, row.site, row.volumeID.slice(0, 8))),
+        joined(claim(row), row.namespace, row.site, row.volumeID.slice(0, 8))),
       State: (row) => badge(row.severity, row.state),
-      "Newest backup": (row) => row.newest && when(row.newest.time),
+      "Newest backup": (row) => row.newest && [when(row.newest.time), newer(row.warnings)],
       Backups: (row) => lines(number(row.backups), row.policy && `policy ${row.policy}`),
       Action: (row) => row.newest && restoreButton(row.newest),
     }),
@@ -79,7 +84,7 @@ const LISTS = {
     title: "Backups",
     empty: "There are no backups yet.",
     show: table({
-      Volume: (row) => lines(el("b", row.volume || row.volumeID), joined(row.namespace, row.backupID)),
+      Volume: (row) => lines(el("b", row.volume || row.volumeID), joined(claim(row), row.namespace, row.backupID)),
       State: (row) => health(row.fault, "Ready"),
       Snapshot: (row) => when(row.time),
       Bank: (row) => lines(row.bank, joined(row.site, row.sizeGiB && size(row.sizeGiB * 2 ** 30))),
