@@ -10,7 +10,7 @@ from typing import Literal
 
 from cinderbank.bank import layout
 from cinderbank.bank.marks import with_sum
-from cinderbank.bank.store import Body, DeleteFailure, Listed, joined
+from cinderbank.bank.store import ARCHIVED_REASON, Body, DataWithheld, DeleteFailure, Listed, joined
 from cinderbank.errors import DataCorrupt, Forbidden, Unavailable
 
 When = Literal["before", "after"]
@@ -32,6 +32,9 @@ class MemoryStore:
         self.honours_conditions = True
         self.stale_reads = 0
         self.locked: set[str] = set()
+        self.classes: dict[str, str] = {}
+        """The storage classes other than STANDARD, by key."""
+        self.archived: set[str] = set()
         self.after_request: Callable[[int, str, str], None] = lambda count, verb, key: None
         self.before_request: Callable[[int, str, str], None] = lambda count, verb, key: None
         self._failures: dict[str, list[tuple[BaseException, When]]] = {}
@@ -50,6 +53,12 @@ class MemoryStore:
     def drop(self, key: str) -> None:
         """Acknowledge PUTs of this key from now on, and forget them."""
         self._dropped.add(key)
+
+    def archive(self, part: str, storage_class: str = "GLACIER", *, readable: bool = False) -> None:
+        """Move the objects with `part` in their keys to another class, as a lifecycle rule does. A PUT undoes it."""
+        keys = [key for key in self.objects if part in key]
+        self.classes |= dict.fromkeys(keys, storage_class)
+        (self.archived.difference_update if readable else self.archived.update)(keys)
 
     def lag_lists(self, lists: int) -> None:
         """Omit new objects from this number of listings."""
@@ -115,6 +124,8 @@ class MemoryStore:
     def get(self, key: str, max_bytes: int) -> bytes | None:
         body = self._do("GET", key, lambda: self._read(key))
         assert body is None or isinstance(body, bytes)
+        if body is not None and key in self.archived:
+            raise DataWithheld(f"{key} was moved to an archive class", reason=ARCHIVED_REASON)
         if body is not None and len(body) > max_bytes:
             raise DataCorrupt(f"{key} has {len(body)} bytes, at most {max_bytes} were expected")
         return body
@@ -131,6 +142,8 @@ class MemoryStore:
             if key not in self._dropped:
                 self.objects[key] = joined(body)
                 self.modified[key] = self.now
+                self.classes.pop(key, None)
+                self.archived.discard(key)
                 self._hidden[key] = self._list_lag
             return True
 
@@ -166,7 +179,9 @@ class MemoryStore:
                 common = prefix + rest.split(delimiter)[0] + delimiter
                 rows[common] = Listed(common, is_prefix=True)
             else:
-                rows[key] = Listed(key, len(body), last_modified=self.modified.get(key, self.now))
+                rows[key] = Listed(
+                    key, len(body), False, self.modified.get(key, self.now), self.classes.get(key, "STANDARD")
+                )
         return list(rows.values())
 
 

@@ -140,6 +140,8 @@ class S3Server(ThreadingHTTPServer):
         body = self.store.objects.get(request.key)
         if body is None:
             return error(404, "NoSuchKey")
+        if request.method == "GET" and request.key in self.store.archived:
+            return error(403, "InvalidObjectState")
         asked = request.headers.get("Range")
         if asked is None:
             return Answer(200, body, _tag(body))
@@ -177,6 +179,7 @@ class S3Server(ThreadingHTTPServer):
             f"<CommonPrefixes><Prefix>{name(row.key)}</Prefix></CommonPrefixes>"
             if row.is_prefix
             else f"<Contents><Key>{name(row.key)}</Key><Size>{row.size_bytes}</Size>"
+            f"<StorageClass>{row.storage_class}</StorageClass>"
             f"<LastModified>{row.last_modified:%Y-%m-%dT%H:%M:%S.000Z}</LastModified></Contents>"
             for row in shown
         ]

@@ -38,6 +38,7 @@ class Found:
     intents: dict[int, Intent] = field(default_factory=dict)
     live: dict[int, frozenset[Key]] = field(default_factory=dict)
     """What those need that say it."""
+    has_undeleted: bool = False
 
     @property
     def pinned(self) -> set[int]:
@@ -119,8 +120,16 @@ class Collection:
             yield Request("GET", "intent", key.session)
             if key in store.objects:
                 found.intents[key.session] = store.objects[key]
+        called = {each for roll in found.rolls.values() for each in roll.over} - found.tombs.keys()
+        for session in sorted(called) if rules.existing_backups_are_live else ():
+            yield Request("GET", "seal", session)
+            if is_ok(store.get("seal", session)):
+                yield Request("GET", "tomb", session)
+                if not store.get("tomb", session):
+                    found.has_undeleted = True
+                    found.rolls = {key: Roll(roll.live | {session}, roll.over) for key, roll in found.rolls.items()}
         named = {member for roll in found.rolls.values() for member in roll.live}
-        over = {each for roll in found.rolls.values() for each in roll.over} | found.tombs.keys()
+        over = {each for roll in found.rolls.values() for each in roll.over - roll.live} | found.tombs.keys()
         pinned = {b for b in found.pinned if volume_of(b) == volume}
         if not rules.pins_keep_deleted_backups:
             pinned = set()
@@ -163,8 +172,8 @@ class Collection:
         over: set[int] = set()
         for roll in found.rolls.values():
             if (yield from self._accounted(roll, found)):
-                over |= roll.over
-        called = {each for roll in found.rolls.values() for each in roll.over}
+                over |= roll.over - roll.live
+        called = {each for roll in found.rolls.values() for each in roll.over - roll.live}
         waiting = found.stored & (called | found.tombs.keys())
         over |= {each for each in waiting if found.tombs.get(each) is Tomb.NEVER_LENT}
         names = found.names
@@ -234,7 +243,7 @@ class Collection:
             if not left:
                 yield Request("DELETE", "roll", key.session)
                 self.store.answered(lambda key=key: self.store.delete(key))  # type: ignore[misc]
-            elif left != roll.over:
+            elif left != roll.over or found.has_undeleted:
                 yield Request("GET", "roll", key.session)
                 if key in self.store.objects:
                     yield Request("PUT", "roll", key.session)

@@ -60,6 +60,8 @@ class Protocol:
     open_members_need_what_their_bases_name: bool = True
     other_manifests_are_live: bool = True
     """Also of those that no roll names."""
+    existing_backups_are_live: bool = True
+    """Also one that a roll calls over: it was brought back, without its tomb. It joins `live`, and stays in `over`."""
     pins_keep_deleted_backups: bool = True
     unsealed_manifests_are_live: bool = True
     interrupted_deletion_waits: bool = True

@@ -17,7 +17,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from itertools import islice
+from itertools import groupby, islice
 from operator import attrgetter
 
 from cinderbank.bank import layout, state
@@ -91,6 +91,11 @@ def sealed_keys(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[layou
 
 def of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[layout.SealKey]:
     """As `sealed_keys`, for one site."""
+    return (key for key, _ in dated_of_site(store, site, wanted))
+
+
+def dated_of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[tuple[layout.SealKey, datetime | None]]:
+    """As `of_site`, with the time when the store received each seal."""
     prefix, start = layout.folder(site, "seals"), ""
     first = "" if wanted.since is None else _id_prefix(wanted.since)
     end = None if wanted.until is None else _id_prefix(wanted.until)
@@ -111,7 +116,7 @@ def of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[layout.Se
         if wanted.volume_id is not None and key.volume_id != wanted.volume_id:
             continue
         if not tombs.has(key.backup_id):
-            yield key
+            yield key, row.last_modified
 
 
 def _both_copies(store: ObjectStore, prefix: str, start: str) -> Iterator[Listed]:
@@ -178,7 +183,7 @@ def newest_first(store: ObjectStore, limit: int, wanted: Filter = Filter()) -> t
 
 
 MOST_SEALS = 100_000
-"""The maximum number of seals that `count` lists, with 100 requests. For a larger bank it reports this number and no
+"""The maximum number of seals that `count` lists, with 200 requests. For a larger bank it reports this number and no
 newest backup, because S3 lists from the oldest on."""
 SEALS_AT_ONCE = 1000
 READERS = 8
@@ -244,9 +249,10 @@ def _listed(store: ObjectStore) -> tuple[list[SealKey], bool]:
     looked_at = 0
     for site in state.sites(store):
         tombs = Tombs(store, site)
-        for row in islice(store.list_keys(layout.folder(site, "seals")), MOST_SEALS - looked_at):
+        names = groupby(layout.first(row.key) for row in _both_copies(store, layout.folder(site, "seals"), ""))
+        for name, _ in islice(names, MOST_SEALS - looked_at):
             looked_at += 1
-            key = layout.parse_seal(row.key)
+            key = layout.parse_seal(name)
             if key is not None and not tombs.has(key.backup_id):
                 listed.append(key)
         if looked_at >= MOST_SEALS:

@@ -10,11 +10,11 @@ objects that can be repaired (`bank.repair`) are reported as flaws, with the com
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from enum import StrEnum
 from functools import partial
@@ -29,11 +29,12 @@ from cinderbank.bank.catalog import Filter
 from cinderbank.bank.chunk import may_be_chunk
 from cinderbank.bank.index import Entry
 from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.reader import BackupReader, ChunkListing
+from cinderbank.bank.listing import ChunkListing
+from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.repair import CopiesCompared, Flaw, Kind, Repair
 from cinderbank.bank.scrub import Damage, Ledger, Ranges
-from cinderbank.bank.store import Buffer, DataWithheld, side_by_side
-from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone, Unsupported
+from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, side_by_side
+from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports import CheckProgress
 
@@ -44,7 +45,7 @@ class Level(StrEnum):
     MANIFEST = "manifest"
     """Reads seal, manifest and every index part, and compares hashes."""
     EXISTENCE = "existence"
-    """Also checks that every chunk exists and has a possible size: one LIST per 1000 chunks."""
+    """Also checks that every chunk exists, has a possible size and can be read (`bank.listing`)."""
     SAMPLE = "sample"
     """Also reads some of the chunks and compares their hashes."""
     FULL = "full"
@@ -55,7 +56,8 @@ class Outcome(StrEnum):
     OK = "ok"
     DAMAGED = "damaged"
     UNCHECKED = "unchecked"
-    """The backup is of a newer version, or encrypted with a key that is missing here: nothing is known about it."""
+    """No damage was found, but the backup was not shown to be whole: it is of a newer version, in an archive, or
+    encrypted with a key that is missing here; or a restore drill doubts it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +114,7 @@ class Verdict:
 
 PROGRESS_CHUNKS = 256
 MISSING, BAD = "missing", "bad"
+DOUBTED = "a restore drill got other bytes than this backup has; only level full shows whether the bank is at fault"
 NAMED_BY = 2
 """When at least this many chunks name a missing data key, the key was lost. A single chunk may be damaged instead: one
 changed bit in its header names another key, which may never have existed."""
@@ -128,6 +131,9 @@ class SharedChunks:
         self.listing = listing
         self.lost: dict[str, Damage] = {}
         """Lost chunks by MISSING, BAD, or the message that names their missing data key."""
+        self.withheld = Damage()
+        """Chunks that are in an archive, or whose data key none of our keys opens."""
+        self.why_withheld: dict[AttemptRef, str] = {}
         self._seen: dict[tuple[AttemptRef, int], bytearray] = {}
 
     _PAGE_BITS = 4096
@@ -143,6 +149,14 @@ class SharedChunks:
         return new
 
 
+@dataclass(slots=True)
+class _Lost:
+    """The same chunks by their place in the volume, and by the attempt that stored them."""
+
+    places: Ranges = field(default_factory=Ranges)
+    chunks: Damage = field(default_factory=Damage)
+
+
 @dataclass(eq=False, repr=False)
 class BackupCheck:
     """Checks one backup. Afterwards `damage` holds its lost chunks, by the attempt that stored them."""
@@ -155,12 +169,14 @@ class BackupCheck:
     def __post_init__(self) -> None:
         self._reading: deque[tuple[AttemptRef, int, int, Future[Buffer]]] = deque()
         """Chunks whose bytes are being compared, with their stored size."""
-        self._lost: dict[str, Ranges] = {}
+        self._lost: defaultdict[str, _Lost] = defaultdict(_Lost)
         """Lost chunks of this backup, as in `SharedChunks.lost`."""
+        self._why_withheld = ""
         self.damage = Damage()
 
     def check(self, key: layout.SealKey) -> Verdict:
-        """Run the check. Raises errors that are not damage: an outage, a missing key of ours, a lost data key."""
+        """Run the check. It continues after what cannot be read: later backups rely on the result for each chunk that
+        was seen. Raises outages."""
         geometry, problem, number, unknown = self._reader.geometry, "", -1, Ranges()
         try:
             for number, entry in enumerate(self._reader.entries()):
@@ -168,8 +184,8 @@ class BackupCheck:
                     self._checker.progress(number / geometry.chunk_count)
                 if not entry.is_hole:
                     self._chunk(entry)
-        except DataWithheld:
-            raise
+        except (DataWithheld, Unsupported, InvalidSpec) as error:
+            self._why_withheld = error.message
         except DataCorrupt as error:
             problem, self._checker.ledger.is_blind = error.message, True
             # Without the index the remaining chunks cannot be found.
@@ -177,22 +193,32 @@ class BackupCheck:
                 unknown.add(number + 1, geometry.chunk_count - 1)
         while self._reading:
             self._take(*self._reading.popleft())
-        missing, bad = (self._lost.pop(why, Ranges()) for why in (MISSING, BAD))
-        for message, chunks in self._lost.items():
-            if chunks.count() >= NAMED_BY:
-                raise DataWithheld(message)
-            bad = Ranges([*bad, *chunks])
+        missing, bad = self._sort_lost()
+        if self._why_withheld:
+            self._checker.ledger.is_blind = True
         if not problem and (missing or bad):
             problem = f"{missing.count()} chunks are missing, {bad.count()} are damaged"
         return Verdict(
             *key,
-            Outcome.DAMAGED if problem else Outcome.OK,
-            problem,
+            Outcome.DAMAGED if problem else Outcome.UNCHECKED if self._why_withheld else Outcome.OK,
+            "; ".join(filter(None, (problem, self._why_withheld))),
             Ranges([*missing, *unknown]),
             bad,
             geometry.chunk_bytes,
             geometry.size_bytes,
         )
+
+    def _sort_lost(self) -> tuple[Ranges, Ranges]:
+        """Fill `damage`, and return the missing and the bad chunks. Those whose data key is lost are neither."""
+        missing, bad = Ranges(), Ranges()
+        for why, lost in self._lost.items():
+            if why not in (MISSING, BAD) and lost.places.count() >= NAMED_BY:
+                self._why_withheld = why
+                continue
+            self.damage.add_all(lost.chunks)
+            for first, last in lost.places:
+                (missing if why == MISSING else bad).add(first, last)
+        return missing, bad
 
     def _chunk(self, entry: Entry) -> None:
         plan, tally, index = self._checker.plan, self._checker.tally, entry.index
@@ -206,6 +232,8 @@ class BackupCheck:
             for why, chunks in self._shared.lost.items():
                 if chunks.has_chunk(ref, index):
                     self._is_lost(ref, index, why)
+            if self._shared.withheld.has_chunk(ref, index):
+                self._why_withheld = self._shared.why_withheld[ref]
             return
         tally.chunks += 1
         stored = self._shared.listing.size_of(ref, index)
@@ -218,6 +246,8 @@ class BackupCheck:
             while len(self._reading) >= 2 * plan.workers:
                 self._take(*self._reading.popleft())
             self._reading.append((ref, index, stored, self._pool.submit(self._reader.read_chunk, entry)))
+        elif refusal := self._shared.listing.access(ref, index, self._reader.keys).refusal:
+            self._is_refused(ref, index, refusal)
 
     def _take(self, ref: AttemptRef, index: int, stored: int, result: Future[Buffer]) -> None:
         tally = self._checker.tally
@@ -226,19 +256,27 @@ class BackupCheck:
             result.result()
             tally.bytes_read += stored
             self._checker.ledger.is_good(ref, index)
-        except DataCorrupt as error:
-            if isinstance(error, DataWithheld):
-                raise  # the chunk is in an archive
-            if isinstance(error.__cause__, DataWithheld):
-                self._is_lost(ref, index, error.__cause__.message)
-            else:
-                is_there = self._checker.bank.store.head(layout.chunk(*ref, index)) is not None
-                self._is_lost(ref, index, BAD if is_there else MISSING)
+        except (DataCorrupt, InvalidSpec) as error:
+            cause = error.__cause__
+            self._is_refused(ref, index, cause if isinstance(cause, DataWithheld) else error)
+
+    def _is_refused(self, ref: AttemptRef, index: int, error: CinderbankError) -> None:
+        """Record why a listed chunk cannot be read."""
+        if error.reason == ARCHIVED_REASON or isinstance(error, InvalidSpec):
+            self._shared.withheld.add_chunk(ref, index)
+            self._why_withheld = self._shared.why_withheld.setdefault(ref, error.message)
+            if self._checker.ledger.known.has_chunk(ref, index):
+                self._is_lost(ref, index, BAD)
+        elif isinstance(error, DataWithheld):
+            self._is_lost(ref, index, error.message)
+        else:
+            is_there = self._checker.bank.store.head(layout.chunk(*ref, index)) is not None
+            self._is_lost(ref, index, BAD if is_there else MISSING)
 
     def _is_lost(self, ref: AttemptRef, index: int, why: str) -> None:
-        self._lost.setdefault(why, Ranges()).add(index)
+        self._lost[why].places.add(index)
+        self._lost[why].chunks.add_chunk(ref, index)
         self._shared.lost.setdefault(why, Damage()).add_chunk(ref, index)
-        self.damage.add_chunk(ref, index)
 
 
 REPORT_AFTER = timedelta(minutes=10)
@@ -308,10 +346,7 @@ class Checker:
         found = [
             key
             for site in state.sites(self._store)
-            if self.plan.wanted.site in (None, site)
-            and (key := state.seal_key(self._store, site, wanted)) is not None
-            and state.may_be_sealed(self._store, key)
-            and not state.has_tomb(self._store, *key.session)
+            if self.plan.wanted.site in (None, site) and (key := state.existing(self._store, site, wanted)) is not None
         ]
         if not found:
             why = f"{self._store.where()} holds no backup {wanted}; `cinderbank bank repair` finds lost seals"
@@ -354,6 +389,8 @@ class Checker:
                 broken.add_all(damage)
             elif verdict.outcome is Outcome.OK:
                 self.ledger.is_whole(key, was_read=self.plan.level is Level.FULL)
+                if self.ledger.is_doubted(key, self.bank.site):
+                    verdict = replace(verdict, outcome=Outcome.UNCHECKED, problem=DOUBTED)
             self._tell(verdict)
         self.ledger.found(broken)
         is_due = self.ledger.is_full or self.bank.now() - self._reported_at > REPORT_AFTER

@@ -162,7 +162,7 @@ class Collection:
         if not rules.dry_run:
             self._ask_clock()
             self._progress("looking for lost copies")
-            report.mended_copies = repair.mend_copies(self._store)
+            report.mended_copies = repair.mend_copies(self._store, self._keys)
         self._progress("checking heartbeats")
         ended, stale = self._end_dead_sessions()
         self._progress("listing the bank")
@@ -324,7 +324,7 @@ class Collection:
         for volume, needs in judged.items():
             if not needs.kept:
                 self._delete_metadata(known, plan, volume, needs, unclean, sweeper)
-                self._shorten_rolls(known, plan, volume, unclean)
+                self._update_rolls(known, plan, volume, needs, unclean)
         for volume in known.rolls.keys() - judged.keys():
             # Nothing at all is left of this volume.
             twice.delete(self._store, known.rolls[volume])
@@ -347,16 +347,21 @@ class Collection:
             if backup_id in pinned or known.is_open(key.session) or not sweeper.delete_metadata(key):
                 unclean.add(key.session)
 
-    def _shorten_rolls(self, known: Inventory, plan: Plan, volume: Volume, unclean: set[SessionRef]) -> None:
-        """Remove from the rolls the backups whose chunks are all deleted. Deletes a roll that covers none any more."""
+    def _update_rolls(
+        self, known: Inventory, plan: Plan, volume: Volume, needs: Needs, unclean: set[SessionRef]
+    ) -> None:
+        """Remove from the rolls the backups whose chunks are all deleted, and add to `live` those that were brought
+        back: earlier versions, and a bank that loses their seals, then keep them too. Deletes a roll that covers none
+        any more."""
         stay = {each.backup_id for each in plan.borrowed | unclean if each.site == volume[0]}
         for name, roll in known.rolls.get(volume, {}).items():
-            left = roll.over & stay
-            if not left:
+            live = roll.live | needs.undeleted
+            updated = Roll(live, roll.over & (stay | (live - needs.over)))
+            if not updated.over:
                 twice.delete(self._store, [name])
-            elif left != roll.over and twice.is_there(self._store, name):  # else a newer one has replaced it
+            elif updated != roll and twice.is_there(self._store, name):  # else a newer one has replaced it
                 try:
-                    twice.put(self._store, name, Roll(roll.live, left).dump())
+                    twice.put(self._store, name, updated.dump())
                 except (StoreFull, Forbidden):
                     return  # a longer roll is harmless; the S3 keys of a site may be limited to its own objects
 

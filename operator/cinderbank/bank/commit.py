@@ -14,7 +14,8 @@ there is a tombstone. A writer first pins its base and then checks it; a deletio
 looks for pins: at least one of the two sees the other.
 
 The existence of an object is no reason to reuse it: the manifest of a pinned backup must say which bytes it holds. A
-chunk that is known to be damaged, is missing, or has another size than the index says is stored again.
+chunk that is known to be damaged, is missing, has another size than the index says, is in an archive or is under a data
+key that we lack is stored again (`bank.listing`).
 """
 
 from __future__ import annotations
@@ -32,9 +33,10 @@ from cinderbank.bank.index import Entry, Geometry
 from cinderbank.bank.inventory import read_rolls
 from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.layout import SealKey
+from cinderbank.bank.listing import ChunkListing
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
 from cinderbank.bank.marks import SEAL_OK, BaseRef, Intent, Seal, to_json
-from cinderbank.bank.reader import BackupReader, ChunkListing
+from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.scrub import Damage, known_damage
 from cinderbank.bank.store import ObjectStore
 from cinderbank.bank.writer import StoredChunk
@@ -264,7 +266,7 @@ class Base:
         whose = self._reader.manifest.owner(entry)
         if self._damage.has_chunk(whose, entry.index):
             return None
-        if self._listing.size_of(whose, entry.index) != entry.stored_bytes:
+        if not self._listing.may_lend(whose, entry, self._reader.keys):
             return None
         return StoredChunk(whose.session, entry)
 

@@ -390,7 +390,8 @@ def _tomb(store: ObjectStore, key: SealKey) -> bool:
         store.put(layout.tomb(*key.session), Tomb(key.volume_id, Cause.DELETING).dump())
         return False
     # A lost roll is written again.
-    return tomb.cause is Cause.DELETED and _is_over(store, key)
+    of_volume = read_rolls(store, key.site, key.volume_id)
+    return tomb.cause is Cause.DELETED and any(key.backup_id in roll.deleted for _, roll in of_volume)
 
 
 def _free(store: ObjectStore, key: SealKey, keys: Keyring | None) -> bool:
@@ -424,7 +425,7 @@ def _free(store: ObjectStore, key: SealKey, keys: Keyring | None) -> bool:
         if sweeper.delete_metadata(key) and not any(other in known.parts for other in others):
             # The rolls are deleted when no chunk is left of any backup that they list as `over`; maintenance checks
             # long rolls.
-            over = [layout.session_chunks_prefix(key.site, each) for each in sorted(needs.over)]
+            over = [layout.session_chunks_prefix(key.site, each) for each in sorted(needs.over | needs.undeleted)]
             if known.rolls[volume] and len(over) <= MOST_LOOKED_AT and is_empty(store, *over):
                 twice.delete(store, known.rolls[volume])
     if sweeper.refused:

@@ -387,6 +387,12 @@ class Roll:
     over: frozenset[BackupId]
     NAME = "cinderbank-roll"
 
+    @property
+    def deleted(self) -> frozenset[BackupId]:
+        """Those of `over` that were not brought back. One that was is in both lists: it is kept like any backup, and
+        never lends again, because an older copy of this roll would not know who has borrowed."""
+        return self.over - self.live
+
     def dump(self) -> bytes:
         return to_json({"live": sorted(self.live), "over": sorted(self.over)}, self.NAME)
 

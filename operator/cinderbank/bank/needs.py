@@ -10,6 +10,7 @@ with a manifest that lists what it needs, or still open with bases that do. Besi
     all chunks of a discarded session without seal and manifest            it never was a backup
 
 When a backup is missing or cannot be read, all chunks that it might need are kept. These are in its own volume only.
+A backup that exists (`state.exists`) keeps what it needs, whatever a roll says: its deletion may have been undone.
 
 A bitmap marks the chunks that live backups name. A chunk has the same number (its place in the volume) in every backup
 that uses it. So all backups of a volume are processed together, one *window* of numbers after the other. Memory holds
@@ -23,6 +24,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime, timedelta
+from functools import cached_property
 
 import numpy as np
 import numpy.typing as npt
@@ -157,6 +159,8 @@ class Needs:
     """Live backups whose seals are old: the chunks of their unused attempts may be deleted."""
     kept: str = ""
     """Why the chunks of deleted backups must be kept; empty when they may be deleted."""
+    undeleted: set[BackupId] = field(default_factory=set)
+    """Backups that a roll calls over, but that exist: their objects were brought back, without the tombstone."""
 
     @property
     def freeable(self) -> set[BackupId]:
@@ -182,8 +186,10 @@ class Judge:
         object of a newer version, InvalidSpec for one whose key is missing here."""
         site, volume_id = volume
         known, stored, found = self._inventory, set(sessions), Needs()
-        of_volume = list(known.rolls.get(volume, {}).values())
-        noted = {each for roll in of_volume for each in roll.over}
+        rolls = list(known.rolls.get(volume, {}).values())
+        found.undeleted = self._existing(volume, {each for roll in rolls for each in roll.over})
+        of_volume = [Roll(roll.live | found.undeleted, roll.over) for roll in rolls]
+        noted = {each for roll in of_volume for each in roll.deleted}
         reasons: list[str] = []
         waiting = stored & noted
         for session in sorted(stored - noted):
@@ -200,22 +206,40 @@ class Judge:
         pinned = known.pinned(volume)
         members = {each for roll in of_volume for each in roll.live}
         gone = {each for each in members if SessionRef(site, each) in known.tombs}
-        unread = self._read_all(volume, (stored | members | pinned) - ((waiting | found.ended | gone) - pinned), found)
+        # A backup that was brought back may be on no roll at all.
+        others = {each for each in self._described.get(volume, set()) - noted if (site, each) not in known.tombs}
+        asked = stored | members | pinned | others
+        unread = self._read_all(volume, asked - ((waiting | found.ended | gone) - pinned), found)
         for session in sorted(stored - waiting - found.ended):
             self._sort(SealKey(site, session, volume_id), found)
         pins = "; ".join(unread[each] for each in sorted(pinned & unread.keys())) or self._unread_pin()
         if pins:
             reasons.append(pins)
         else:
+            unknown = self._existing(volume, asked - members - found.live.keys())
             for roll in of_volume:
-                why = self._unaccounted(volume, roll.live, found, unread)
+                why = self._unaccounted(volume, roll.live | unknown, found, unread)
                 if why:
                     reasons.append(why)
                 else:
-                    found.over |= roll.over
+                    found.over |= roll.deleted - found.undeleted
         if not waiting <= found.over:
             found.kept = reasons[0] if reasons else _no_roll(volume, min(waiting - found.over))
         return found
+
+    @cached_property
+    def _described(self) -> dict[Volume, set[BackupId]]:
+        """The sessions of each volume that have a manifest or an index part."""
+        found: dict[Volume, set[BackupId]] = {}
+        for key in self._inventory.parts:
+            found.setdefault((key.site, key.volume_id), set()).add(key.backup_id)
+        return found
+
+    def _existing(self, volume: Volume, sessions: set[BackupId]) -> set[BackupId]:
+        """Return those that are backups now. Sends no request for one whose tombstone was listed."""
+        keys = (SealKey(volume[0], each, volume[1]) for each in sorted(sessions - self._deleting))
+        tombs = self._inventory.tombs
+        return {key.backup_id for key in keys if key.session not in tombs and state.exists(self._store, key)}
 
     def _read_all(self, volume: Volume, sessions: Iterable[BackupId], found: Needs) -> dict[BackupId, str]:
         """Fill `found.live` from the manifests. Returns why the others cannot be read."""

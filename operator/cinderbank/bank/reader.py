@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import threading
-from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 
 import numpy as np
 import numpy.typing as npt
@@ -14,50 +14,15 @@ from cinderbank.bank import chunk, index, layout, scrub, state
 from cinderbank.bank.chunk import Envelope, may_be_chunk
 from cinderbank.bank.index import ContentSummary, Entry, allocation_column, allocation_map
 from cinderbank.bank.keyring import BackupKeys, Keyring
-from cinderbank.bank.layout import AttemptRef
+from cinderbank.bank.listing import OPEN_LISTINGS, ChunkListing
 from cinderbank.bank.manifest import Manifest
-from cinderbank.bank.store import Buffer, ObjectStore, OutOfTime
+from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, ObjectStore, OutOfTime
 from cinderbank.bank.writer import read_part_body
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Permanent, SourceGone
 from cinderbank.facts import BackupId, ChunksFound, VolumeId
 from cinderbank.ports import Secret
 
-OPEN_LISTINGS = 32
-"""The maximum number of open listings. Each holds a page of at most 1000 rows; a volume's increments may come from
-hundreds of sessions."""
-
-
-class ChunkListing:
-    """Looks up the sizes of stored chunks in listings. NOT thread-safe. Ask in ascending order: a lower number starts a
-    new listing."""
-
-    def __init__(self, store: ObjectStore) -> None:
-        self._store = store
-        self._open: OrderedDict[AttemptRef, _Attempt] = OrderedDict()
-
-    def size_of(self, ref: AttemptRef, index: int) -> int | None:
-        """Return the size of the stored object in bytes; None when it does not exist."""
-        attempt = self._open.pop(ref, None)
-        if attempt is None or index < attempt.index:
-            attempt = _Attempt(self._store, ref, index)
-        self._open[ref] = attempt
-        if len(self._open) > OPEN_LISTINGS:
-            self._open.popitem(last=False)
-        return attempt.size_of(index)
-
-
-class _Attempt:
-    def __init__(self, store: ObjectStore, ref: AttemptRef, first: int) -> None:
-        self._rows = state.stored_chunks(store, ref, first)
-        self.index = first
-        self._at: tuple[int, int] | None = (-1, 0)
-
-    def size_of(self, index: int) -> int | None:
-        self.index = index
-        while self._at is not None and self._at[0] < index:
-            self._at = next(self._rows, None)
-        return self._at[1] if self._at is not None and self._at[0] == index else None
-
+__all__ = ["MAX_LOOKED", "OPEN_LISTINGS", "BackupReader", "ChunkListing", "find_chunks"]
 
 MAX_LOOKED = 1_000_000
 """The maximum number of chunks to check, including holes: a volume of 4 TiB in chunks of 4 MiB, with some 1000 LISTs
@@ -65,8 +30,9 @@ for each session that it uses."""
 
 
 def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None) -> ChunksFound:
-    """Check whether the chunks of a backup exist. A chunk that a check found damaged counts as missing. Stops early at
-    MAX_LOOKED or when a TimedStore runs out of time. Raises what BackupReader.open and the store raise."""
+    """Check whether the chunks of a backup exist and can be read. A chunk that a check found damaged counts as missing.
+    Stops early at a chunk that is withheld, at MAX_LOOKED, or when a TimedStore runs out of time. Raises what
+    BackupReader.open and the store raise."""
     reader = BackupReader.open(store, site, backup_id, keys)
     total, looked, missing = reader.geometry.chunk_count, 0, 0
     listing = ChunkListing(store)
@@ -82,14 +48,23 @@ def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyrin
             stored = listing.size_of(ref, entry.index)
             looked += 1
             is_there = may_be_chunk(stored, reader.geometry.chunk_length(entry.index))
-            if not is_there or damage.has_chunk(ref, entry.index):
+            refusal = listing.access(ref, entry.index, reader.keys).refusal if is_there else None
+            if isinstance(refusal, DataWithheld | InvalidSpec):
+                raise refusal
+            if refusal or damage.has_chunk(ref, entry.index) or not is_there:
                 # A listing or a report may be out of date, so neither alone may refuse a restore.
                 with suppress(Permanent):
                     if not missing and reader.read_chunk(entry):
                         continue
                 missing += 1
+            elif stored != entry.stored_bytes:  # no proof of damage, but a reason to read the chunk
+                try:
+                    reader.read_chunk(entry)
+                except DataCorrupt:
+                    missing += 1
     except DataCorrupt as error:
-        return ChunksFound(total, looked, missing, error.message)
+        found = ChunksFound(total, looked, missing, error.message)
+        return replace(found, problem_reason=error.reason) if error.reason == ARCHIVED_REASON else found
     except OutOfTime:
         pass
     return ChunksFound(total, looked, missing)
@@ -125,6 +100,11 @@ class BackupReader:
                 f"the bank at {store.where()} holds no backup {backup_id} of site {site}", reason="BackupNotFound"
             )
         return cls(store, site, state.sealed_manifest(store, sealed, keys), keys)
+
+    @property
+    def keys(self) -> BackupKeys | None:
+        """The keys of this backup; None when it is not encrypted."""
+        return self._keys
 
     def escrowed_key(self) -> Secret:
         """Return the key of the encrypted volume. Raises SourceGone (EncryptionKeyNotFound)."""

@@ -28,9 +28,10 @@ from cinderbank.bank.index import DEFAULT_PART_ENTRIES, ENTRY_BYTES, MAX_PART_EN
 from cinderbank.bank.inventory import read_rolls
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.listing import ChunkListing
 from cinderbank.bank.manifest import MAX_SESSIONS, Manifest
 from cinderbank.bank.marks import Cause, Seal, Tomb
-from cinderbank.bank.reader import BackupReader, ChunkListing
+from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import Buffer, ObjectStore, is_empty
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId

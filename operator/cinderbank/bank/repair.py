@@ -17,10 +17,10 @@ import heapq
 import logging
 from collections.abc import Callable, Iterator, Mapping, Set
 from contextlib import closing, suppress
-from dataclasses import KW_ONLY, dataclass, field
+from dataclasses import KW_ONLY, dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
-from functools import partial
+from functools import cached_property, partial
 from itertools import groupby
 
 import numpy as np
@@ -32,13 +32,14 @@ from cinderbank.bank.index import ENTRY_BYTES, MAX_PART_ENTRIES, Entry
 from cinderbank.bank.inventory import Inventory, Volume, make_roll, write_roll
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.listing import INSTANT_CLASSES, ChunkListing
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
 from cinderbank.bank.marks import MAX_ROLL_BYTES, SEAL_OK, SEAL_VOID, VOID, Cause, Fields, Roll, Seal, Tomb
 from cinderbank.bank.needs import DEAD_AFTER, ENDED_KEPT, WINDOW_PLACES, Judge, LiveChunks, Needs, mark
-from cinderbank.bank.reader import BackupReader, ChunkListing
+from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.scrub import MAX_REPORT_BYTES, Report
 from cinderbank.bank.state import REPAIR, Sealed
-from cinderbank.bank.store import MAX_CONTROL_BYTES, DataWithheld, ObjectStore, is_older, side_by_side
+from cinderbank.bank.store import ARCHIVED_REASON, MAX_CONTROL_BYTES, DataWithheld, ObjectStore, is_older, side_by_side
 from cinderbank.bank.writer import decode_part
 from cinderbank.errors import Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
 from cinderbank.facts import BackupId
@@ -58,7 +59,7 @@ class Kind(StrEnum):
     MANIFEST = "ManifestLost"
     """Both copies of a backup's manifest are lost or damaged."""
     UNKNOWN = "NotKnown"
-    """A session has stored objects, but nothing that says whether it is a backup."""
+    """A session has stored objects or a line in a roll, but nothing that says whether it is a backup."""
     UNCHECKED = "NotChecked"
     """It can be checked only with a key that is missing here, or by a newer version."""
 
@@ -134,12 +135,14 @@ class CopiesCompared:
     def _odd(self, prefix: str) -> Iterator[tuple[str, Sizes]]:
         """Yield the objects below a prefix whose copies must be compared, in order, with the sizes of both. Memory: a
         page of each listing."""
-        first = ((row.key, 0, row.size_bytes) for row in self._store.list_keys(prefix))
-        second = ((layout.first(row.key), 1, row.size_bytes) for row in self._store.list_keys(layout.second(prefix)))
-        for name, rows in groupby(heapq.merge(first, second), key=lambda row: row[0]):
-            found = {which: size for _, which, size in rows}
-            sizes = found.get(0), found.get(1)
-            if self.reads_all or sizes[0] != sizes[1]:
+        listings = (self._store.list_keys(place) for place in twice.both(prefix))
+        merged = heapq.merge(*listings, key=lambda row: layout.first(row.key))
+        for name, rows in groupby(merged, key=lambda row: layout.first(row.key)):
+            copies = list(rows)
+            found = {row.key == name: row.size_bytes for row in copies}
+            sizes = found.get(True), found.get(False)
+            one_may_be_archived = len({row.storage_class in INSTANT_CLASSES for row in copies}) > 1
+            if self.reads_all or sizes[0] != sizes[1] or one_may_be_archived:
                 yield name, sizes
 
     def _is_removed(self, name: str) -> bool:
@@ -182,13 +185,13 @@ class CopiesCompared:
             # A report that a check is deleting may be restored: its damage is then shown until the next check.
             yield from self._compare(name, MAX_REPORT_BYTES, partial(Report.parse, where=name))
 
-    def _of_backup(self, name: str, _: Sizes) -> Iterator[Flaw]:
+    def _of_backup(self, name: str, sizes: Sizes) -> Iterator[Flaw]:
         found = layout.parse_backup_object(name)
         sealed = None if found is None else self._sealed(found.backup)
         if found is None or sealed is None:
             return  # it is being written, was never sealed, or was deleted
         if found.part is not None:
-            yield from self._part(name, sealed, *found.part)
+            yield from self._part(name, sizes, sealed, *found.part)
             return
 
         def parse(body: bytes) -> None:
@@ -229,7 +232,7 @@ class CopiesCompared:
                 body = self._store.get(place, max_bytes)
             yield body
 
-    def _part(self, name: str, sealed: Sealed, attempt: int, number: int) -> Iterator[Flaw]:
+    def _part(self, name: str, sizes: Sizes, sealed: Sealed, attempt: int, number: int) -> Iterator[Flaw]:
         first, second = self._copies(name, MAX_PART_BYTES)
         if first == second:
             return  # if both are damaged, reading the index reports it
@@ -237,32 +240,52 @@ class CopiesCompared:
         read = self._read
         try:
             if read is None or read[0] != key:
-                self._read = read = key, state.sealed_manifest(self._store, sealed, self._keys)
+                self._read = read = key, state.sealed_manifest(self._store, sealed, self._any_backup)
+            manifest, opened = read[1], None
+            if self._keys is not None and manifest.hash_key is not None:
+                opened = self._keys.reading(manifest.hash_key)
         except (DataCorrupt, Unsupported, InvalidSpec) as error:
-            if not state.has_tomb(self._store, *key.session):
+            if None in sizes and isinstance(error, InvalidSpec):
+                # Without its key the copy that is left cannot be judged. To write it twice overwrites nothing.
+                yield from self._compare(name, MAX_PART_BYTES, bytes, key)
+            elif not state.has_tomb(self._store, *key.session):
                 problem = (
                     f"the two copies of {name} differ, and the manifest that shows which one is right cannot be"
                     f" read: {error.message}"
                 )
                 yield Flaw(Kind.UNCHECKED, name, problem, key, mendable=False)
             return
-        manifest = read[1]
         if number >= len(manifest.parts) or manifest.parts[number].attempt != attempt:
             return  # of an attempt that was given up
-        opened = None
-        if self._keys is not None and manifest.hash_key is not None:
-            opened = self._keys.reading(manifest.hash_key)
-        entries, ref = manifest.geometry.part_length(number), manifest.parts[number]
-        yield from self._compare(name, MAX_PART_BYTES, lambda body: decode_part(body, name, entries, ref, opened), key)
+
+        def parse(body: bytes) -> None:
+            try:
+                decode_part(body, name, manifest.geometry.part_length(number), manifest.parts[number], opened)
+            except (Unsupported, InvalidSpec) as error:  # see twice.DAMAGE; the hash shows which copy is right
+                raise DataCorrupt(error.message) from error
+
+        yield from self._compare(name, MAX_PART_BYTES, parse, key)
+
+    @cached_property
+    def _any_backup(self) -> Keyring | None:
+        """Our keys, also for the backups from before the bank got a key: their copies are kept whole too."""
+        return self._keys and replace(self._keys, accepts_plain=True)
 
     def _compare(
         self, name: str, max_bytes: int, parse: Callable[[bytes], object], backup: SealKey | None = None
     ) -> Iterator[Flaw]:
-        """Compare the copies of one object. Yields nothing when both are damaged: that is reported elsewhere."""
+        """Compare the copies of one object. When both are damaged, only a key is reported: those who read the other
+        objects report them, but nobody reads the wrapped keys of a KEK that is kept in a safe."""
         try:
             whole, bad = twice.compare(self._store, name, max_bytes, parse)
-        except Unsupported:
-            return  # written by a newer version
+        except Unsupported as error:
+            if len(set(self._copies(name, max_bytes))) > 1:  # else a newer version wrote both
+                problem = f"the two copies of {name} differ, and one cannot be read here: {error.message}"
+                yield Flaw(Kind.UNCHECKED, name, problem, backup, mendable=False)
+            return
+        if whole is None and layout.parse_wrapped_key(name) and (damage := next(filter(None, bad.values()), None)):
+            problem = f"no copy of {name} can be read; bring one back from a copy of the bucket: {damage.message}"
+            yield Flaw(Kind.UNCHECKED, name, problem, mendable=False)
         if whole is None or not bad:
             return
         ((place, damage),) = bad.items()
@@ -273,7 +296,7 @@ class CopiesCompared:
             if backup is not None and state.has_tomb(self._store, *backup.session):
                 self._store.delete_many([place])
                 return
-        how = "lost" if damage is None else "damaged"
+        how = "lost" if damage is None else "archived" if damage.reason == ARCHIVED_REASON else "damaged"
         problem = f"{place} is {how}; its other copy is intact, and {REPAIR} restores it"
         yield Flaw(Kind.COPY, place, problem, backup)
 
@@ -284,14 +307,14 @@ def _require_digest(name: str, digests: set[str], body: bytes) -> bytes:
     return body
 
 
-def mend_copies(store: ObjectStore) -> int:
-    """Restore every copy that is lost, or has another size than the other one. Returns their number.
+def mend_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
+    """Restore every copy that is lost, is archived, or has another size than the other one. Returns their number.
 
     Sends two LISTs for 1000 small objects, and some requests for each restored copy. Needs no key unless the size of an
     index part differs. Copies that may not be written (of another site, on a full store) are skipped. Idempotent.
     Raises outages.
     """
-    compared, count = CopiesCompared(store, mends=True), 0
+    compared, count = CopiesCompared(store, keys, mends=True), 0
     for found in (compared.of_bank(), *map(compared.of_site, state.sites(store))):
         try:
             for flaw in found:
@@ -347,10 +370,30 @@ class Repair:
                 if (volume[0], each) not in alive and SealKey(volume[0], each, volume[1]) not in sealed
             ]
             yield from self._of_volume(volume, sessions, silent, judge)
+        yield from self._vanished()
         yield from self._readers(alive)
         for ref in sorted(unknown):
             if ref not in alive:
                 yield self._unknown(*ref)
+
+    def _vanished(self) -> Iterator[Flaw]:
+        """Find backups of which only a line in a roll is left. Collections wait for them."""
+        known = self._known
+        for (site, volume_id), rolls in sorted(known.rolls.items()):
+            for session in sorted({each for roll in rolls.values() for each in roll.live}):
+                key = SealKey(site, session, volume_id)
+                if key in known.seals or any(
+                    key.session in each for each in (known.sessions, known.tombs, known.intents)
+                ):
+                    continue
+                # It may have ended between two listings.
+                if not state.seal_state(self._store, key) and not state.has_tomb(self._store, site, session):
+                    problem = (
+                        f"backup {session} of volume {volume_id} at site {site} was not deleted, but nothing is left of"
+                        " it. If the bank is being copied, wait until the copy is complete. Else bring its objects"
+                        f" back, or give it up with `cinderbank bank delete {session} --site {site} --yes`"
+                    )
+                    yield Flaw(Kind.UNKNOWN, layout.seal(*key), problem, key, mendable=False)
 
     def _alive(self) -> Iterator[tuple[str, str]]:
         """Yield sessions and readers with a recent heartbeat, or with one of unknown age."""
@@ -410,7 +453,7 @@ class Repair:
                 yield flaw
 
     def _over(self, volume: Volume) -> set[BackupId]:
-        return {each for roll in self._known.rolls.get(volume, {}).values() for each in roll.over}
+        return {each for roll in self._known.rolls.get(volume, {}).values() for each in roll.deleted}
 
     def _unsealed(self, key: SealKey, needs: Needs) -> Flaw | None:
         """Check a session that has a manifest but no seal: the seal was lost, a collection ended the session in an

@@ -348,6 +348,11 @@ class Ledger:
             for damage in self.drills.values():
                 damage.backups.pop(session, None)
 
+    def is_doubted(self, key: SealKey, here: str) -> bool:
+        """Return True when the report of a restore drill names this backup, and counts at the site `here`."""
+        counting = layout.scrubs_prefix(here), layout.scrubs_prefix(key.site)
+        return any(key.session in each.backups and name.startswith(counting) for name, each in self.drills.items())
+
     def write(self, put: Callable[[Damage], str]) -> None:
         """Write the new damage; `put` writes one report and returns its key."""
         for piece in split(self.fresh):

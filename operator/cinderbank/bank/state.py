@@ -1,4 +1,4 @@
-"""Reads whether a session is a backup: one that has a valid seal, its manifest, and no tombstone.
+"""Reads whether a session is a backup: one that has a seal and no tombstone (`exists`).
 
 When the first copy of an object is lost or damaged, the second one is read (`bank.twice`).
 """
@@ -159,6 +159,18 @@ def seal_state(store: ObjectStore, key: SealKey) -> str:
 def may_be_sealed(store: ObjectStore, key: SealKey) -> bool:
     """True when the seal is OK or cannot be read."""
     return seal_state(store, key) in (SEAL_OK, SEAL_DAMAGED)
+
+
+def exists(store: ObjectStore, key: SealKey) -> bool:
+    """Return True when this is a backup, whole or not: a copy of its seal is there and is not VOID, and it has no
+    tombstone. Nothing else decides that, not a roll either. `catalog.sealed_keys` lists by the same rule."""
+    return may_be_sealed(store, key) and not has_tomb(store, *key.session)
+
+
+def existing(store: ObjectStore, site: str, backup_id: BackupId) -> SealKey | None:
+    """Return the key of a backup that `exists`, by its id."""
+    key = seal_key(store, site, backup_id)
+    return key if key is not None and exists(store, key) else None
 
 
 def has_manifest(store: ObjectStore, key: SealKey) -> bool:
@@ -331,12 +343,17 @@ def attempts(store: ObjectStore, prefix: str) -> set[int]:
 
 def stored_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterator[tuple[int, int]]:
     """Yield number and stored size of the chunks of an attempt, in order, from chunk `first` on."""
+    return ((number, row.size_bytes) for number, row in listed_chunks(store, ref, first))
+
+
+def listed_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterator[tuple[int, Listed]]:
+    """As `stored_chunks`, with the whole row of the listing."""
     prefix = layout.session_chunks_prefix(*ref.session)
     after = layout.chunk(*ref, first - 1) if first else ""
     for row in store.list_keys(f"{prefix}{ref.attempt:04x}/", start_after=after):
         found = layout.parse_session_object(prefix, row.key)
         if found is not None:
-            yield found[1], row.size_bytes
+            yield found[1], row
 
 
 def sessions_of_volume(store: ObjectStore, site: str, volume_id: VolumeId) -> set[BackupId]:

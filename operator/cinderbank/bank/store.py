@@ -21,7 +21,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Protocol, TypeVar
+from typing import Protocol, TypeVar, runtime_checkable
 
 from cinderbank.bank import layout
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unavailable
@@ -46,6 +46,17 @@ class Listed:
     last_modified: datetime | None = field(default=None, compare=False)
     """When the object was last written, by the store's own clock (timezone-aware). None for a prefix, or when the store
     does not say. Use it for ages only, never for order."""
+    storage_class: str = field(default="", compare=False)
+    """As the store names it; empty when it does not."""
+
+
+@dataclass(frozen=True, slots=True)
+class Peeked:
+    """The beginning of an object."""
+
+    first_bytes: bytes
+    expires: bool = False
+    """True when it was restored from an archive for a limited time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +74,9 @@ def joined(body: Body) -> bytes:
 
 def body_bytes(body: Body) -> int:
     return sum(map(len, body)) if isinstance(body, tuple) else len(body)
+
+
+ARCHIVED_REASON = "BankObjectArchived"
 
 
 class DataWithheld(DataCorrupt):
@@ -96,6 +110,22 @@ class ObjectStore(Protocol):
     def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
         """Yield every object under the prefix; memory does not grow with their number. Objects come in the order of
         their keys; common prefixes may come after the objects of their page."""
+
+
+@runtime_checkable
+class PeekingStore(Protocol):
+    """A store that can return the beginning of an object alone."""
+
+    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+        """See the function `peek`."""
+
+
+def peek(store: ObjectStore, row: Listed, count_bytes: int) -> Peeked | None:
+    """Return the first bytes of a listed object; None when it is absent. Raises what `get` raises."""
+    if isinstance(store, PeekingStore):
+        return store.peek(row, count_bytes)
+    body = store.get(row.key, row.size_bytes)
+    return None if body is None else Peeked(body[:count_bytes])
 
 
 def is_empty(store: ObjectStore, *prefixes: str) -> bool:
@@ -173,6 +203,10 @@ class TimedStore:
     def head(self, key: str) -> int | None:
         self._check()
         return self._store.head(key)
+
+    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+        self._check()
+        return peek(self._store, row, count_bytes)
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
         return self._store.put(key, body, if_absent)

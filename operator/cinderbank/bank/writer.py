@@ -6,8 +6,8 @@ twice, and all of them can be read in the order of the volume, in step with the 
 but not by much). docs/bank-format.md describes the form.
 
 A backup can be read without its journal. The only conclusion from it is this: a chunk need not be stored again when the
-source has the same bytes NOW. So a journal that is lost, damaged, or of another session or source costs time and
-nothing else.
+source has the same bytes NOW, and the store still returns it. So a journal that is lost, damaged, or of another session
+or source costs time and nothing else.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from array import array
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import KW_ONLY, asdict, dataclass, replace
+from functools import cached_property
 from itertools import islice
 
 import numpy as np
@@ -36,7 +37,8 @@ from cinderbank.bank.index import (
     pack_entry,
     unpack_entry,
 )
-from cinderbank.bank.layout import SessionRef
+from cinderbank.bank.layout import AttemptRef, SessionRef
+from cinderbank.bank.listing import ChunkListing
 from cinderbank.bank.manifest import MAX_SESSIONS, EscrowedKey, Manifest, PartRef, SourceHash
 from cinderbank.bank.marks import Fields, canonical, to_json
 from cinderbank.bank.store import BATCH_KEYS, Body, Buffer, ObjectStore, body_bytes
@@ -164,7 +166,7 @@ class BackupWriter:
         entries = len(plain) // ENTRY_BYTES
         for attempt in self._earlier_parts.get(number, ()):
             ref = PartRef(attempt, digest)
-            with suppress(DataCorrupt, Unsupported):  # other entries, or damaged: stored again
+            with suppress(*twice.DAMAGE):  # other entries, or damaged: stored again
                 read_part_body(self._store, self._part_key(attempt, number), entries, ref, self.keys)
                 break
         else:
@@ -407,6 +409,18 @@ class Resumption:
                     known = StoredChunk(self._session, entry)
                     self._ahead.setdefault(entry.index, []).append(known)
         return self._ahead.pop(index, [])
+
+    def usable_at(self, index: int) -> list[StoredChunk]:
+        """As `at`, without chunks that were lost, cut short or archived since. Sends one LIST for 1000 of them."""
+        return [
+            each
+            for each in self.at(index)
+            if self._listing.may_lend(AttemptRef(*self._session, each.entry.attempt), each.entry, self._keys)
+        ]
+
+    @cached_property
+    def _listing(self) -> ChunkListing:
+        return ChunkListing(self._store)
 
     def _read(self, first: int, attempt: int) -> list[Entry]:
         key = layout.journal(*self._session, attempt, first)

@@ -63,7 +63,8 @@ class Catalog(ApiModel):
     """RecoveryPoints: objects that mirror the newest backups of the bank, of all sites."""
 
     interval: Duration = "10m"
-    """Time between two syncs with the bank, for example 10m."""
+    """Time between two syncs with the bank, for example 10m. Completed VolumeBackups are compared with the bank as
+    often, whatever the other fields here say."""
     max_entries: Annotated[int, Field(ge=0, le=MAX_ENTRIES)] = 1000
     """Maximum number of RecoveryPoints. The newest backups that match the selector get one. With 0 there are none."""
     selector: CatalogSelector | None = None

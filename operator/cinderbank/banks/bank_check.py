@@ -95,8 +95,8 @@ class CheckedProgress(ApiModel):
     damaged: Count
     """Number of damaged backups."""
     unchecked: Count
-    """Number of backups that could not be checked, because a key is missing or a newer version of cinderbank wrote
-    them."""
+    """Number of backups that could not be checked, because a key is missing, the store has archived them, a newer
+    version of cinderbank wrote them, or a restore drill doubts them and the level is not Full."""
     chunks: Count
     """Number of chunks whose existence was checked; each counts once."""
     chunks_read: Count
@@ -188,6 +188,8 @@ def progress_of(seen: CheckProgress | None) -> CheckedProgress | None:
         return None
     percent = min(100, max(0, int(seen.percent)))
     found = f"{seen.damaged} damaged" if seen.damaged else "none damaged"
+    if seen.unchecked:
+        found += f", {seen.unchecked} unknown"
     summary = f"{percent} %  {seen.backups} checked, {found}"
     return CheckedProgress.model_validate({**asdict(seen), "percent": percent, "summary": summary})
 

@@ -377,6 +377,8 @@ def _state(status: Mapping[str, Any]) -> PointState:
     found = [each for each in status.get("conditions") or () if each.get("type") == "Ready"]
     if not found or "lastReadTime" not in status:
         return PointState.UNSEEN
+    if "snapshotTime" in status and "lineage" not in status:  # an earlier version wrote it, without claim and lineage
+        return PointState.UNSEEN
     if found[0].get("status") == "True":
         return PointState.READABLE
     degraded = found[0].get("reason") == DAMAGE_FOUND

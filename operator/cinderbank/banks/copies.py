@@ -9,14 +9,14 @@ from datetime import datetime, timedelta
 from hashlib import sha256
 from typing import Any
 
-from cinderbank.bank import layout, state
+from cinderbank.bank import layout, scrub, state
 from cinderbank.bank.bank import LOOK_SECONDS, StoredBank
 from cinderbank.bank.catalog import Filter, begun_at, of_site
 from cinderbank.bank.layout import CROCKFORD, SealKey
 from cinderbank.bank.marks import SEAL_OK, SEAL_VOID, Cause
 from cinderbank.bank.store import ObjectStore, is_older
 from cinderbank.banks.backup_bank import COPIED, BackupBankSpec, BackupBankStatus, CopiesStatus, CopyTo, PlainCopy
-from cinderbank.banks.work import NEXT_SECONDS, POLL_SECONDS, is_served
+from cinderbank.banks.work import NEXT_SECONDS, NOT_STARTED, POLL_SECONDS, is_served, not_started
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, SourceGone
 from cinderbank.facts import BackupId, Condition, JobAbsent, JobFailed, JobRunning, TransferSucceeded
 from cinderbank.kube.context import Context, merged
@@ -87,10 +87,11 @@ def compare(
         for key in _backups(other, site, (SEAL_OK,))
         if counts_plain or _is_encrypted(other, key, encrypted)
     }
+    whole = copies.keys() - _damaged(other, site)
     missing = [
         key
         for key in _backups(first, site, (SEAL_OK, state.SEAL_DAMAGED))
-        if not any(each in copies for each in copy_ids(key.backup_id))
+        if not any(each in whole for each in copy_ids(key.backup_id))
     ]
     incomplete = {key.volume_id for key in missing}
     now = source.now()
@@ -102,6 +103,12 @@ def compare(
         if copy_id in copies and copies[copy_id] not in incomplete
     ]
     return missing[::-1], unwanted
+
+
+def _damaged(store: ObjectStore, site: str) -> set[BackupId]:
+    """Returns the backups of a site that are known to be damaged: such a copy is made again, under its next id."""
+    damage = scrub.known_damage(store, here=site, skips_unreadable=True)
+    return {each.backup_id for each in damage.backups if each.site == site}
 
 
 def _backups(store: ObjectStore, site: str, states: Container[str]) -> Iterator[SealKey]:
@@ -131,9 +138,10 @@ def transfer_of(source: StoredBank, target: StoredBank, key: SealKey, *, allow_p
     sealed = state.committed(source.store, *key)
     if sealed is None:
         return None
+    damaged = _damaged(target.within(LOOK_SECONDS), key.site)
     for copy_id in copy_ids(key.backup_id):
         seal = state.seal_state(target.store, SealKey(key.site, copy_id, key.volume_id))
-        if seal != SEAL_VOID and not state.has_tomb(target.store, key.site, copy_id):
+        if seal != SEAL_VOID and copy_id not in damaged and not state.has_tomb(target.store, key.site, copy_id):
             size_bytes = sealed.seal.size_bytes
             return CopyTransfer(*key.session, copy_id, size_bytes, allow_plain)
     raise SourceGone(
@@ -167,7 +175,7 @@ STALLS = Curve(300, 6 * 3600)
 LONGEST_STALL = timedelta(hours=8)
 """The longest delay of `STALLS` with its random part. A later time was written while the clock was wrong."""
 
-OPENING, COPYING = "opening", "copying"
+OPENING, STARTING, COPYING = "opening", "starting", "copying"
 """Keys of failures that do not concern a single backup."""
 
 
@@ -203,7 +211,7 @@ class _Progress:
     encrypted: set[BackupId] = field(default_factory=set)
     """Copies that are known to be encrypted."""
     failures: dict[str, _Failure] = field(default_factory=dict)
-    """Failures by backup id, OPENING or COPYING."""
+    """Failures by backup id, OPENING, STARTING or COPYING."""
 
     @property
     def allow_plain(self) -> bool:
@@ -319,7 +327,10 @@ class CopyReconciler:
 
     def _is_running(self, progress: _Progress, pair: _Pair, now: datetime) -> bool:
         facts, current = pair.transfers.observe(), progress.current
+        progress.failures.pop(STARTING, None)
         if isinstance(facts, JobRunning):
+            if why := not_started(facts):
+                progress.failures[STARTING] = _Failure(1, now, NOT_STARTED, why)
             patience = Timeouts().no_progress
             if facts.moved_at is None or now - facts.moved_at < patience:
                 return True

@@ -38,6 +38,7 @@ from cinderbank.banks.bank_check import (
     progress_of,
 )
 from cinderbank.banks.catalogue import Catalogue, owner_reference
+from cinderbank.banks.losses import Losses
 from cinderbank.banks.recovery_point import BANK_LABEL
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, Retryable, StoreFull, Unavailable
 from cinderbank.facts import BackupCount, JobAbsent, JobFailed, JobRunning, StoreCapabilities
@@ -65,6 +66,7 @@ POLL_SECONDS = 60.0
 NEXT_SECONDS = 1.0
 MAX_MESSAGE_CHARACTERS = 1024
 WORKING = reconciling("Checking", "The check is running")
+NOT_STARTED = "PodNotStarted"
 KEPT_CHECKS = 3
 """Number of scheduled BankChecks that are kept for users to read."""
 
@@ -74,12 +76,14 @@ class BankReconciler:
         self._context = context
         self._cluster_uid = cache(partial(read_cluster_uid, context.api))
         self._catalogue = Catalogue(context)
+        self._losses = Losses(context)
         self._synced: set[str] = set()
         """The uids of banks whose last tick between two validations synced RecoveryPoints."""
 
     def forget(self, key: Key) -> None:
         self._synced.discard(key.uid)
         self._catalogue.forget(key)
+        self._losses.forget(key)
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Runs one tick; returns the seconds until the next one. Validates the bank, unless the last successful
@@ -92,7 +96,7 @@ class BankReconciler:
         left_seconds = self._seconds_to_validation(raw, before, interval)
         if left_seconds > 0:
             # Only after a recent successful validation: never on a wrong bank.
-            return min(left_seconds, self._maintain_or_sync(key, raw, spec, before))
+            return min(left_seconds, self._maintain_or_sync(key, raw, spec, before), self._follow(key, raw, spec))
         found = self._validate(key, spec, before, _proven(raw, before))
         verdict = judge_bank(found, before.bank_id, _is_true(before, SITE_SHARED))
         self._context.writer.write_if_worth_it(raw, self._status(raw, before, verdict))
@@ -100,6 +104,8 @@ class BankReconciler:
         self._report_warnings(raw, before, verdict)
         seconds = interval.total_seconds()
         if not verdict.is_served:
+            if verdict.conditions[0].reason == "BankIdMismatch":
+                seconds = min(seconds, self._follow(key, raw, spec, verdict.conditions[0].message))
             # A change of its Secrets wakes an invalid one.
             return seconds if isinstance(found, InvalidSpec) else min(seconds, self._context.retry_seconds)
         generation = raw["metadata"].get("generation", 0)
@@ -107,7 +113,15 @@ class BankReconciler:
             maintenance_due_seconds(spec, before, self._context.clock.now()),
             self._catalogue.due_seconds(spec, before, generation),
         )
-        return min([seconds, *map(_soon, dues)])
+        return min([seconds, self._follow(key, raw, spec), *map(_soon, dues)])
+
+    def _follow(self, key: Key, raw: Raw, spec: BackupBankSpec, why_gone: str = "") -> float:
+        """Compares the bank with its VolumeBackups, whatever spec.catalog selects or suspends."""
+        try:
+            interval = parse_duration(spec.catalog.interval, "spec.catalog.interval")
+        except InvalidSpec:  # the catalogue reports it, unless it is suspended
+            interval = parse_duration(spec.validation.interval, "spec.validation.interval")
+        return self._losses.follow(key, raw["metadata"].get("generation", 0), interval, why_gone)
 
     def _maintain_or_sync(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
         """Does one of the two per tick, as each writes the status that the tick has read. They take turns, as the sync
@@ -298,6 +312,7 @@ def maintain(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status:
     collections: Collections = context.collections.of(key, context.job_access(bank))
     job = collections.observe()
     if isinstance(job, JobRunning):
+        _show_obstacle(context, raw, status, job)
         return POLL_SECONDS
     if not isinstance(job, JobAbsent):
         _store_result(context, raw, status, job)
@@ -314,6 +329,20 @@ def maintain(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status:
     return POLL_SECONDS
 
 
+def not_started(job: JobRunning) -> str:
+    """Returns why the Pod of a job does not start; empty if nothing is known to prevent it."""
+    return job.obstacle and f"the Job has not started yet: {job.obstacle}"[:MAX_MESSAGE_CHARACTERS]
+
+
+def _show_obstacle(context: Context, raw: Raw, status: BackupBankStatus, job: JobRunning) -> None:
+    before, why = status.maintenance or MaintenanceStatus(), not_started(job)
+    if why or (before.refused_reason == NOT_STARTED and not job.waiting):
+        after = before.model_copy(
+            update={"refused_reason": NOT_STARTED if why else None, "refused_message": why or None}
+        )
+        context.writer.write_if_worth_it(raw, status.model_copy(update={"maintenance": after}).dump())
+
+
 def _store_result(context: Context, raw: Raw, status: BackupBankStatus, job: CollectionEnded | JobFailed) -> None:
     before, now = status.maintenance, context.clock.now().replace(microsecond=0)
     if isinstance(job, JobFailed):
@@ -324,7 +353,7 @@ def _store_result(context: Context, raw: Raw, status: BackupBankStatus, job: Col
             complete=False,
         )
         reason, message = job.reason, job.message
-        is_new = before is None or before.refused_reason != reason
+        is_new = before is None or before.refused_reason != reason or before.complete
     else:
         result = MaintenanceStatus(
             last_run_time=now,
@@ -399,7 +428,13 @@ class CheckReconciler:
             case JobAbsent():
                 return self._start(raw, before, spec, checks)
             case JobRunning() as running:
-                self._write(raw, before, "Running", WORKING, running.progress)
+                self._write(
+                    raw,
+                    before,
+                    "Running",
+                    _working(before, bool(running.waiting), not_started(running)),
+                    running.progress,
+                )
                 return POLL_SECONDS
             case CheckEnded() as ended:
                 self._ended(raw, before, ended)
@@ -420,7 +455,7 @@ class CheckReconciler:
             self._write(raw, before, "Pending", blocked(error))
             return self._context.retry_seconds
         self._write(
-            raw, before, "Running", WORKING,
+            raw, before, "Running", _working(before, is_waiting=True),
             seed=seed, attempts=(before.attempts or 0) + 1, started_time=before.started_time or now, next_try_time=None,
         )  # fmt: skip
         return POLL_SECONDS
@@ -449,6 +484,8 @@ class CheckReconciler:
             pause = timedelta(seconds=FIRST_RETRY_SECONDS * 2 ** min(before.attempts or 1, 8))
             tried_at = now + min(LONGEST_RETRY, pause)
         conditions = blocked(Retryable(failed.message, reason=failed.reason))
+        if failed.reason == NOT_STARTED:
+            conditions = stalled(failed.reason, failed.message)
         self._write(raw, before, "Pending", conditions, next_try_time=tried_at, last_error=error_of(failed, now))
         return (tried_at - now).total_seconds()
 
@@ -481,6 +518,14 @@ class CheckReconciler:
             "damaged": damaged_of(seen) or before.damaged,
         }
         self._context.writer.write_if_worth_it(raw, before.model_copy(update={**update, **changes}).dump())
+
+
+def _working(before: BankCheckStatus, is_waiting: bool, why: str = "") -> Sequence[facts.Condition]:
+    """The conditions of a check that has a job. Once a Pod has not started in time, it is Stalled until one does."""
+    last = before.last_error
+    if (is_waiting or why) and last is not None and last.reason == NOT_STARTED:
+        return stalled(NOT_STARTED, why or last.message)
+    return reconciling(NOT_STARTED, why) if why else WORKING
 
 
 def seed_of(uid: str) -> int:

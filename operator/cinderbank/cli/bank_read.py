@@ -257,7 +257,7 @@ def check(arguments: argparse.Namespace) -> int:
 
     LEVEL is one of
       manifest   seal, manifest and index of each backup, hashes compared
-      existence  also that every chunk exists (one LIST per 1000 chunks)
+      existence  also that every chunk exists, is not archived and has its key (mostly one LIST per 1000 chunks)
       sample=N%  also the content of N percent of the chunks
       full       also the content of all chunks: reads every stored byte once
     Every level also compares both copies of each small object, and finds lost seals and rolls:
@@ -411,5 +411,6 @@ def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProg
     bank.open()
     checker = Checker(bank, plan, on_verdict, on_flaw, on_progress)
     ended = checker.run()
+    ended.flaws_unchecked += len(checker.ledger.unreadable)  # they may name damage that this level does not find
     found = [each[:MAX_PROBLEM_CHARACTERS] for each in (*flaws, *checker.problems)]
     return CheckEnded(ended, tuple(found[:MAX_PROBLEMS]))

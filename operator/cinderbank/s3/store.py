@@ -26,7 +26,7 @@ from xml.sax.saxutils import escape
 
 import urllib3
 
-from cinderbank.bank.store import Body, DeleteFailure, Listed, OutOfTime, body_bytes
+from cinderbank.bank.store import Body, DeleteFailure, Listed, OutOfTime, Peeked, body_bytes
 from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.s3.errors import (
     LOCKED,
@@ -97,7 +97,8 @@ def _page(body: bytes) -> tuple[list[Listed], dict[str, str]]:
         with suppress(ValueError):
             moment = datetime.fromisoformat(_text(each, "LastModified"))
         is_folder = key.endswith("/")  # what some tools put for an empty one
-        rows.append(Listed(key, int(size), is_folder, moment if moment and moment.tzinfo else None))
+        moment = moment if moment and moment.tzinfo else None
+        rows.append(Listed(key, int(size), is_folder, moment, _text(each, "StorageClass").upper()))
     for each in root.iterfind("{*}CommonPrefixes"):
         rows.append(Listed(name(each, "Prefix"), is_prefix=True))
     is_truncated, token = _text(root, "IsTruncated").lower(), _text(root, "NextContinuationToken")
@@ -211,6 +212,17 @@ class S3Store:
         if length is not None and len(body) != length:
             raise S3Problem.retryable(f"the body ended after {len(body)} of {length} bytes")
         return body
+
+    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+        return self._try("GET", row.key, lambda: self._peek(row, count_bytes))
+
+    def _peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+        # Not HEAD, which also succeeds for an object in an archive.
+        with self._http.send("GET", self._root + row.key, headers={"Range": f"bytes=0-{count_bytes - 1}"}) as answer:
+            if answer.status not in (200, 206):
+                return Peeked(b"") if _is_there(answer) else None
+            body = self._read(answer, row.key, row.size_bytes)  # a store may ignore the range
+            return Peeked(body[:count_bytes], "expiry-date" in answer.headers.get("x-amz-restore", ""))
 
     def head(self, key: str) -> int | None:
         return self._try("HEAD", key, lambda: self._head(key))

@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from cinderbank.bank.store import Listed, ObjectStore
+from cinderbank.bank.listing import INSTANT_CLASSES
+from cinderbank.bank.store import Listed, ObjectStore, Peeked, peek
 from cinderbank.errors import DataCorrupt
 
 
@@ -66,3 +67,13 @@ def test_more_than_one_page_and_more_than_one_batch(store: ObjectStore) -> None:
     for first in range(0, len(keys), 1000):
         assert store.delete_many(keys[first : first + 1000]) == []
     assert list(store.list_keys("many/")) == []
+
+
+def test_a_new_object_is_of_an_instant_class_and_its_beginning_can_be_read(store: ObjectStore) -> None:
+    for body in (b"", b"short", bytes(range(256)) * 100):
+        store.put("k", body)
+        [row] = store.list_keys("k")
+        assert row.storage_class in INSTANT_CLASSES
+        assert peek(store, row, 40) == Peeked(body[:40])
+    store.delete_many(["k"])
+    assert peek(store, row, 40) is None

@@ -63,6 +63,22 @@ def deleted_backup_is_discarded(protocol: Protocol) -> None:
     stage.discard(BASE)
 
 
+def deletion_is_undone(protocol: Protocol) -> None:
+    """The seal is brought back and the tomb is removed; the roll stays."""
+    stage = Stage(protocol)
+    store = stage.place.store
+    stage.back_up(BASE)
+    stage.back_up(NEW, BASE)
+    seal = store.get("seal", BASE)
+    stage.delete(BASE)
+    store.put(Key("seal", BASE), seal)
+    store.delete(Key("tomb", BASE))
+    stage.place.deleted.discard(BASE)
+    stage.collect()
+    stage.delete(NEW)
+    stage.collect()
+
+
 def tomb_is_lost_while_its_chunks_go(protocol: Protocol) -> None:
     stage = Stage(protocol)
     stage.back_up(BASE)
@@ -303,6 +319,7 @@ DIRECTED: tuple[tuple[Play, tuple[str, ...]], ...] = (
     (intent_is_lost_and_put_again, ("intent_must_be_the_same_before_the_seal",)),
     (intent_is_lost_and_put_again, ("intent_must_be_there_before_the_seal",)),
     (deleted_backup_is_discarded, ("discard_asks_who_was_deleted",)),
+    (deletion_is_undone, ("existing_backups_are_live",)),
     (deletion_is_copied_halfway, ("interrupted_deletion_waits",)),
     (member_of_a_roll_is_not_copied_yet, ("missing_member_keeps",)),
     (member_of_a_roll_is_not_copied_yet, ("members_are_asked",)),

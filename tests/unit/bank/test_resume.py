@@ -142,7 +142,7 @@ def test_many_attempts_each_add_a_little() -> None:
     for attempt in range(1, 12):
 
         def away(count: int, verb: str, key: str, limit: int = attempt) -> None:
-            if "/chunks/" in key and int(key[-8:], 16) >= limit:
+            if verb == "PUT" and "/chunks/" in key and int(key[-8:], 16) >= limit:
                 raise Unavailable("away")
 
         store.before_request = away

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from cinderbank.bank import layout, state
+from cinderbank.bank.check import Checker, Level, Plan
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.marks import VOID, Cause, Tomb
 from cinderbank.banks.copies import KEPT_AFTER_DELETION, CopyReconciler, copy_ids
@@ -500,3 +501,25 @@ def test_the_lag_is_known_for_the_metric() -> None:
         house.run()
         assert known_of(house.raw).uncopied_since == failing_since, "nobody knows whether a copy is missing"
         house.pass_time(timedelta(days=1))
+
+
+def test_a_copy_that_was_found_damaged_is_made_again() -> None:
+    house = House(OLD)
+    house.settle()
+    del house.banks.target.objects[min(key for key in house.banks.target.objects if "/chunks/" in key)]
+    Checker(house.banks.bank_b(), Plan(Level.EXISTENCE), lambda verdict: None).run()
+    house.restart()
+    house.settle()
+    first, second = (house.banks.bank_b().find_chunks(SITE, each.copy_id) for each in house.started)
+    assert (first.is_whole, second.is_whole) == (False, True)
+
+
+def test_the_status_says_why_the_pod_of_a_copy_does_not_start() -> None:
+    house = House(OLD)
+    house.run()
+    house.facts = JobRunning(None, waiting="exceeded quota")
+    house.run()
+    assert house.raw["status"]["copies"]["message"] == "the Job has not started yet: exceeded quota"
+    house.facts = JobRunning(None)
+    house.run()
+    assert "reason" not in house.raw["status"]["copies"]
