@@ -39,7 +39,10 @@ groups:
       runbook: docs/alerts.md#cinderbankcopieslate
 
   - alert: CinderbankRPONotMet
-    expr: max without (instance, pod) (last_over_time(cinderbank_policy_rpo_met[10m])) == 0
+    expr: |
+      time() - max without (instance, pod) (last_over_time(cinderbank_policy_oldest_recovery_point_timestamp_seconds[10m]))
+          > max without (instance, pod) (last_over_time(cinderbank_policy_rpo_seconds[10m]))
+        or max without (instance, pod) (last_over_time(cinderbank_policy_rpo_met[10m])) == 0
     for: 30m
     labels: {severity: critical}
     annotations:
@@ -50,6 +53,7 @@ groups:
     expr: |
       max without (instance, pod) (last_over_time(cinderbank_policy_volumes_selected[10m]))
         unless max without (instance, pod) (last_over_time(cinderbank_policy_rpo_met[10m]))
+        unless max without (instance, pod) (last_over_time(cinderbank_policy_rpo_seconds[10m]))
         unless max without (instance, pod) (last_over_time(cinderbank_policy_last_success_timestamp_seconds[10m]))
           > time() - 7 * 86400
     for: 2d
@@ -57,6 +61,16 @@ groups:
     annotations:
       summary: VolumeBackupPolicy {{ $labels.namespace }}/{{ $labels.name }} has had no good backup for a week.
       runbook: docs/alerts.md#cinderbanknogoodbackup
+
+  - alert: CinderbankPolicyFailing
+    expr: |
+      max without (instance, pod) (last_over_time(cinderbank_policy_ready[10m])) == 0
+        or min without (instance, pod) (last_over_time(cinderbank_policy_backups_failing[10m])) == 1
+    for: 4h  # the repeats of a failed backup come first
+    labels: {severity: warning}
+    annotations:
+      summary: VolumeBackupPolicy {{ $labels.namespace }}/{{ $labels.name }} is not Ready, or its backups or hooks fail.
+      runbook: docs/alerts.md#cinderbankpolicyfailing
 
   - alert: CinderbankDrillFailed
     expr: max without (instance, pod) (last_over_time(cinderbank_policy_drilled[10m])) == 0

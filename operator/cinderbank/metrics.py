@@ -46,7 +46,20 @@ GAUGES = {
         NAMED,
         "Age of the oldest backup without a copy in the bank of spec.copyTo. If none is known: how long copies have failed, or 0.",
     ),
-    "policy_rpo_met": (NAMED, "1 if the newest good backup of every volume is younger than spec.rpo, else 0."),
+    "policy_rpo_met": (
+        NAMED,
+        "1 if the newest good backup of every volume is younger than spec.rpo, else 0. Missing while that is unknown.",
+    ),
+    "policy_rpo_seconds": (NAMED, "spec.rpo of the policy."),
+    "policy_oldest_recovery_point_timestamp_seconds": (
+        NAMED,
+        "Unix time of the newest good backup of the worst volume. Without one: when the volume or the policy was created.",
+    ),
+    "policy_ready": (NAMED, "1 if the policy is Ready and its last tick succeeded, else 0."),
+    "policy_backups_failing": (
+        NAMED,
+        "1 if the last backup of a volume, or its hook, failed, is Stalled or is lost, else 0.",
+    ),
     "policy_volumes_selected": (NAMED, "Number of volumes that the policy selects."),
     "policy_volumes_covered": (NAMED, "Number of selected volumes with a good backup."),
     "policy_missed_runs": (NAMED, "Number of missed runs since the policy was created."),
@@ -55,6 +68,10 @@ GAUGES = {
     "unprotected_volumes": (
         ("namespace", "secret", "cloud"),
         "Number of volumes of the project that no policy of the namespace selects.",
+    ),
+    "namespace_served": (
+        ("namespace",),
+        "For each of CINDERBANK_NAMESPACES: 1, or 0 while the namespace or the operator's rights in it are gone.",
     ),
     "queue_depth": ((), "Number of custom resources that are due and wait for a worker thread."),
     "loop_lag_seconds": ((), "Delay of the event loop that runs the watches."),

@@ -71,6 +71,34 @@ CASES: dict[str, tuple[str, str, dict[str, str], dict[int, bool]]] = {
         {f"cinderbank_policy_rpo_met{{{POLICY},{A}}}": "1x9 0x59 1x9"},
         {30: False, 60: True, 71: False},
     ),
+    "the backups grow old while the stored condition stays True": (
+        "CinderbankRPONotMet",
+        POLICY,
+        {
+            f"cinderbank_policy_rpo_met{{{POLICY},{A}}}": "1x130",
+            f"cinderbank_policy_rpo_seconds{{{POLICY},{A}}}": "3600x130",
+            f"cinderbank_policy_oldest_recovery_point_timestamp_seconds{{{POLICY},{A}}}": "0x119 7200x10",
+        },
+        {85: False, 95: True, 125: False},
+    ),
+    "a new policy with a long RPO waits for its first run": (
+        "CinderbankNoGoodBackup",
+        POLICY,
+        {
+            f"cinderbank_policy_volumes_selected{{{POLICY},{A}}}": f"3x{3 * DAY}",
+            f"cinderbank_policy_rpo_seconds{{{POLICY},{A}}}": f"{8 * DAY * 60}x{3 * DAY}",
+        },
+        {3 * DAY: False},
+    ),
+    "backups fail, then the policy is not Ready, then all is well": (
+        "CinderbankPolicyFailing",
+        POLICY,
+        {
+            f"cinderbank_policy_backups_failing{{{POLICY},{A}}}": "1x99 0x220",
+            f"cinderbank_policy_ready{{{POLICY},{A}}}": "1x99 0x199 1x20",
+        },
+        {230: False, 250: True, 310: False},
+    ),
     "no backup in spite of a policy, and then one": (
         "CinderbankNoGoodBackup",
         POLICY,

@@ -173,7 +173,7 @@ def test_rpo_goes_on_while_the_cloud_is_away(api: KubeApi, namespace: Namespace)
     found = operator.settle()
     [told] = found["status"]["volumes"]
     assert datetime.fromisoformat(told["createdTime"]) == made_at
-    assert condition(found, "RPOMet")["status"] == "True"
+    assert condition(found, "RPOMet")["status"] == "Unknown"
     operator.clouds.error = Unavailable("away")
     operator.clock.advance(27 * 3600)
     found = operator.settle()

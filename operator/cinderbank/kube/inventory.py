@@ -18,19 +18,25 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
+from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.metrics import Gauges
 from cinderbank.policy.selection import (
     POLICY_LABEL,
+    REPEAT_LABEL,
     RUN_LABEL,
     TRIGGER_LABEL,
     VOLUME_LABEL,
+    Attempt,
     Child,
     ChildState,
+    Identity,
+    identity_of,
     is_child,
     read_run_label,
 )
 from cinderbank.runs.intents import LOST
+from cinderbank.runs.model import parse_duration
 from cinderbank.runs.record import Phase
 
 VOLUME_BACKUP = "VolumeBackup"
@@ -41,6 +47,9 @@ BANK_CHECK = "BankCheck"
 RECOVERY_POINT = "RecoveryPoint"
 SECRET = "Secret"  # noqa: S105 - a kind
 CONFIG_MAP = "ConfigMap"
+
+RPO = "policy_rpo_seconds"
+OLDEST_POINT = "policy_oldest_recovery_point_timestamp_seconds"
 
 Raw = dict[str, Any]
 """An object as the API server returns it."""
@@ -88,6 +97,8 @@ class Known:
     """The object as that policy sees it: one of its backups or drills."""
     figures: Mapping[str, float | None] = field(default_factory=dict)
     """Only for a VolumeBackupPolicy: the values of its metrics."""
+    version: str = ""
+    """Only for a BackupBank: changes with its spec and its keys."""
     uncopied_since: float | None = None
     """Only for a BackupBank with spec.copyTo: Unix time of the oldest backup without a copy; infinite if every backup
     has one."""
@@ -125,6 +136,9 @@ class Inventory:
         self._policies: dict[Name, Key] = {}
         self._selected: dict[Key, tuple[Project | None, frozenset[VolumeId]]] = {}
         """The project and volumes that each policy selected at its last tick; empty after a start."""
+        self._failing: set[Key] = set()
+        """The policies whose last tick raised an error. Their status may not say so."""
+        self._banks: dict[Name, Key] = {}
         self._unprotected: dict[Project, int] = {}
         self._lock = threading.RLock()
 
@@ -138,7 +152,7 @@ class Inventory:
             # Users change these two. The rest is written by the operator.
             changed = before is None or (before.generation, before.deleting) != (known.generation, known.deleting)
             must_run = changed and not known.finished
-            changed = changed or (before is not None and before.ready != known.ready)
+            changed = changed or (before is not None and (before.ready, before.version) != (known.ready, known.version))
             if before is None or before.references != known.references:
                 self._unlink(key, before)
                 for kind, name in known.references:
@@ -146,6 +160,8 @@ class Inventory:
             policy = self._take_made(key, before, known)
             if key.kind == VOLUME_BACKUP_POLICY:
                 self._policies[key.namespace, key.name] = key
+            elif key.kind == BACKUP_BANK:
+                self._banks[key.namespace, key.name] = key
             wakes = self.waiting_for(key) if changed else ()
         secrets = () if known.finished else [name for kind, name in known.references if kind == SECRET]
         return Seen(
@@ -162,11 +178,14 @@ class Inventory:
                 return ()
             self._unlink(key, known)
             self._drop_made(key, known)
-            if self._policies.get((key.namespace, key.name)) == key:
-                del self._policies[key.namespace, key.name]
+            for named in (self._policies, self._banks):
+                if named.get((key.namespace, key.name)) == key:
+                    del named[key.namespace, key.name]
             self.deselect(key)
-            # A policy repeats a drill that was deleted.
-            policy = self._policies.get((key.namespace, known.policy)) if key.kind == VOLUME_RESTORE else None
+            self._failing.discard(key)
+            # A policy repeats a drill that was deleted, and must not count a backup that went without a finalizer.
+            is_news = key.kind == VOLUME_RESTORE or (known.made is not None and known.made.state is ChildState.GOOD)
+            policy = self._policies.get((key.namespace, known.policy)) if is_news else None
             return self.waiting_for(key) + ((policy,) if policy else ())
 
     def waiting_for(self, on: Key) -> tuple[Key, ...]:
@@ -181,6 +200,12 @@ class Inventory:
         with self._lock:
             needed_by = self._needed_by.get((bank.namespace, bank.kind, bank.name), ())
             return {key: found for key in needed_by if (found := self._objects[key].committed)}
+
+    def bank_version(self, namespace: str, name: str) -> str:
+        """Returns a text that changes when a BackupBank may open other backups than before."""
+        with self._lock:
+            key = self._banks.get((namespace, name))
+            return "" if key is None else self._objects[key].version
 
     def is_finished(self, key: Key) -> bool:
         with self._lock:
@@ -293,11 +318,21 @@ class Inventory:
             if known.uncopied_since is not None
         }
 
-    def policies(self) -> Gauges:
-        """Returns the metrics of all VolumeBackupPolicies."""
+    def set_failing(self, key: Key, *, is_failing: bool) -> None:
+        """Stores whether the last tick of a policy raised an error."""
+        with self._lock:
+            (self._failing.add if is_failing else self._failing.discard)(key)
+
+    def policies(self, now: datetime | None = None) -> Gauges:
+        """Returns the metrics of all VolumeBackupPolicies. They get worse with time even if no status is written."""
         found: dict[str, dict[Name, float | None]] = {}
+        with self._lock:
+            failing = {(key.namespace, key.name) for key in self._failing}
         for name, known in self._of_kind(VOLUME_BACKUP_POLICY):
-            for gauge, value in known.figures.items():
+            figures = {**known.figures, "policy_ready": known.ready and name not in failing}
+            if _is_late(figures, now or datetime.now(UTC)):
+                figures["policy_rpo_met"] = False
+            for gauge, value in figures.items():
                 found.setdefault(gauge, {})[name] = value
         return found
 
@@ -336,13 +371,20 @@ def known_of(raw: Mapping[str, Any]) -> Known:
         references=tuple(dict.fromkeys(_references(spec))),  # one Secret may be named twice
         policy="" if made is None else sys.intern(metadata["labels"][POLICY_LABEL]),
         made=made,
-        figures=_figures(status) if kind == VOLUME_BACKUP_POLICY else {},
+        figures=_figures(raw) if kind == VOLUME_BACKUP_POLICY else {},
+        version=_bank_version(metadata, status) if kind == BACKUP_BANK else "",
         uncopied_since=_uncopied_since(status),
         committed=_committed(status) if kind == VOLUME_BACKUP and "deletionTimestamp" not in metadata else None,
         intact=(str(status.get("completedTime")), _is(status, "Intact") is True)
         if kind == BANK_CHECK and "backupID" not in spec and _has_ended(kind, status)
         else None,
     )
+
+
+def _bank_version(metadata: Mapping[str, Any], status: Mapping[str, Any]) -> str:
+    keys = _mapping(status.get("encryption"))
+    about = metadata.get("uid"), metadata.get("generation"), status.get("bankID"), _is(status, "Stalled")
+    return repr((*about, keys.get("keyIDs"), keys.get("removedKeyIDs")))
 
 
 def _has_ended(kind: str, status: Mapping[str, Any]) -> bool:
@@ -371,7 +413,9 @@ def _uncopied_since(status: Mapping[str, Any]) -> float | None:
 def _references(spec: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     source = _mapping(spec.get("source"))
     in_bank = _mapping(source.get("bank"))
+    of_template = _mapping(_mapping(spec.get("template")).get("spec"))
     for kind, reference in (
+        (BACKUP_BANK, of_template.get("bankRef")),
         (BACKUP_BANK, spec.get("bankRef")),
         (BACKUP_BANK, in_bank.get("bankRef")),
         (BACKUP_BANK, spec.get("copyTo")),
@@ -382,7 +426,6 @@ def _references(spec: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         if isinstance(name, str):
             yield kind, sys.intern(name)
     store = _mapping(spec.get("s3"))
-    of_template = _mapping(_mapping(spec.get("template")).get("spec"))
     for reference, key in (
         (spec.get("cloudCredentialsRef"), "secretName"),
         (of_template.get("cloudCredentialsRef"), "secretName"),
@@ -406,16 +449,26 @@ def child_of(raw: Mapping[str, Any]) -> Child | None:
         return None
     run_at = read_run_label(labels[RUN_LABEL])
     assert run_at is not None  # is_child has read it
-    state = ChildState.GOOD if status.get("phase") == "Completed" else ChildState.FAILED
+    # A clean-up that fails for days must not keep the volume from its next backups.
+    outcome = _mapping(status.get("outcome"))
+    is_left = "phase" in outcome and _condition(status, "CleanedUp").get("reason") == "CleanUpFailing"
+    phase = outcome["phase"] if is_left else status.get("phase")
+    state = ChildState.GOOD if phase == "Completed" else ChildState.FAILED
     if is_drill:
         verified = {True: ChildState.GOOD, False: ChildState.DIFFERENT, None: ChildState.FAILED}
         state = verified[_is(status, "Verified")]
+    elif state is ChildState.GOOD and _is(status, "Banked") is False:
+        state = ChildState.LOST
     if "deletionTimestamp" in metadata:
         state = ChildState.LEAVING
-    elif not _has_ended(VOLUME_BACKUP, status):
+    elif not (is_left or _has_ended(VOLUME_BACKUP, status)):
         state = ChildState.WORKING
     failures = status.get("failures")
     has_reason = is_drill and (state is not ChildState.WORKING or (isinstance(failures, int) and failures > 0))
+    is_stalled = state is ChildState.WORKING and _is(status, "Stalled") is True
+    has_reason = has_reason or is_stalled or state is ChildState.FAILED
+    told = _condition(status, "Ready") or _condition(status, "Stalled")
+    in_set = _mapping(spec.get("set"))
     backup_id, site = status.get("backupID"), status.get("site")
     is_written = state is not ChildState.WORKING or bool(_condition(status, "Reconciling"))
     is_stored = isinstance(backup_id, str) and isinstance(site, str)
@@ -428,17 +481,38 @@ def child_of(raw: Mapping[str, Any]) -> Child | None:
         run_at=run_at,
         state=state,
         point_at=_point_at(status, run_at),
-        ended_at=time_of(status.get("completionTime")),
+        ended_at=time_of(status.get("completionTime") or (outcome.get("time") if is_left else None)),
         hold=spec.get("hold") is True,
         encrypted=_mapping(status.get("source")).get("encrypted") is True and status.get("transport") != "Device",
         bank=sys.intern(str(_mapping(spec.get("bankRef")).get("name", ""))),
         stored=(str(site), BackupId(str(backup_id))) if is_stored else None,
-        reason=str(_condition(status, "Ready").get("reason", "")) if has_reason else "",
+        reason=str(told.get("reason", "")) if has_reason else "",
         trigger=labels.get(TRIGGER_LABEL, ""),
         server_id=sys.intern(server.get("id", "")),
         server_volumes=tuple(VolumeId(sys.intern(each)) for each in needed),
         no_status_since=None if is_written else time_of(metadata.get("creationTimestamp")),
+        set_name=sys.intern(str(in_set.get("name", ""))),
+        set_size=size if isinstance(size := in_set.get("size"), int) else 1,
+        has_hooks=bool(spec.get("hooks") or _condition(status, "Consistent")),
+        is_consistent=_is_of_its_set(status, "Consistent") is True,
+        is_apart=_is_of_its_set(status, "Together") is False,
+        is_canceled=phase == "Canceled" or (spec.get("cancel") is True and state is ChildState.FAILED),
+        attempt=Attempt.read(labels.get(REPEAT_LABEL, "")),
+        identity=_identity(metadata.get("namespace", ""), labels[VOLUME_LABEL], status),
     )
+
+
+def _is_of_its_set(status: Mapping[str, Any], type_: str) -> bool | None:
+    """As `_is`, but only about the members that the set had."""
+    return _condition(status, type_).get("reason") == "SetPartial" or _is(status, type_)
+
+
+def _identity(namespace: str, volume_id: str, status: Mapping[str, Any]) -> Identity | None:
+    source, claim = _mapping(status.get("source")), _mapping(status.get("persistentVolumeClaim")).get("name")
+    if not source:
+        return None
+    metadata = {key: str(value) for key, value in _mapping(source.get("metadata")).items()}
+    return identity_of(volume_id, str(source.get("name", "")), metadata, f"{namespace}/{claim}" if claim else "")
 
 
 def _point_at(status: Mapping[str, Any], run_at: datetime) -> datetime:
@@ -449,12 +523,47 @@ def _point_at(status: Mapping[str, Any], run_at: datetime) -> datetime:
     return point_at if ended is None else min(point_at, ended)
 
 
-def _figures(status: Mapping[str, Any]) -> dict[str, float | None]:
+def is_late(policy: Mapping[str, Any], now: datetime) -> bool:
+    """True if a recovery point in the status of a policy is older than its spec.rpo."""
+    return _is_late(_figures(policy), now)
+
+
+def _is_late(figures: Mapping[str, float | None], now: datetime) -> bool:
+    rpo_seconds, oldest = figures[RPO], figures[OLDEST_POINT]
+    return rpo_seconds is not None and oldest is not None and now.timestamp() - oldest > rpo_seconds
+
+
+def _oldest_point(raw: Mapping[str, Any]) -> float | None:
+    status, created = _mapping(raw.get("status")), time_of(raw["metadata"].get("creationTimestamp"))
+    found = time_of(status.get("oldestRecoveryPoint"))
+    if found is None and created is not None:  # no tick of this release has succeeded
+        volumes = status.get("volumes")
+        points = (
+            time_of(each.get("recoveryPoint")) or max(created, time_of(each.get("createdTime")) or created)
+            for each in map(_mapping, volumes if isinstance(volumes, list) else ())
+        )
+        found = min(points, default=created)
+    return None if found is None else found.timestamp()
+
+
+def _rpo_seconds(spec: Mapping[str, Any]) -> float | None:
+    try:
+        return parse_duration(str(spec.get("rpo", "")), "spec.rpo").total_seconds()
+    except InvalidSpec:
+        return None
+
+
+def _figures(raw: Mapping[str, Any]) -> dict[str, float | None]:
     def count(value: object) -> int:
         return value if isinstance(value, int) and value >= 0 else 0
 
+    status = _mapping(raw.get("status"))
     success = time_of(status.get("lastSuccessTime"))
+    hooks_failed = _condition(status, "Consistent").get("reason") == "HooksFailed"
     return {
+        RPO: _rpo_seconds(_mapping(raw.get("spec"))),
+        OLDEST_POINT: _oldest_point(raw),
+        "policy_backups_failing": _is(status, "BackupsSucceeded") is False or hooks_failed,
         "policy_rpo_met": _is(status, "RPOMet"),
         "policy_drilled": _is(status, "Drilled"),
         "policy_volumes_selected": count(status.get("volumesSelected")),

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Mapping
 from dataclasses import fields
 from datetime import timedelta
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
-from pydantic import AfterValidator, Field, create_model
+from pydantic import AfterValidator, Field, ValidationError, create_model
 
 from cinderbank.backup.api import VolumeBackupSpec
 from cinderbank.errors import InvalidSpec
 from cinderbank.policy import retention as rules_of_retention
 from cinderbank.policy.retention import Why
 from cinderbank.policy.schedule import RunMemory, RunRules, jitter_of, read_timetable
-from cinderbank.policy.selection import is_foreign_label
+from cinderbank.policy.selection import is_foreign_label, trigger_digest
 from cinderbank.runs.model import (
     AGE,
     MESSAGE,
@@ -37,6 +39,7 @@ from cinderbank.runs.model import (
 )
 
 MAX_LISTED = 20
+MOST_RELEASED = 10_000
 VolumeName = Annotated[str, Field(max_length=255)]
 
 
@@ -47,6 +50,8 @@ class RunUnderWay(ApiModel):
     """The scheduled time of the run; for a trigger the time when it was seen."""
     trigger: Annotated[str, Field(max_length=256)] | None = None
     """The spec.trigger that started it; unset for a scheduled run."""
+    repeat: bool | None = None
+    """True if it only repeats failed backups."""
 
 
 class PolicyVolume(ApiModel):
@@ -80,7 +85,7 @@ class RetentionStatus(ApiModel):
 
     kept: Count
     """Number of VolumeBackups that are kept."""
-    to_delete: Count
+    to_delete: Count = 0
     """Number of VolumeBackups to delete; with dryRun, that would be deleted."""
     preview: Annotated[tuple[Judgement, ...], Field(max_length=MAX_LISTED)] = ()
     """Some of the VolumeBackups: first those to delete, the oldest first, then the newest of those that are kept."""
@@ -106,7 +111,8 @@ class VolumeBackupPolicyStatus(ApiModel):
     """Ready is True if the policy works as specified. RPOMet is True if the newest good backup of every volume is
     younger than spec.rpo. RetentionApplied is True if all backups that should be deleted are deleted. BackupsMade is
     present, and False, only if the last run could not create all its backups. Drilled is True if the last drill of each
-    volume got every byte back."""
+    volume got every byte back. BackupsSucceeded is False if the last backup of a volume failed, is Stalled or is lost.
+    Consistent, only with hooks, is True if the newest good backups of all volumes are of one freeze."""
     next_run_time: Time | None = None
     """When the next scheduled run starts."""
     last_run_at: Time | None = Field(alias="lastRunTime", default=None)
@@ -125,6 +131,10 @@ class VolumeBackupPolicyStatus(ApiModel):
     """All scheduled times up to this one were run, missed or suspended."""
     fingerprint: Annotated[str, Field(max_length=256)] | None = Field(alias="observedSchedule", default=None)
     """The schedule and time zone for which scheduledUntil holds."""
+    last_repeat_at: Time | None = Field(alias="lastRepeatTime", default=None)
+    """When failed backups of the last run were last repeated."""
+    next_repeat_time: Time | None = None
+    """When failed backups are repeated next."""
     deleted_in_run: Count = 0
     """Number of VolumeBackups that retention has deleted since the last run began."""
     volumes_selected: Count = 0
@@ -133,11 +143,30 @@ class VolumeBackupPolicyStatus(ApiModel):
     """Number of selected volumes with a good backup."""
     volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] = ()
     """Some of the selected volumes, those with the oldest recovery point first."""
+    oldest_recovery_point: Time | None = None
+    """The time from which spec.rpo counts for the worst volume. For one without a backup: when it, or the policy, was
+    created."""
+    lost_volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] | None = None
+    """Some of the volumes that have dropped out of the selection and still exist."""
+    released_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MOST_RELEASED)] | None = None
+    """Volumes that have left the selection on purpose: by exclude, an edit of the selector, or a restore."""
+    observed_selector: Annotated[str, Field(max_length=64)] | None = None
+    """Digest of spec.selector without exclude, to notice an edit."""
     retention: RetentionStatus | None = None
     """Result of the retention rules."""
     unprotected: Unprotected | None = None
     """Volumes of the project that no policy of this namespace backs up. Only the first policy, by name, of those with
     the same cloud credentials reports them."""
+
+    @classmethod
+    def readable(cls, raw: Mapping[str, Any] | None) -> VolumeBackupPolicyStatus:
+        """Returns a status without the fields that cannot be read. A policy can go on without any of them."""
+        found = raw or {}
+        try:
+            return cls.model_validate(found)
+        except ValidationError as wrong:
+            unreadable = {each["loc"][0] for each in wrong.errors()}
+            return cls.read({key: value for key, value in found.items() if key not in unreadable}, "status")
 
     def remembering(self, memory: RunMemory) -> VolumeBackupPolicyStatus:
         """Returns this status with `memory`, which must survive a restart. `to` reads it again."""
@@ -219,6 +248,11 @@ class VolumeSelector(VolumePattern):
 
     exclude: VolumePattern | None = None
     """Volumes to leave out, even if other fields match them."""
+
+    def digest(self) -> str:
+        """Without defaults, so that a field of a later release is not taken for an edit."""
+        asked = self.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"exclude"})
+        return trigger_digest(json.dumps(asked, sort_keys=True))
 
 
 class TemplateMetadata(ApiModel):
@@ -327,6 +361,15 @@ class PolicyDrill(ApiModel):
     """Availability zone of the scratch volumes. Defaults to the zone of the volume."""
 
 
+class PolicyRepeat(ApiModel):
+    """How failed backups are repeated before the next run."""
+
+    limit: Annotated[int, Field(ge=0, le=6)] = 3
+    """Maximum number of repeats after each run; 0 for none. Each runs the hooks again."""
+    delay: Duration = "10m"
+    """Wait between a failure and the first repeat. Each further wait is four times as long."""
+
+
 class VolumeBackupPolicySpec(ApiModel):
     """When to back up which volumes, how, and which backups to keep. Every field can be changed at any time."""
 
@@ -358,6 +401,9 @@ class VolumeBackupPolicySpec(ApiModel):
     """Template for the VolumeBackups of this policy."""
     retention: Retention = Retention()
     """Which backups are kept. Unset: all good ones, and the newest 3 failed ones of each volume."""
+    repeat: PolicyRepeat | None = None
+    """How failed backups are repeated. Unset: three times, after 10, 40 and 160 minutes. The volumes of a server, or all
+    if there are hooks, are repeated together."""
     drill: PolicyDrill | None = None
     """Restore drills: regularly, a backup of each volume is restored into a scratch volume, compared and deleted there.
     See docs/verification.md."""

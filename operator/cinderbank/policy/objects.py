@@ -7,13 +7,15 @@ import time
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from datetime import datetime
+from functools import cache
 from typing import Any, Generic, TypeVar
 
 from cinderbank.backup.api import BackupSet
 from cinderbank.backup.server import Server
 from cinderbank.bank.bank import StoredBank
-from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone
-from cinderbank.facts import NOT_ENCRYPTED, BackupId, ServerFacts, VolumeFacts, VolumeId
+from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
+from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.claims import persistent_volume_facts
 from cinderbank.kube.context import Context
 from cinderbank.kube.inventory import (
@@ -28,21 +30,27 @@ from cinderbank.kube.inventory import (
 )
 from cinderbank.kube.kinds import claim_path, collection_path, object_path, persistent_volume_path
 from cinderbank.policy.api import VolumeBackupPolicySpec
+from cinderbank.policy.proofs import Proofs
+from cinderbank.policy.proofs import holds_backup as holds_backup
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.selection import (
     MOST_CLAIMS,
     POLICY_LABEL,
+    REPEAT_LABEL,
     TRIGGER_LABEL,
     VOLUME_LABEL,
+    Attempt,
     Child,
     ChildState,
     Claimed,
     child_name,
     drill_name,
     labels_of,
+    newest_good,
     run_label,
     trigger_digest,
 )
+from cinderbank.policy.together import Lines, recovery_points, relied_on
 from cinderbank.runs.claim import CSI_DRIVER
 from cinderbank.runs.model import API_VERSION, FINALIZER
 
@@ -54,6 +62,8 @@ DAMAGE_MAX_AGE_SECONDS = 300.0
 backup is deleted."""
 FORGOTTEN_SECONDS = 1500.0
 """When an unused answer is dropped. An idle policy asks every ten minutes."""
+MOST_PROOFS = 200
+"""Maximum number of backups that one tick looks up in the bank for its status."""
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -81,9 +91,9 @@ class Answers(Generic[K, V]):
         self._answers: dict[K, _Answer[V]] = {}
         self._lock = threading.Lock()
 
-    def get(self, key: K, read: Callable[[V | None], V]) -> V:
-        """Returns the value of `key`. If it is too old it is read with `read`, which gets the previous value. Errors
-        are not cached."""
+    def get(self, key: K, read: Callable[[V | None], V], is_outdated: Callable[[V], bool] = lambda _: False) -> V:
+        """Returns the value of `key`. If it is too old or outdated it is read with `read`, which gets the previous value.
+        Errors are not cached."""
         with self._lock:
             now = self._clock()
             answer = self._answers.setdefault(key, _Answer())
@@ -91,7 +101,11 @@ class Answers(Generic[K, V]):
             for old in [each for each, of in self._answers.items() if of.wanted_at < now - self._forgotten_seconds]:
                 del self._answers[old]
         with answer.lock:
-            if answer.value is None or self._clock() - answer.read_at > self._max_age_seconds:
+            if (
+                answer.value is None
+                or self._clock() - answer.read_at > self._max_age_seconds
+                or is_outdated(answer.value)
+            ):
                 answer.value = read(answer.value)
                 answer.read_at = self._clock()
             return answer.value
@@ -103,25 +117,63 @@ class _Claims:
     claimed: Claimed
 
 
+@dataclass(frozen=True, slots=True)
+class _Volumes:
+    found: tuple[VolumeFacts, ...]
+    looked_for: frozenset[VolumeId]
+
+
+@dataclass(frozen=True, slots=True)
+class _BankState:
+    version: str
+    damaged: Damaged
+    error: CinderbankError | None = None
+    retry_at: float = float("inf")
+
+
+@dataclass(frozen=True, slots=True)
+class Standing:
+    """The backups of a policy, as far as their banks confirm them."""
+
+    children: Sequence[Child]
+    points: Mapping[VolumeId, Child]
+    """The result of `recovery_points`."""
+    is_proven: bool = False
+    """True if the banks have confirmed all of `points`."""
+    error: CinderbankError | None = None
+    """Why a bank cannot be asked."""
+
+
 class PolicyObjects:
     """The objects of policies in Kubernetes, the cloud and the bank. Every method may raise CinderbankError."""
 
     def __init__(self, context: Context, clock: Callable[[], float] = time.monotonic) -> None:
         self._context = context
         self._api = context.api
-        self._volumes: Answers[str, tuple[VolumeFacts, ...]] = Answers(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
+        self._volumes: Answers[str, _Volumes] = Answers(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
         self._servers: Answers[str, Sequence[ServerFacts]] = Answers(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
         self._described: Answers[tuple[str, ...], Server] = Answers(MAX_AGE_SECONDS, MAX_AGE_SECONDS, clock)
         self._claims: Answers[tuple[str, str], _Claims] = Answers(MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
-        self._damaged: Answers[tuple[str, str], Damaged] = Answers(DAMAGE_MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
+        self._clock = clock
+        self._proofs = Proofs(context, clock)
+        self._banks: Answers[tuple[str, str], _BankState] = Answers(DAMAGE_MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
 
     # Volumes.
 
-    def volumes(self, project: Project) -> Sequence[VolumeFacts]:
-        """Returns all volumes of the project; may be a minute old."""
+    def volumes(self, project: Project, expected: frozenset[VolumeId] = frozenset()) -> Sequence[VolumeFacts]:
+        """Returns all volumes of the project; may be a minute old, but not older than those that are `expected`."""
         # opened each time, so that a changed or deleted Secret takes effect at once
         cloud = self._context.clouds.open(project.namespace, project.secret_name, project.cloud_name)
-        return self._volumes.get(cloud.origin, lambda _: tuple(cloud.cinder.volumes()))
+
+        def read(last: _Volumes | None) -> _Volumes:
+            found = tuple(cloud.cinder.volumes())
+            asked = expected if last is None else expected | last.looked_for
+            return _Volumes(found, asked.difference(each.id for each in found))
+
+        def lacks_one(last: _Volumes) -> bool:
+            return bool(expected and expected.difference(last.looked_for, (each.id for each in last.found)))
+
+        return self._volumes.get(cloud.origin, read, lacks_one).found
 
     def servers(self, project: Project) -> Sequence[ServerFacts]:
         """Returns all servers of the project; may be a minute old."""
@@ -148,6 +200,7 @@ class PolicyObjects:
         def read(last: _Claims | None) -> _Claims:
             known = {} if last is None else last.behind
             behind, cut = dict[ClaimState, VolumeId | None](), False
+            names: dict[VolumeId, str] = {}
             for number, claim in enumerate(self._api.list_all(claim_path(namespace), wanted)):
                 if number == MOST_CLAIMS:
                     cut = True
@@ -161,8 +214,9 @@ class PolicyObjects:
                         behind[state] = None
                     elif found.claim_uid == claim["metadata"]["uid"] and found.volume_handle:
                         behind[state] = VolumeId(found.volume_handle)
-            volumes = frozenset(each for each in behind.values() if each is not None)
-            return _Claims(behind, Claimed(volumes, cut))
+                if (volume_id := behind.get(state)) is not None:
+                    names[volume_id] = f"{namespace}/{claim['metadata']['name']}"
+            return _Claims(behind, Claimed(frozenset(names), cut, names))
 
         return self._claims.get((namespace, wanted), read).claimed
 
@@ -180,46 +234,102 @@ class PolicyObjects:
         minutes ago, have the state LOST."""
         return tuple(
             replace(child, state=ChildState.LOST)
-            if child.state is ChildState.GOOD and child.stored in self._damaged_in(key.namespace, child.bank)
+            if child.state is ChildState.GOOD and child.stored in self._state_of(key.namespace, child.bank).damaged
             else child
             for child in self._context.inventory.children(key.namespace, key.name)
         )
 
-    def _damaged_in(self, namespace: str, bank: str) -> Damaged:
-        """Returns the damaged backups of a bank. If the bank cannot be read, the last answer is used."""
+    def _state_of(self, namespace: str, bank: str) -> _BankState:
+        """If the bank cannot be read, the last list of its damaged backups is used."""
+        version = self._context.inventory.bank_version(namespace, bank)
 
-        def read(last: Damaged | None) -> Damaged:
-            with suppress(CinderbankError):
-                return self._context.open_bank(namespace, bank).bank.damaged_backups()
-            return last or frozenset()
+        def read(last: _BankState | None) -> _BankState:
+            damaged = frozenset() if last is None else last.damaged
+            try:
+                with suppress(DataCorrupt, Unsupported):  # a BankCheck tells of a report that cannot be read
+                    damaged = self._context.open_bank(namespace, bank).bank.damaged_backups()
+            except CinderbankError as error:
+                return _BankState(version, damaged, error, self._clock() + MAX_AGE_SECONDS)
+            return _BankState(version, damaged)
 
-        return self._damaged.get((namespace, bank), read)
+        return self._banks.get(
+            (namespace, bank), read, lambda of: of.version != version or self._clock() >= of.retry_at
+        )
 
-    def verified_children(self, key: Key, volumes: frozenset[VolumeId], min_good: int) -> tuple[Child, ...]:
-        """Returns the backups of `volumes` as the API server has them now. Checks in the bank that the newest
-        `min_good` good backups of each volume exist; those that are missing or damaged have the state LOST. With 0 the
-        bank is not read."""
+    def _opener(self, namespace: str) -> Callable[[str], StoredBank]:
+        return cache(lambda name: self._context.open_bank(namespace, name).bank)
+
+    def standing(self, key: Key, children: Sequence[Child], lines: Lines) -> Standing:
+        """Looks up the newest backups of the volumes in their banks. One that is missing, or that the BackupBank cannot
+        open as it is now, is LOST, and the one before it is looked up. In an outage the last answers hold."""
+        found, bank_of = {each.name: each for each in children}, self._opener(key.namespace)
+        answers: dict[str, bool | None] = {}
+        errors: dict[str, CinderbankError] = {}
+        room = MOST_PROOFS
+        while True:
+            points = recovery_points(found.values(), lines)
+            counted = {each.name: each for each in (*points.values(), *newest_good(found.values()).values())}
+            new = [c for c in counted.values() if c.name not in answers and lines.get(c.volume_id) == c.volume_id]
+            for child in new:
+                holds, is_recent = self._proofs.last(key.namespace, child)
+                if (failure := self._state_of(key.namespace, child.bank).error) is not None:
+                    errors[child.bank] = failure
+                if room and not is_recent and child.bank not in errors:
+                    room -= 1
+                    try:
+                        holds = self._proofs.ask(key.namespace, child, bank_of(child.bank))
+                    except CinderbankError as error:
+                        errors[child.bank] = error
+                answers[child.name] = False if isinstance(errors.get(child.bank), InvalidSpec) else holds
+            lost = [each for each in new if answers[each.name] is False]
+            if not lost:
+                is_proven = None not in answers.values()
+                return Standing(tuple(found.values()), points, is_proven, next(iter(errors.values()), None))
+            found |= {each.name: replace(each, state=ChildState.LOST) for each in lost}
+
+    def verified_children(
+        self,
+        key: Key,
+        volumes: frozenset[VolumeId],
+        min_good: int,
+        others: Sequence[Child] = (),
+        lines: Lines | None = None,
+    ) -> tuple[Child, ...]:
+        """Returns the backups of `volumes` as the API server has them now, and those of other volumes among `others`.
+
+        Checks in the bank that the newest `min_good` good backups of each volume exist, and all members of its newest
+        groups; those that are missing, damaged or unreadable have the state LOST. With 0 the bank is not read.
+        """
         path = collection_path(VOLUME_BACKUP, key.namespace)
+        found = {child.name: child for child in others if child.volume_id not in volumes}
         labels = f"{POLICY_LABEL}={key.name},{VOLUME_LABEL} in ({','.join(sorted(volumes))})"
         # the items of a list have no kind, which is not needed here
-        listed = (child_of(raw) for raw in self._api.list_all(path, labels))
-        found = {child.name: child for child in listed if child is not None}
+        listed = [child for raw in self._api.list_all(path, labels) if (child := child_of(raw)) is not None]
+        found |= {child.name: child for child in listed}
         if not min_good:
             return tuple(found.values())
-        good = [child for child in found.values() if child.state is ChildState.GOOD]
-        good.sort(key=lambda child: (child.point_at, child.name), reverse=True)
-        names = {child.bank for child in good}
-        banks = {name: self._context.open_bank(key.namespace, name) for name in names}
-        damaged = {name: bank.bank.damaged_backups() for name, bank in banks.items()}
-        proven: dict[VolumeId, int] = {}
-        for child in good:
-            stored = child.stored
-            whole = stored is not None and stored not in damaged[child.bank]
-            if whole and stored is not None and proven.get(child.volume_id, 0) < min_good:
-                whole = holds_backup(banks[child.bank].bank, *stored)
-                proven[child.volume_id] = proven.get(child.volume_id, 0) + whole
-            if not whole:
+        bank_of = self._opener(key.namespace)
+        damaged_in = cache(lambda name: bank_of(name).damaged_backups())
+
+        def is_sound(child: Child) -> bool:
+            return child.stored is not None and child.stored not in damaged_in(child.bank)
+
+        @cache
+        def is_held(child: Child) -> bool:
+            # Each batch of a large run relies on the whole run: for other volumes a recent answer is enough.
+            is_known = child.volume_id not in volumes and all(self._proofs.last(key.namespace, child))
+            return is_sound(child) and (is_known or self._proofs.ask(key.namespace, child, bank_of(child.bank)))
+
+        proven: dict[VolumeId, set[datetime]] = {each: set() for each in volumes}
+        good = (child for child in listed if child.state is ChildState.GOOD)
+        for child in sorted(good, key=lambda child: (child.point_at, child.name), reverse=True):
+            runs = proven[child.volume_id]
+            if is_held(child) if len(runs) < min_good else is_sound(child):
+                runs.add(child.first_run_at)
+            else:
                 found[child.name] = replace(child, state=ChildState.LOST)
+        while lost := [each for each in relied_on(found.values(), lines or {}, volumes) if not is_held(each)]:
+            found |= {each.name: replace(each, state=ChildState.LOST) for each in lost}
         return tuple(found.values())
 
     def is_unchanged(self, raw: Raw) -> bool:
@@ -237,6 +347,7 @@ class PolicyObjects:
         run: Run,
         server: Server | None = None,
         in_set: BackupSet | None = None,
+        attempt: Attempt | None = None,
     ) -> None:
         """Creates the VolumeBackup of one volume for a run. Idempotent. Raises InvalidSpec if another object has its
         name (ChildNameTaken) or the API server rejects the template.
@@ -247,6 +358,8 @@ class PolicyObjects:
         others = spec.template.to_labels()
         if run.trigger:
             others = {**others, TRIGGER_LABEL: trigger_digest(run.trigger)}
+        if attempt is not None:
+            others = {**others, REPEAT_LABEL: attempt.to_label()}
         labels = labels_of(key.name, volume_id, run.at)
         body = {"source": {"volumeID": volume_id}, **spec.template.spec.dump()}
         if server is not None:
@@ -352,15 +465,3 @@ class PolicyObjects:
         """Deletes exactly this object. Idempotent."""
         with suppress(Conflict, SourceGone):
             self._api.delete(object_path(VOLUME_RESTORE, namespace, name), uid)
-
-
-def holds_backup(bank: StoredBank, site: str, backup_id: BackupId) -> bool:
-    """True if the bank has this backup: sealed, with the manifest that the seal names, ours, and not deleted. Raises
-    CinderbankError if its manifest cannot be read here."""
-    facts = bank.observe(site, backup_id)
-    if facts.unreadable is not None and not facts.has_tombstone:
-        raise facts.unreadable
-    # If the bank accepts plain backups, those from before it got its key count as well.
-    is_older = bank.accepts_plain and facts.not_ours_reason == NOT_ENCRYPTED
-    is_ours = not facts.not_ours or is_older
-    return facts.sealed and facts.manifest and not facts.has_tombstone and is_ours

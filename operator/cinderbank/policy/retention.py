@@ -7,10 +7,12 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
+from math import inf
 from zoneinfo import ZoneInfo
 
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.policy.selection import Child, ChildState, newest_good
+from cinderbank.policy.together import BOUND, Group, Kind, Lines, complete_groups, histories
 
 # Retention: decides which backups are kept or deleted, and why. Pure functions.
 #
@@ -22,7 +24,7 @@ from cinderbank.policy.selection import Child, ChildState, newest_good
 # | `Held` | its `spec.hold` is true |
 # | `MinGood` | it is among the newest minGood |
 # | `Last` `Hourly` `Daily` `Weekly` `Monthly` `Yearly` | it is among the newest keepLast, or the newest of its hour (day, ...), for the newest keepHourly (keepDaily, ...) hours that have one |
-# | `WholeServer` | the same rules, applied to the runs that have all volumes of its server, keep its run |
+# | `WholeServer` `WholeSet` `Consistent` | it is in a group that is kept (`needed_together`) |
 # | `NewestFailed` | the last finished backup of its volume failed or was lost, so the older ones stay |
 # | `NoRule` | the policy has no keep rule, so nothing is deleted |
 # | `DeletesLimited` | it is deleted after a later run (maxDeletesPerRun) |
@@ -44,6 +46,8 @@ class Why(StrEnum):
     MONTHLY = "Monthly"
     YEARLY = "Yearly"
     WHOLE_SERVER = "WholeServer"
+    WHOLE_SET = "WholeSet"
+    CONSISTENT = "Consistent"
     NEWEST_FAILED = "NewestFailed"
     NO_RULE = "NoRule"
     FAILED_LAST = "FailedLast"
@@ -65,6 +69,7 @@ PERIODS: Mapping[Why, str] = {
 clock shows twice."""
 
 OTHERS = {ChildState.WORKING: Why.WORKING, ChildState.LOST: Why.LOST}
+OF_KIND = {Kind.SERVER: Why.WHOLE_SERVER, Kind.FROZEN: Why.CONSISTENT, Kind.CONSISTENT: Why.CONSISTENT}
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,19 +96,21 @@ def judge(
     children: Iterable[Child],
     zone: ZoneInfo,
     deleted_in_run: int = 0,
-    needed: Collection[str] = (),
+    needed: Mapping[str, Why] | Collection[str] = (),
+    lines: Lines | None = None,
 ) -> tuple[Verdict, ...]:
     """Decides about each backup. Returns those to delete, oldest first, then those to keep, newest first.
 
     Backups that are already being deleted are not returned. `deleted_in_run` is the number that was deleted since the
-    last run began. `needed` is the result of `needed_by_servers`.
+    last run began. `needed` is the result of `needed_together` or `needed_by_servers`.
     """
     per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:
-        per_volume[child.volume_id].append(child)
+        per_volume[(lines or {}).get(child.volume_id, child.volume_id)].append(child)
     verdicts = [verdict for found in per_volume.values() for verdict in _of_volume(retention, found, zone)]
+    why = needed if isinstance(needed, Mapping) else dict.fromkeys(needed, Why.WHOLE_SERVER)
     verdicts = [
-        Verdict(v.child, True, (Why.WHOLE_SERVER,)) if not v.kept and v.child.name in needed else v for v in verdicts
+        Verdict(v.child, True, (why[v.child.name],)) if not v.kept and v.child.name in needed else v for v in verdicts
     ]
     most = limit_of(retention, len(per_volume)).max_deletes_per_run or 0
     deleted = sorted((v for v in verdicts if not v.kept), key=_failed_first)
@@ -113,24 +120,35 @@ def judge(
     return (*deleted[:room], *kept)
 
 
-def needed_by_servers(retention: Retention, children: Iterable[Child], zone: ZoneInfo) -> set[str]:
-    """Returns the names of the backups in those complete sets of each server that the rules keep.
+def needed_together(retention: Retention, children: Iterable[Child], zone: ZoneInfo, lines: Lines) -> dict[str, Why]:
+    """Returns, by name, the backups in the complete groups that are kept: for each volume the newest of every kind, and
+    those of servers and hooks that the rules keep.
 
-    After a run in which one volume failed, the rules for single volumes would keep backups of different runs. The server
-    could not be restored from them.
+    After a run in which one volume failed, the rules for single volumes would keep backups of different runs.
     """
-    good = {(child.run_at, child.volume_id): child for child in children if child.state is ChildState.GOOD}
-    complete: dict[str, dict[datetime, Child]] = defaultdict(dict)
-    """One backup stands for each set, by server and run: a held one if there is any, else the one with the last snapshot."""
-    for child in sorted((c for c in good.values() if c.server_id), key=lambda c: (c.hold, c.point_at, c.name)):
-        if all((child.run_at, volume_id) in good for volume_id in child.server_volumes):
-            complete[child.server_id][child.run_at] = child
-    needed: set[str] = set()
-    for runs in complete.values():
-        sets = sorted(runs.values(), key=lambda c: c.point_at, reverse=True)
-        reasons = _keep_reasons(retention, sets, zone)
-        needed |= {good[c.run_at, volume_id].name for c in sets if reasons[c.name] for volume_id in c.server_volumes}
-    return needed
+    groups = complete_groups(children, lines)
+    kept: set[Group] = set()
+    for (kind, _), history in histories(groups, lines).items():
+        kept.add(history[0])
+        if kind in BOUND and any(len(each.members) > 1 for each in history):
+            reasons = _keep_reasons(retention, [each.head for each in history], zone)
+            kept.update(each for each in history if reasons[each.head.name])
+    # Nothing replaces the last set of a deleted server, even if one of its volumes lives on.
+    last = {each.head.server_id: each for each in reversed(groups) if each.kind is Kind.SERVER and each.head.server_id}
+    kept.update(each for each in last.values() if any(member.volume_id not in lines for member in each.members))
+    return {
+        member.name: OF_KIND.get(group.kind, Why.WHOLE_SET)
+        for group in sorted(kept, key=lambda each: each.kind.value, reverse=True)
+        for member in group.members
+        if len(group.members) > 1 or (group.kind is Kind.CONSISTENT and member.is_consistent)
+    }
+
+
+def needed_by_servers(retention: Retention, children: Iterable[Child], zone: ZoneInfo) -> set[str]:
+    """Returns the part of `needed_together` that servers need, if all volumes are selected."""
+    found = list(children)
+    needed = needed_together(retention, found, zone, {each.volume_id: each.volume_id for each in found})
+    return {name for name, why in needed.items() if why is Why.WHOLE_SERVER}
 
 
 def limit_of(retention: Retention, volumes: int) -> Retention:
@@ -175,7 +193,11 @@ def _of_volume(retention: Retention, children: list[Child], zone: ZoneInfo) -> l
 def _keep_reasons(retention: Retention, good: list[Child], zone: ZoneInfo) -> dict[str, list[Why]]:
     """`good` is newest first."""
     reasons: dict[str, list[Why]] = {child.name: [] for child in good}
-    for number, child in enumerate(good):
+    runs: set[tuple[VolumeId, datetime]] = set()
+    for child in good:
+        # A run counts once, however often it was repeated.
+        number = inf if (child.volume_id, child.first_run_at) in runs else len(runs)
+        runs.add((child.volume_id, child.first_run_at))
         if child.hold:
             reasons[child.name].append(Why.HELD)
         if not any(retention.keep.values()):
@@ -214,6 +236,11 @@ class RpoVerdict:
     """When the next volume becomes late without a new backup; None if all are late already."""
 
 
+def counted_from(volume: VolumeFacts, newest: Child | None, since: datetime) -> datetime:
+    """Returns the time from which the RPO of a volume counts."""
+    return newest.point_at if newest is not None else max(since, volume.created_at or since)
+
+
 def judge_rpo(
     rpo: timedelta, volumes: Iterable[VolumeFacts], newest: Mapping[VolumeId, Child], now: datetime, since: datetime
 ) -> RpoVerdict | None:
@@ -223,7 +250,7 @@ def judge_rpo(
     late, turns_at = 0, None
     for volume in volumes:
         child = newest.get(volume.id)
-        counted = child.point_at if child is not None else max(since, volume.created_at or since)
+        counted = counted_from(volume, child, since)
         if now - counted > rpo:
             late += 1
         elif turns_at is None or counted + rpo < turns_at:
@@ -309,6 +336,9 @@ def drilled(drills: Sequence[Child], selected: Collection[VolumeId], waiting: in
         return Condition("Drilled", "False", "DrillWaits", message)
     if not last:
         return Condition("Drilled", "Unknown", "NoDrillYet", "no drill has ended yet")
+    if never := set(selected) - {each.volume_id for each in last}:
+        message = f"{len(never)} of {len(selected)} volumes were never drilled, such as {min(never)}; the others passed"
+        return Condition("Drilled", "Unknown", "NoDrillYet", message)
     message = f"the last drill of each of {len(last)} volumes got every byte back"
     return Condition("Drilled", "True", "DrillsPassed", message)
 

@@ -251,6 +251,8 @@ class Run:
     at: datetime
     """The scheduled time, without jitter; for a trigger the time when it was seen."""
     trigger: str | None = None
+    repeat: bool | None = None
+    """True if it only repeats failed backups (repeats.py)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -265,6 +267,7 @@ class RunMemory:
     missed: int = 0
     last_missed_at: datetime | None = None
     deleted_in_run: int = 0
+    last_repeat_at: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -304,7 +307,7 @@ def judge_runs(
     given_up = False
     if memory.run is not None and not selected and all(child.run_at != memory.run.at for child in children):
         # its volumes disappeared before it had created a backup, so it must not count as done
-        given_up = memory.run.trigger is None or memory.run.at == until
+        given_up = not memory.run.repeat and (memory.run.trigger is None or memory.run.at == until)
         memory = replace(memory, run=None)
     if memory.run is not None:
         following = rules.timetable.next_after(until)
@@ -324,7 +327,7 @@ def judge_runs(
         # a backup of now also serves the schedule, and keeps the scheduled time and name
         run = Run(now.replace(microsecond=0) if run is None else run.at, rules.trigger)
     if run is not None:
-        memory = replace(memory, run=run, last_run_at=run.at, deleted_in_run=0)
+        memory = replace(memory, run=run, last_run_at=run.at, deleted_in_run=0, last_repeat_at=None)
     return Judged(memory, run is not None, missed, next_at, ahead_until)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -11,6 +12,7 @@ from fnmatch import fnmatchcase
 from hashlib import blake2b
 
 from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
+from cinderbank.lineage import claim_of, origin_of
 from cinderbank.runs.intents import is_temporary
 
 # Selection of volumes.
@@ -51,6 +53,8 @@ class Claimed:
     volumes: frozenset[VolumeId] = frozenset()
     cut: bool = False
     """True if there are more than MOST_CLAIMS claims; `volumes` has those of the first."""
+    names: Mapping[VolumeId, str] = field(default_factory=dict)
+    """The claim of each volume, as namespace/name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +68,8 @@ class Selection:
     """The servers that selector.servers matches."""
     excluded: frozenset[VolumeId] = frozenset()
     """The volumes that `exclude` matches, and our temporary ones, which may be attached to a server that is a node."""
+    unseen: Mapping[VolumeId, str] = field(default_factory=dict)
+    """Selected claims whose volumes the project does not have, by volume."""
 
     def server_of(self, volume_id: VolumeId) -> ServerFacts | None:
         """The first selected server that has this volume."""
@@ -114,6 +120,8 @@ VOLUME_LABEL = "cinderbank.io/volume-id"
 RUN_LABEL = "cinderbank.io/run"
 TRIGGER_LABEL = "cinderbank.io/trigger"
 """Digest of the trigger that started the run. If the status is lost, the same trigger does not start another one."""
+REPEAT_LABEL = "cinderbank.io/repeat"
+"""RUN-NUMBER: the run that this backup repeats, and for which time."""
 
 LONGEST_NAME = 63
 DRILL_SUFFIX = "-drill"
@@ -138,6 +146,42 @@ class ChildState(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class Identity:
+    """What a volume is known as."""
+
+    origin: str
+    name: str = ""
+    claim: str = ""
+    """namespace/name"""
+
+    def is_called(self, other: Identity) -> bool:
+        """True if both have the same claim or, without claims, the same name."""
+        return self.claim == other.claim and bool(self.claim or (self.name and self.name == other.name))
+
+
+def identity_of(volume_id: str, name: str, metadata: Mapping[str, str], claim: str = "") -> Identity:
+    claim = claim or "/".join(claim_of({}, metadata) or ())
+    return Identity(*map(sys.intern, (origin_of(volume_id, metadata), name, claim)))
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """The value of REPEAT_LABEL."""
+
+    run_at: datetime
+    number: int
+
+    def to_label(self) -> str:
+        return f"{run_label(self.run_at)}-{self.number}"
+
+    @classmethod
+    def read(cls, label: str) -> Attempt | None:
+        run, _, number = label.partition("-")
+        run_at = read_run_label(run)
+        return cls(run_at, int(number)) if run_at is not None and number.isdecimal() else None
+
+
+@dataclass(frozen=True, slots=True)
 class Child:
     """One VolumeBackup that a policy has created, or the VolumeRestore that drills it."""
 
@@ -157,7 +201,7 @@ class Child:
     stored: tuple[str, BackupId] | None = None
     """Site and id of the backup in the bank; None until its status has them."""
     reason: str = ""
-    """For a drill that has ended or cannot continue: the reason of its condition Ready."""
+    """The reason of its condition Ready, if it has failed or cannot continue, or is a drill that has ended."""
     trigger: str = ""
     """Value of TRIGGER_LABEL; empty for a scheduled run."""
     no_status_since: datetime | None = None
@@ -165,6 +209,22 @@ class Child:
     server_id: str = ""
     server_volumes: tuple[VolumeId, ...] = ()
     """The volumes that a restore of that server needs from this run."""
+    set_name: str = ""
+    set_size: int = 1
+    has_hooks: bool = False
+    is_consistent: bool = False
+    """True if its snapshot was taken while the hooks held."""
+    is_apart: bool = False
+    """True if the members of its set did not all take their snapshots together."""
+    is_canceled: bool = False
+    attempt: Attempt | None = None
+    identity: Identity | None = None
+    """None until it has found its volume."""
+
+    @property
+    def first_run_at(self) -> datetime:
+        """Its run, or the one that it repeats."""
+        return self.run_at if self.attempt is None else self.attempt.run_at
 
 
 def run_label(at: datetime) -> str:

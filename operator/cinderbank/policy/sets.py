@@ -33,12 +33,35 @@ def divide(volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_h
     return own + shared
 
 
+def units_of(volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool) -> list[list[VolumeId]]:
+    """Groups the volumes that need each other: all if there are hooks, else those of servers that share a volume."""
+    if has_hooks:
+        return [list(volumes)]
+    unit_of = {each: [each] for each in volumes}
+    for server in servers:
+        joined = sorted({member for each in server.volume_ids for member in unit_of.get(each, ())})
+        unit_of |= dict.fromkeys(joined, joined)
+    return [unit for each, unit in unit_of.items() if each == unit[0]]
+
+
 def sets_of(
-    policy: str, run_at: datetime, divided: Sequence[Sequence[VolumeId]], left_out: Collection[VolumeId]
+    policy: str,
+    run_at: datetime,
+    divided: Sequence[Sequence[VolumeId]],
+    left_out: Collection[VolumeId],
+    units: Sequence[Sequence[VolumeId]] = (),
 ) -> dict[VolumeId, BackupSet | None]:
-    """Returns spec.set for each volume, set by set. The only volume of a run needs none."""
+    """Returns spec.set for each volume, set by set. `units` are those of the whole selection.
+
+    A set is partial unless it has all volumes of its unit; those that need no other count as one unit here. The only
+    volume of a run gets no set, unless it needs others.
+    """
+    sizes = {each: len(unit) for unit in units if len(unit) > 1 for each in unit}
+    singles = sum(len(unit) == 1 for unit in units)
     found: dict[VolumeId, BackupSet | None] = {}
     for volumes in divided:
         if members := [each for each in volumes if each not in left_out]:
-            found |= dict.fromkeys(members, BackupSet(name=child_name(policy, volumes[0], run_at), size=len(members)))
-    return found if len(found) > 1 else dict.fromkeys(found)
+            partial = len(members) < max(len(volumes), *(sizes.get(each, singles) for each in members))
+            name = child_name(policy, volumes[0], run_at)
+            found |= dict.fromkeys(members, BackupSet(name=name, size=len(members), partial=partial or None))
+    return found if len(found) > 1 or found.keys() & sizes else dict.fromkeys(found)

@@ -4,31 +4,36 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from math import inf
 
 from cinderbank.backup.server import Server
-from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec, Permanent, needs_human
+from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, InvalidSpec, Permanent, needs_human
 from cinderbank.facts import Condition, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.context import Context
 from cinderbank.kube.inventory import VOLUME_RESTORE, Key, Project, Raw, time_of
-from cinderbank.policy.api import VolumeBackupPolicySpec, VolumeBackupPolicyStatus, VolumePattern
+from cinderbank.kube.kinds import object_path
+from cinderbank.policy.api import PolicyRepeat, VolumeBackupPolicySpec, VolumeBackupPolicyStatus, VolumePattern
+from cinderbank.policy.coverage import Coverage, judge_coverage
 from cinderbank.policy.objects import PolicyObjects
-from cinderbank.policy.retention import (
-    Retention,
-    Verdict,
-    Why,
-    drilled,
-    judge,
-    limit_of,
-    needed_by_servers,
-    plan_drills,
-)
+from cinderbank.policy.repeats import due_in, pending_repeats, with_repeat
+from cinderbank.policy.retention import Retention, Verdict, Why, drilled, judge, limit_of, needed_together, plan_drills
 from cinderbank.policy.schedule import Judged, Run, RunMemory, RunRules, ended, judge_runs, plan_run
-from cinderbank.policy.selection import Child, ChildState, Claimed, Pattern, Selection, protectable, select, within
-from cinderbank.policy.sets import divide, sets_of
+from cinderbank.policy.selection import (
+    Attempt,
+    Child,
+    ChildState,
+    Claimed,
+    Pattern,
+    Selection,
+    protectable,
+    select,
+    within,
+)
+from cinderbank.policy.sets import divide, sets_of, units_of
 from cinderbank.policy.status import (
     Outcome,
     PolicyState,
@@ -37,6 +42,8 @@ from cinderbank.policy.status import (
     blocked_status,
     build_status,
     clock_was_ahead,
+    failed_status,
+    remembered_volumes,
     runs_missed,
 )
 from cinderbank.runs.model import parse_duration
@@ -69,8 +76,32 @@ class PolicyReconciler:
         self.objects = PolicyObjects(context, clock)
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
-        """Runs one tick; returns the seconds until the next one. Raises InvalidSpec if the status cannot be read."""
-        before = VolumeBackupPolicyStatus.read(raw.get("status"), "status")
+        """Runs one tick; returns the seconds until the next one. Whatever it raises, except Conflict, is first shown in
+        the metrics and, if that can be written, in the status."""
+        try:
+            seconds = self._tick(key, raw)
+        except Conflict:
+            raise
+        except Exception as error:
+            self._context.inventory.set_failing(key, is_failing=True)
+            self._show_failure(key, error)
+            raise
+        self._context.inventory.set_failing(key, is_failing=False)
+        return seconds
+
+    def _show_failure(self, key: Key, error: Exception) -> None:
+        if not isinstance(error, CinderbankError):  # its text may have a secret
+            error = BrokenInvariant(
+                f"the work on this policy fails with {type(error).__name__}; report it with the operator's log"
+            )
+        with suppress(CinderbankError):
+            raw = self._context.api.get(object_path(key.kind, key.namespace, key.name))  # the tick may have written
+            if raw is not None and raw["metadata"]["uid"] == key.uid:
+                self._context.inventory.keep_selection(key)
+                self._context.writer.write_if_worth_it(raw, failed_status(raw, error, self._context.clock.now()))
+
+    def _tick(self, key: Key, raw: Raw) -> float | None:
+        before = VolumeBackupPolicyStatus.readable(raw.get("status"))
         if "deletionTimestamp" in raw["metadata"]:
             self._context.inventory.deselect(key)
             return None
@@ -81,53 +112,101 @@ class PolicyReconciler:
             spec = VolumeBackupPolicySpec.read(raw.get("spec"), "spec")
             rpo = None if spec.rpo is None else parse_duration(spec.rpo, "spec.rpo")
             rules = spec.to_rules(key.uid)
+            delay = parse_duration((spec.repeat or PolicyRepeat()).delay, "spec.repeat.delay")
         except CinderbankError as error:
             return self._blocked(PolicyState(*about, rpo), error, human=True)
         credentials = spec.template.spec.cloud_credentials_ref
         tick = Tick(*about, rpo, spec, Project(key.namespace, credentials.secret_name, credentials.cloud_name))
         try:
-            volumes = self.objects.volumes(tick.project)
-            selection = self._select(tick, volumes)
+            volumes, selection = self._select(tick)
+            coverage = self._coverage(tick, volumes, selection)
         except CinderbankError as error:
             return self._blocked(tick, error, human=False)
-        return self._work(tick, rules, volumes, selection)
+        return self._work(tick, rules, delay, volumes, selection, coverage)
 
-    def _work(self, tick: Tick, rules: RunRules, volumes: Sequence[VolumeFacts], selection: Selection) -> float:
+    def _work(
+        self,
+        tick: Tick,
+        rules: RunRules,
+        repeat_delay: timedelta,
+        volumes: Sequence[VolumeFacts],
+        selection: Selection,
+        coverage: Coverage,
+    ) -> float:
         children, now = tick.children, tick.now
         selected = frozenset(each.id for each in selection.volumes)
+        chosen = within(selection.volumes, tick.spec.max_volumes, {child.volume_id for child in children})
         judged = judge_runs(rules, tick.before.to(RunMemory), children, tick.since, now, selected=bool(selected))
+        units = units_of(chosen, selection.servers, has_hooks=bool(tick.spec.template.spec.hooks))
+        # Without its own backups, a repeat that was interrupted finds the same volumes again.
+        earlier = [
+            c for c in children if c.run_at <= now and not (judged.memory.run and c.run_at == judged.memory.run.at)
+        ]
+        repeats = pending_repeats((tick.spec.repeat or PolicyRepeat()).limit, repeat_delay, units, earlier)
+        judged, repeat_at = with_repeat(judged, rules, repeats, children, now)
         tick, memory = self._begin(tick, judged)
-        known = {child.volume_id for child in children}
-        chosen = within(selection.volumes, tick.spec.max_volumes, known)
+        run = memory.run
+        wanted = due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(chosen)
         try:
-            outcome = self._continue_run(tick, memory, selection, chosen, judged.next_at)
+            outcome = self._continue_run(tick, memory, selection, wanted, judged.next_at)
         except Conflict:
             raise
         except CinderbankError as error:
             return self._blocked(
                 tick, error, human=needs_human(error.reason, retryable=not isinstance(error, Permanent))
             )
+        outcome = replace(outcome, coverage=coverage, repeat_at=repeat_at)
         if outcome.memory.run is None:
-            mine = [child for child in children if child.volume_id in selected]
+            mine = [child for child in children if child.volume_id in coverage.lines]
             tick, outcome = self._apply_retention(tick, rules, outcome, mine)
         unprotected = self._unprotected(tick, volumes, frozenset(chosen))
         outcome = replace(outcome, unprotected=unprotected, drilled=self._drill(tick, selected))
-        status, turns_at = build_status(tick, outcome, selection)
+        standing = self.objects.standing(tick.key, children, coverage.lines)
+        status, turns_at = build_status(tick, outcome, selection, standing)
         self._context.writer.write_if_worth_it(tick.raw, status.dump())
-        if outcome.memory.run is not None or outcome.more:
+        if outcome.memory.run is not None or outcome.more or not (standing.is_proven or standing.error):
             return SHORTEST_DELAY_SECONDS
-        soonest = min(_until(turns_at, now), _until(judged.next_at, now))
-        return min(LONGEST_DELAY_SECONDS, max(SHORTEST_DELAY_SECONDS, soonest))
+        is_waiting = standing.error or coverage.lost or selection.unseen
+        longest = self._context.retry_seconds if is_waiting else LONGEST_DELAY_SECONDS
+        return min(longest, *(_until(at, now) for at in (turns_at, judged.next_at, repeat_at)))
 
     # Selection of volumes.
 
-    def _select(self, tick: Tick, volumes: Sequence[VolumeFacts]) -> Selection:
-        include, include_cut = self._pattern(tick, tick.spec.selector)
-        exclude, exclude_cut = self._pattern(tick, tick.spec.selector.exclude)
-        selection = select(volumes, include, exclude, claims_cut=include_cut or exclude_cut)
+    def _select(self, tick: Tick) -> tuple[Sequence[VolumeFacts], Selection]:
+        """Returns all volumes of the project, and the selected ones."""
+        include, claimed = self._pattern(tick, tick.spec.selector)
+        exclude, unwanted = self._pattern(tick, tick.spec.selector.exclude)
+        volumes = self.objects.volumes(tick.project, claimed.volumes)
+        selection = select(volumes, include, exclude, claims_cut=claimed.cut or unwanted.cut)
         servers, asked = self._servers(tick, tick.spec.selector), tick.spec.selector.servers
-        absent = set(asked.ids if asked else ()) - {each.id for each in servers}
-        return replace(selection, servers=servers, absent=tuple(sorted(absent.union(selection.absent))))
+        absent = (set(asked.ids if asked else ()) - {each.id for each in servers}).union(selection.absent)
+        unseen = {each: claim for each, claim in claimed.names.items() if each in absent and each not in exclude.ids}
+        return volumes, replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen)
+
+    def _coverage(self, tick: Tick, volumes: Sequence[VolumeFacts], selection: Selection) -> Coverage:
+        before, claims = tick.before, Claimed()
+        if tick.spec.selector.persistent_volume_claims or any(c.identity and c.identity.claim for c in tick.children):
+            with suppress(Forbidden):  # an installation without the rights for claims
+                claims = self.objects.claimed(tick.key.namespace, {})
+        listed = {VolumeId(each.volume_id) for each in (*before.volumes, *(before.lost_volumes or ()))}
+        released = frozenset(map(VolumeId, before.released_volume_ids or ()))
+        found = judge_coverage(volumes, selection, tick.children, claims.names, listed, released)
+        if before.observed_selector == tick.spec.selector.digest():
+            return found
+        let_go = {each.id for each in found.lost}
+        if before.observed_selector is None:  # the status is of an earlier release, or lost
+            generation = tick.raw["metadata"].get("generation")
+            if generation == before.observed_generation:
+                let_go -= listed
+            if generation == 1:  # never edited, but an earlier policy may have had this name
+                let_go &= {c.volume_id for c in tick.children} - {
+                    c.volume_id for c in tick.children if c.run_at > tick.since
+                }
+        if let_go:
+            message = f"{len(let_go)} volumes are no longer backed up: {', '.join(sorted(let_go)[:5])}"
+            self._context.events.say(tick.raw, "VolumesReleased", message)
+        lost = tuple(each for each in found.lost if each.id not in let_go)
+        return replace(found, lost=lost, released=found.released | let_go)
 
     def _servers(self, tick: Tick, asked: VolumePattern) -> tuple[ServerFacts, ...]:
         if asked.servers is None:
@@ -140,17 +219,17 @@ class PolicyReconciler:
             return None
         return self.objects.described(tick.key, tick.project, server, run).excluding(selection.excluded)
 
-    def _pattern(self, tick: Tick, asked: VolumePattern | None) -> tuple[Pattern, bool]:
-        """Returns the pattern with the volumes of its claims and servers, and whether there are too many claims."""
+    def _pattern(self, tick: Tick, asked: VolumePattern | None) -> tuple[Pattern, Claimed]:
+        """Returns the pattern with the volumes of its claims and servers, and these claims."""
         if asked is None:
-            return Pattern(), False
+            return Pattern(), Claimed()
         claims, claimed = asked.persistent_volume_claims, Claimed()
         if claims is not None:
             claimed = self.objects.claimed(tick.key.namespace, claims.match_labels)
         ids = claimed.volumes.union(
             map(VolumeId, asked.volume_ids), *(each.volume_ids for each in self._servers(tick, asked))
         )
-        return Pattern(ids, asked.volume_names, asked.metadata), claimed.cut
+        return Pattern(ids, asked.volume_names, asked.metadata), claimed
 
     def _unprotected(
         self, tick: Tick, volumes: Sequence[VolumeFacts], chosen: frozenset[VolumeId]
@@ -165,6 +244,10 @@ class PolicyReconciler:
     def _begin(self, tick: Tick, judged: Judged) -> tuple[Tick, RunMemory]:
         """Writes a new run to the status before any of its backups is created."""
         memory = judged.memory
+        if judged.began and memory.run is not None and memory.run.repeat:
+            self._context.events.say(tick.raw, "BackupsRepeated", "failed backups of the last run are repeated")
+            if tick.spec.retention.max_deletes_per_run is None:  # the default must keep up with what is created
+                memory = replace(memory, deleted_in_run=0)
         if judged.ahead_until is not None:
             self._context.events.say(tick.raw, "ClockWasAhead", clock_was_ahead(judged.ahead_until), warning=True)
         if judged.missed:
@@ -179,7 +262,12 @@ class PolicyReconciler:
         return replace(tick, raw=raw, before=status)
 
     def _continue_run(
-        self, tick: Tick, memory: RunMemory, selection: Selection, chosen: Sequence[VolumeId], next_at: datetime
+        self,
+        tick: Tick,
+        memory: RunMemory,
+        selection: Selection,
+        chosen: Mapping[VolumeId, Attempt | None],
+        next_at: datetime,
     ) -> Outcome:
         """Creates backups of the current run. A backup that is rejected for good stops neither the other ones nor
         retention, which may delete what it was rejected for (a quota)."""
@@ -187,15 +275,20 @@ class PolicyReconciler:
             return Outcome(memory, next_at)
         plan = plan_run(memory.run, chosen, tick.children)
         made, refused = 0, list[CinderbankError]()
-        divided = divide(chosen, selection.servers, has_hooks=bool(tick.spec.template.spec.hooks))
-        sets = sets_of(tick.key.name, memory.run.at, divided, frozenset(plan.left_out))
+        has_hooks = bool(tick.spec.template.spec.hooks)
+        divided = divide(sorted(chosen), selection.servers, has_hooks=has_hooks)
+        everything = [*(each.id for each in selection.volumes), *selection.unseen]
+        units = units_of(everything, selection.servers, has_hooks=has_hooks)
+        sets = sets_of(tick.key.name, memory.run.at, divided, frozenset(plan.left_out), units)
         missing = frozenset(plan.create)
         for volume_id in (each for each in sets if each in missing):
             if made == BATCH:
                 break
             try:
                 server = self._server_of(tick, selection, volume_id, memory.run)
-                self.objects.create_child(tick.key, tick.spec, volume_id, memory.run, server, sets[volume_id])
+                self.objects.create_child(
+                    tick.key, tick.spec, volume_id, memory.run, server, sets[volume_id], chosen[volume_id]
+                )
                 made += 1
             except (InvalidSpec, Forbidden) as error:
                 refused.append(error)
@@ -210,13 +303,16 @@ class PolicyReconciler:
             self._context.metrics.error(refused[0].reason)
             not_made = backups_refused(len(refused), refused[0])
             self._context.events.say(tick.raw, "BackupsRefused", not_made.message, warning=True)
-        return Outcome(ended(memory), next_at, left_out=len(plan.left_out), not_made=not_made)
+        return Outcome(
+            ended(memory), next_at, left_out=len(plan.left_out), not_made=not_made, was_repeat=bool(memory.run.repeat)
+        )
 
     def _blocked(self, about: PolicyState, error: CinderbankError, *, human: bool) -> float:
         """Writes the status of a policy that cannot work now. Its schedule is evaluated when it can work again."""
         self._context.metrics.error(error.reason)
         self._context.inventory.keep_selection(about.key)
-        status, turns_at = blocked_status(about, error, human=human)
+        standing = self.objects.standing(about.key, about.children, {v.id: v.id for v in remembered_volumes(about)})
+        status, turns_at = blocked_status(about, error, human=human, standing=standing)
         self._context.writer.write_if_worth_it(about.raw, status.dump())
         retry = LONGEST_DELAY_SECONDS if human else self._context.retry_seconds
         return min(retry, _until(turns_at, about.now))
@@ -226,13 +322,15 @@ class PolicyReconciler:
     def _apply_retention(
         self, tick: Tick, rules: RunRules, outcome: Outcome, children: Sequence[Child]
     ) -> tuple[Tick, Outcome]:
-        """Applies retention to `children`, the backups of the selected volumes. Only called when no run is active."""
+        """Applies retention to `children`, the backups of the selected volumes and of those that they have replaced. Only
+        called when no run is active."""
         try:
             retention = tick.spec.retention.to_domain()
         except CinderbankError as error:
             return tick, replace(outcome, retention_error=error)
-        needed = needed_by_servers(retention, tick.children, rules.timetable.zone)
-        verdicts = judge(retention, children, rules.timetable.zone, outcome.memory.deleted_in_run, needed)
+        zone, lines = rules.timetable.zone, outcome.coverage.watched
+        needed = needed_together(retention, tick.children, zone, lines)
+        verdicts = judge(retention, children, zone, outcome.memory.deleted_in_run, needed, lines)
         lost = [each.child.name for each in verdicts if each.child.state is ChildState.LOST]
         outcome = replace(outcome, verdicts=verdicts, lost=lost)
         if tick.spec.retention.dry_run or all(each.kept for each in verdicts):
@@ -256,18 +354,18 @@ class PolicyReconciler:
         names of backups that are missing from the bank. Reads as many volumes at once as there may be deletions, and
         more only if there is nothing to delete in these."""
         lost: list[str] = []
+        zone, lines = rules.timetable.zone, outcome.coverage.watched
         for state, min_good in ((ChildState.FAILED, 0), (ChildState.GOOD, limited.min_good)):
             going: list[Verdict] = []
-            volumes = _volumes_of(outcome.verdicts or (), state)
+            volumes = list(dict.fromkeys(lines[each] for each in _volumes_of(outcome.verdicts or (), state)))
             for first in range(0, len(volumes), BATCH):
-                some = frozenset(volumes[first : first + BATCH])
-                with_siblings = some.union(*(c.server_volumes for c in tick.children if c.volume_id in some))
-                truth = self.objects.verified_children(tick.key, with_siblings, min_good)
-                needed = needed_by_servers(limited, truth, rules.timetable.zone)
+                batch = frozenset(volumes[first : first + BATCH])
+                some = frozenset(each for each, line in lines.items() if line in batch)
+                read = some | _siblings(tick.children, some)
+                truth = self.objects.verified_children(tick.key, read, min_good, tick.children, lines)
+                needed = needed_together(limited, truth, zone, lines)
                 spent = outcome.memory.deleted_in_run + len(going)
-                verdicts = judge(
-                    limited, (c for c in truth if c.volume_id in some), rules.timetable.zone, spent, needed
-                )
+                verdicts = judge(limited, (c for c in truth if c.volume_id in some), zone, spent, needed, lines)
                 going += [v for v in verdicts if not v.kept and v.child.state is state]
                 lost += [v.child.name for v in verdicts if v.child.state is ChildState.LOST]
                 if len(going) >= BATCH:
@@ -328,6 +426,13 @@ class PolicyReconciler:
 def _until(at: datetime | None, now: datetime) -> float:
     """Returns the seconds until `at`, slightly more so that it is over then; infinite without a time."""
     return inf if at is None else max(SHORTEST_DELAY_SECONDS, (at - now).total_seconds() + 0.5)
+
+
+def _siblings(children: Sequence[Child], volumes: frozenset[VolumeId]) -> set[VolumeId]:
+    """Returns the volumes that have shared a server, or a set with hooks, with one of `volumes`."""
+    ours = [each for each in children if each.volume_id in volumes]
+    sets = {each.set_name for each in ours if each.has_hooks and each.set_name}
+    return {each.volume_id for each in children if each.set_name in sets}.union(*(c.server_volumes for c in ours))
 
 
 def _volumes_of(verdicts: Sequence[Verdict], state: ChildState) -> list[VolumeId]:

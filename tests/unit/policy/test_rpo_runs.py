@@ -28,7 +28,7 @@ def test_it_comes_back_when_the_rpo_turns() -> None:
     house.clock.advance(24 * HOUR - 100)
     after = house.tick()
     assert after is not None and 100 <= after <= 101
-    assert house.condition("RPOMet") == ("True", "YoungEnough")
+    assert house.condition("RPOMet") == ("Unknown", "NoBackupYet")
     house.clock.advance(after)
     house.tick()
     assert house.condition("RPOMet") == ("False", "TooOld")
@@ -136,7 +136,7 @@ def test_a_new_volume_has_its_time_also_while_nobody_can_look() -> None:
     house.clouds.error = Unavailable("away")
     house.clock.advance(HOUR)
     house.tick()
-    assert house.condition("RPOMet") == ("True", "YoungEnough")
+    assert house.condition("RPOMet") == ("Unknown", "NoBackupYet")
     house.clock.advance(26 * HOUR)
     house.tick()
     assert house.condition("RPOMet") == ("False", "TooOld")

@@ -1,0 +1,106 @@
+"""Decides what has become of the volumes that a policy selected once and does not select now. Pure functions.
+
+| the volume | is |
+|---|---|
+| was deleted | no loss |
+| matches `exclude`, or was not selected when the selector was last edited | released |
+| was replaced: its claim has a selected volume now, or a selected one was restored in its place | released |
+| still exists | lost |
+
+A volume that has taken the place of one of the policy's, and is not selected, is lost too.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from cinderbank.facts import VolumeFacts, VolumeId
+from cinderbank.lineage import ORIGIN, RESTORED_FROM
+from cinderbank.policy.selection import Child, Identity, Selection, identity_of, protectable
+from cinderbank.policy.together import Lines
+
+
+@dataclass(frozen=True, slots=True)
+class Coverage:
+    lines: Lines = field(default_factory=dict)
+    """The volumes whose backups retention judges."""
+    lost: tuple[VolumeFacts, ...] = ()
+    released: frozenset[VolumeId] = frozenset()
+    """Must be remembered: nothing else tells them from lost ones."""
+    claims: Mapping[VolumeId, str] = field(default_factory=dict)
+    """The claim of each bound volume, as namespace/name."""
+
+    @property
+    def watched(self) -> Lines:
+        """With the lost volumes, whose last groups stay complete."""
+        return {**self.lines, **{each.id: each.id for each in self.lost}}
+
+
+def judge_coverage(
+    volumes: Sequence[VolumeFacts],
+    selection: Selection,
+    children: Sequence[Child],
+    claims: Mapping[VolumeId, str],
+    listed: Collection[VolumeId],
+    released: Collection[VolumeId],
+) -> Coverage:
+    """`listed` are the volumes that the status names as selected or lost; they may have no backup."""
+    usable, selected = protectable(volumes), {each.id for each in selection.volumes}
+    present = {each.id: each for each in volumes if each.id in usable}
+    known, last_run = _known(children, listed, present, claims)
+    first_run = {each.volume_id: each.run_at for each in sorted(children, key=lambda c: c.run_at, reverse=True)}
+    bound = {claim: volume_id for volume_id, claim in claims.items()}
+    restored: dict[str, list[VolumeFacts]] = defaultdict(list)
+    for volume in present.values():
+        for source in {volume.metadata[mark] for mark in (ORIGIN, RESTORED_FROM) if mark in volume.metadata}:
+            restored[source].append(volume)
+
+    lines, wanted = {each: each for each in selected}, set[VolumeId]()
+    for volume_id, identity in known.items():
+        holder = bound.get(identity.claim)
+        if holder is not None and volume_id not in released:
+            wanted.add(holder)
+        if volume_id in selected:
+            continue
+        kin = {each.id: each for source in (identity.origin, volume_id) for each in restored.get(source, ())}
+        # What a claim still has is in use, whatever was restored from it.
+        copies = [] if volume_id in claims else [each for each in kin.values() if each.id != volume_id]
+        heirs = [each.id for each in copies if each.id in selected and identity.is_called(_identity(each, claims))]
+        is_idle = volume_id not in present or present[volume_id].status == "available"
+        at, heir = last_run.get(volume_id), heirs[0] if len(heirs) == 1 and (is_idle or holder in heirs) else None
+        # If both were backed up side by side, a backup of the old volume could displace one of the new.
+        if heir is not None and at is not None and (heir not in first_run or first_run[heir] > at):
+            lines[volume_id] = heir
+        later = {each.id for each in copies if at is None or each.created_at is None or each.created_at >= at}
+        is_replaced = heir is not None or holder not in (None, volume_id) or (is_idle and bool(later & selected))
+        if not is_replaced and volume_id not in released:
+            wanted |= {volume_id} if volume_id in present else later
+
+    outside = (wanted | known.keys()) - selected
+    lost = (wanted & outside & usable).difference(released, selection.excluded)
+    let_go = frozenset(each for each in outside - lost if each in present or each in released)
+    return Coverage(lines, tuple(present[each] for each in sorted(lost)), let_go, claims)
+
+
+def _known(
+    children: Iterable[Child],
+    listed: Collection[VolumeId],
+    present: Mapping[VolumeId, VolumeFacts],
+    claims: Mapping[VolumeId, str],
+) -> tuple[dict[VolumeId, Identity], dict[VolumeId, datetime]]:
+    """Returns what each volume of the policy is known as, and its last run."""
+    oldest_first = sorted(children, key=lambda each: each.run_at)
+    last_run = {each.volume_id: each.run_at for each in oldest_first}
+    recorded = {each.volume_id: each.identity for each in oldest_first if each.identity is not None}
+    known = {}
+    for each in (*last_run, *listed):
+        now = _identity(present[each], claims) if each in present else Identity(each)
+        known[each] = now if each in claims else recorded.get(each, now)
+    return known, last_run
+
+
+def _identity(volume: VolumeFacts, claims: Mapping[VolumeId, str]) -> Identity:
+    return identity_of(volume.id, volume.name, volume.metadata, claims.get(volume.id, ""))

@@ -1,0 +1,135 @@
+"""A policy tells of volumes that have dropped out of its selection, and follows those that were restored."""
+
+from dataclasses import replace
+
+import pytest
+
+from cinderbank.lineage import CSI_CLAIM_NAME, CSI_CLAIM_NAMESPACE, marks_of_restored
+from tests.unit.policy.children import volume, volume_id
+from tests.unit.policy.nights import kept, later, nights
+from tests.unit.policy.test_claims import LABELS, claim
+from tests.unit.policy.test_servers import DB, OF_DB, with_servers
+from tests.unit.policy.test_work import POLICIES, House
+
+BY_CLAIM = {"persistentVolumeClaims": {"matchLabels": LABELS}}
+DATA = {CSI_CLAIM_NAMESPACE: "team", CSI_CLAIM_NAME: "data"}
+
+
+def lost(house):
+    later(house, 120)
+    found = [each["volumeID"] for each in house.status.get("lostVolumes", ())]
+    assert house.condition("Ready") == (("False", "VolumesLost") if found else ("True", "OnSchedule"))
+    assert all(each in house.status["conditions"][0]["message"] for each in found)
+    return [int(each[:8], 16) for each in found]
+
+
+def with_claims(selector=BY_CLAIM):
+    house = House(selector=selector, retention={"keepLast": 2})
+    house.clouds.found = [volume(1, metadata=DATA), volume(2)]
+    claim(house, "data", volume_id(1), labels=LABELS)
+    claim(house, "log", volume_id(2), labels=LABELS)
+    nights(house, 2)
+    return house
+
+
+def restore(house, number, name="", metadata=DATA):
+    marks = marks_of_restored(volume_id(1), {}, house.clock.now())
+    house.clouds.found.append(volume(number, name, metadata=metadata | marks, created_at=house.clock.now()))
+
+
+@pytest.mark.parametrize("edit", [{"exclude": {"volumeIDs": [volume_id(1)]}}, {"volumeNames": ["v?"]}])
+def test_a_renamed_volume_is_lost_until_it_is_released(edit):
+    house = House(rpo="26h")
+    nights(house, 1)
+    house.clouds.found[0] = volume(1, "other")
+    nights(house, 2)
+    assert (lost(house), house.condition("RPOMet")) == ([1], ("False", "TooOld"))
+    house.change(selector=edit)
+    assert lost(house) == []
+    house.change(selector={"exclude": None})
+    house.clouds.found[1] = volume(2, "other")
+    assert lost(house) == [2]
+
+
+def test_a_loss_outlasts_the_status_and_ends_with_the_volume():
+    house = with_servers(selector=OF_DB)
+    nights(house, 1)
+    house.clouds.nova.cloud.servers[DB.id] = replace(DB, volume_ids=(volume_id(1),))
+    del house.kube.objects[f"{POLICIES}/nightly"]["status"]
+    assert lost(house) == [2]
+    del house.clouds.found[1]
+    assert lost(house) == []
+
+
+def test_a_relabelled_claim_is_lost_although_a_copy_is_selected():
+    house = with_claims()
+    restore(house, 4, "v1")
+    claim(house, "copy", volume_id(4), labels=LABELS)
+    claim(house, "data", volume_id(1), labels={})
+    assert lost(house) == [1]
+    claim(house, "data", volume_id(1), labels=LABELS)
+    assert lost(house) == []
+
+
+@pytest.mark.parametrize("is_retained", [False, True])
+@pytest.mark.parametrize("selector", [BY_CLAIM, {"volumeIDs": [volume_id(1), volume_id(2)]}])
+def test_a_restored_claim_that_the_selector_misses_is_lost(selector, is_retained):
+    house = with_claims(selector)
+    restore(house, 4)
+    claim(house, "data", volume_id(4), labels={})
+    if not is_retained:
+        del house.clouds.found[0]
+    assert lost(house) == lost(house) == [4]
+
+
+@pytest.mark.parametrize("is_retained", [False, True])
+def test_a_claim_has_one_history_across_restores(is_retained):
+    house = with_claims()
+    for number in (4, 5):
+        if not is_retained:
+            house.clouds.found = [volume(2)]
+        restore(house, number)
+        claim(house, "data", volume_id(number), labels=LABELS)
+        assert lost(house) == []
+        nights(house, 1)
+    assert [kept(house, each) for each in (1, 4, 5)] == [[], [3], [4]]
+    assert house.condition("RetentionApplied") == ("True", "Applied")
+
+
+@pytest.mark.parametrize(("name", "is_restored", "left"), [("v1", True, []), ("v1-b", True, [1]), ("v1", False, [1])])
+def test_only_its_restored_namesake_replaces_the_backups_of_a_deleted_volume(name, is_restored, left):
+    house = House(retention={"keepLast": 1})
+    nights(house, 1)
+    house.clouds.found = [] if is_restored else [volume(4, name)]
+    if is_restored:
+        restore(house, 4, name, {})
+    nights(house, 2)
+    assert kept(house) == left
+
+
+def test_an_old_volume_that_was_still_backed_up_displaces_nothing_of_the_restored_one():
+    house = House(retention={"keepLast": 1})
+    restore(house, 0, "v1", {})
+    nights(house, 1)
+    house.clouds.found = house.clouds.found[-1:]
+    assert (lost(house), kept(house, 0), kept(house, 1)) == ([], [1], [1])
+
+
+def test_a_claim_whose_volume_the_project_cannot_see_is_named():
+    house = with_claims()
+    claim(house, "foreign", volume_id(9), labels=LABELS)
+    later(house)
+    assert house.condition("Stalled") == ("True", "ClaimsNotInProject")
+    assert "team/foreign" in house.status["conditions"][0]["message"]
+    house.change(selector={"exclude": {"volumeIDs": [volume_id(9)]}})
+    assert lost(house) == []
+
+
+def test_a_claim_that_is_newer_than_the_list_of_volumes_is_found():
+    house = House()
+    house.settle()
+    house.clouds.found.append(volume(4))
+    claim(house, "new", volume_id(4), labels=LABELS)
+    house.change(selector=BY_CLAIM)
+    house.settle()
+    assert house.status["volumesSelected"] == 4
