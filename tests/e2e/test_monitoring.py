@@ -243,6 +243,15 @@ def test_a_policy_has_no_credentials(alert: Alert, monitored: Monitored, home: N
     alert.clears()
 
 
+@scenario("CinderbankPolicyFailing")
+def test_a_policy_has_no_valid_schedule(alert: Alert, monitored: Monitored, home: Namespace) -> None:
+    home.apply(policy(monitored.volume_id))
+    patch(home, "vbp", schedule="61 * * * *")
+    alert.fires(showing="InvalidSchedule")
+    patch(home, "vbp", schedule="@yearly")
+    alert.clears()
+
+
 @scenario("CinderbankDrillFailed")
 def test_drills_name_a_missing_volume_type(alert: Alert, monitored: Monitored, home: Namespace) -> None:
     home.apply(policy(monitored.volume_id, drill={"volumeType": "retired"}))
