@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 83e3b8c932eee595
+    cinderbank.io/schema-hash: 76c2fa05e4961a9f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -337,7 +337,8 @@ spec:
                   suspend: false
                 properties:
                   interval:
-                    description: Time between two syncs with the bank, for example 10m.
+                    description: Time between two syncs with the bank, for example 10m. Completed VolumeBackups
+                      are compared with the bank as often, whatever the other fields here say.
                     type: string
                     default: 10m
                     maxLength: 24
