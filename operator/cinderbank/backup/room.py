@@ -18,6 +18,7 @@ from datetime import datetime, timedelta
 
 from cinderbank.backup.sets import Stage
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
+from cinderbank.errors import OverQuota
 from cinderbank.runs import intents
 from cinderbank.runs.quota import Need, Part
 from cinderbank.runs.record import known
@@ -35,6 +36,7 @@ from cinderbank.runs.room import (
 )
 from cinderbank.runs.rules import age_seconds
 from cinderbank.runs.steps import DeleteSnapshot, Step, TickContext
+from cinderbank.runs.tick import REFUSED_TRIES
 
 PATIENCE = timedelta(hours=1)
 PATIENCE_WITH_SNAPSHOT = timedelta(minutes=15)
@@ -90,7 +92,10 @@ def quota_step(o: BackupObserved, delete_snapshots: Callable[[BackupObserved], S
     """See the table above. None if nothing is short. Raises why the backup fails."""
     if _is_giving_back(o.memory):
         return delete_snapshots(o) or BeginAgain()
-    if o.shortage is None or o.shortage.passes:
+    if o.shortage is None:
+        _end_if_refused(o.memory)
+        return None
+    if o.shortage.passes:
         return without_quota(o)
     if o.snapshots and _can_begin_again(o):
         return GiveBack(o.shortage.message)
@@ -98,6 +103,14 @@ def quota_step(o: BackupObserved, delete_snapshots: Callable[[BackupObserved], S
     if age_seconds(o, TOO_SMALL_SINCE) >= limit_seconds:
         raise too_small(o.shortage, "then create a new VolumeBackup")
     return without_quota(o, f"the backup fails after about {limit_seconds / 60:.0f} minutes without it")
+
+
+def _end_if_refused(memory: BackupMemory) -> None:
+    """A quota that the cloud does not show must not keep a backup from ending either."""
+    error = memory.last_error
+    is_refused = error is not None and error.reason == OverQuota.default_reason and memory.failures >= REFUSED_TRIES
+    if is_refused and not intents.has_created(memory):
+        raise OverQuota(f"{known(error).message}. It was refused {memory.failures} times")
 
 
 def _is_giving_back(memory: BackupMemory) -> bool:

@@ -100,7 +100,7 @@ class _Project(Generic[K]):
         """The needs of the runs that have begun. The member of a set has begun as soon as its leader has."""
         led = {member for each in self.entries.values() for member in each.standing.leads}
         return {
-            key: each.need
+            key: replace(each.need, volume=Part.LATER) if key in self.waiters else each.need
             for key, each in self.entries.items()
             if (each.runs or (each.standing.backup_id in led and not each.standing.is_stuck))
             and key != but

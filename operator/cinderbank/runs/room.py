@@ -43,6 +43,8 @@ def part_of(memory: Memory, step: str, missing: Part) -> Part:
     made, deleted = intents.find(memory, step), intents.find(memory, f"delete-{step}")
     if memory.outcome is not None:
         return Part.NONE if made is None else Part.LEAVING
+    if made is not None and not made.resource_id and intents.find(memory, intents.LOST + step):
+        return Part.WANTED  # requested, without an answer
     if made is None or not made.resource_id or (deleted is not None and deleted.resource_id == made.resource_id):
         return missing
     return Part.HELD

@@ -1,0 +1,92 @@
+"""The fake and the real Cinder count, report and enforce quotas alike, and the calculation predicts their answers."""
+
+from contextlib import closing, contextmanager
+
+import pytest
+
+from cinderbank.errors import OverQuota
+from cinderbank.runs.quota import Need, Part, limited, shortage
+from tests.contract.openstack.site import FakeSite, connected
+
+
+@pytest.fixture
+def leave(site, request):
+    """A context in which this much of each quota is free."""
+
+    @contextmanager
+    def fake(**free):
+        used = site.cinder.quota.used()
+        site.cloud.quotas[""] = {name: used[name] + amount for name, amount in free.items()}
+        try:
+            yield
+        finally:
+            site.cloud.quotas.clear()
+
+    @contextmanager
+    def real(**free):
+        path = f"/os-quota-sets/{site.connection.current_project_id}"
+        with closing(connected(request.getfixturevalue("clouds_yaml"), "a-admin")) as admin:
+            before = admin.block_storage.get(f"{path}?usage=true").json()["quota_set"]
+            limits = {name: before[name]["in_use"] + amount for name, amount in free.items()}
+            assert admin.block_storage.put(path, json={"quota_set": limits}).status_code == 200
+            try:
+                yield
+            finally:
+                admin.block_storage.put(path, json={"quota_set": {name: before[name]["limit"] for name in free}})
+
+    site.until(site.cinder.volumes, lambda found: all(each.status != "deleting" for each in found))
+    return fake if isinstance(site, FakeSite) else real
+
+
+@pytest.fixture(scope="module")
+def source(site):
+    return site.cinder.find_volume(site.blank_volume())
+
+
+@pytest.fixture(scope="module")
+def snapshot(site, source):
+    return take_snapshot(site, source)
+
+
+def take_snapshot(site, source):
+    made = site.cinder.create_snapshot(source.id, name=f"{site.run}-quota", description="", metadata={})
+    return site.until(lambda: site.cinder.find_snapshot(made.id), lambda it: it.status == "available")
+
+
+def clone(site, snapshot):
+    made = site.cinder.create_volume_from_snapshot(snapshot, name=f"{site.run}-quota", description="", metadata={})
+    return site.until(lambda: site.cinder.find_volume(made.id), lambda it: it.status == "available")
+
+
+def test_a_backup_takes_exactly_what_is_calculated_and_gives_it_back(site, source, leave):
+    one = {"volumes": 1, "snapshots": 1, "gigabytes": 2}
+    free = one | {f"{name}_{source.volume_type}": amount for name, amount in one.items()}
+    with leave(**free, per_volume_gigabytes=1):
+        left = site.cinder.quota_left()
+        assert (limited(left), left.per_volume_gib, left.type_names[""]) == (free, 1, source.volume_type)
+        assert shortage(left, [Need(1, source.volume_type)]) is None
+        volume = clone(site, take_snapshot(site, source))
+        left = site.cinder.quota_left()
+        assert (limited(left), left.snapshots_take_gib) == (dict.fromkeys(free, 0), True)
+        site.cinder.delete_volume(volume.id)
+        site.until(site.cinder.quota_left, lambda left: left.volumes == 1)
+        site.cinder.delete_snapshot(volume.snapshot_id)
+        site.until(site.cinder.quota_left, lambda left: limited(left) == free)
+
+
+@pytest.mark.parametrize("name", ["snapshots", "gigabytes", "snapshots_{}", "gigabytes_{}"])
+def test_each_quota_that_refuses_a_snapshot(site, source, leave, name):
+    name = name.format(source.volume_type)
+    with leave(**{name: 0}):
+        assert shortage(site.cinder.quota_left(), [Need(1, source.volume_type, volume=Part.NONE)]).quotas == {name}
+        with pytest.raises(OverQuota):
+            take_snapshot(site, source)
+
+
+@pytest.mark.parametrize("name", ["volumes", "gigabytes", "volumes_{}", "gigabytes_{}", "per_volume_gigabytes"])
+def test_each_quota_that_refuses_a_volume(site, source, snapshot, leave, name):
+    name = name.format(source.volume_type)
+    with leave(**{name: 0}):
+        assert shortage(site.cinder.quota_left(), [Need(1, snapshot=Part.NONE)]).quotas == {name}
+        with pytest.raises(OverQuota):
+            clone(site, snapshot)

@@ -1,0 +1,81 @@
+"""Reservations of quota, when other things happen while the quota is being read."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
+
+import pytest
+
+from cinderbank.facts import QuotaLeft, VolumeFacts
+from cinderbank.people.doctor import quota_finding
+from cinderbank.runs.intents import BACKUP_TAG
+from cinderbank.runs.quota import Need, Part
+from cinderbank.runs.reservations import Question, Reservations, Standing
+
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
+NEW = Standing(Need(10, volume=Part.LATER))
+MEMBER = Standing(Need(10, snapshot=Part.HELD, volume=Part.LATER), has_begun=True)
+RUNNING = Standing(Need(10, snapshot=Part.HELD, volume=Part.HELD), has_begun=True)
+
+
+@pytest.fixture
+def quota():
+    return Reservations(lambda key: None)
+
+
+def volumes_left(count, project="p"):
+    return Question(project, NEW, NOW, lambda: QuotaLeft(count, None))
+
+
+@pytest.mark.parametrize("standing", [NEW, MEMBER])
+def test_threads_that_read_the_same_quota_share_it(quota, standing):
+    all_read = threading.Barrier(8)
+
+    def read():
+        all_read.wait(60)
+        return QuotaLeft(3, None)
+
+    with ThreadPoolExecutor(8) as pool:
+        answers = [*pool.map(lambda key: quota.ask(key, Question("p", standing, NOW, read)), range(8))]
+    assert [each.passes for each in answers if each] == [True] * 5
+
+
+def test_a_volume_that_is_created_during_the_reading_still_counts(quota):
+    def read():
+        quota.see("first", {"p": RUNNING}, NOW)
+        return QuotaLeft(1, None)
+
+    assert quota.ask("first", volumes_left(1)) is None
+    assert quota.ask("second", Question("p", NEW, NOW, read)).passes
+
+
+def test_nobody_waits_for_a_run_that_is_stuck(quota):
+    quota.see("first", {"p": RUNNING}, NOW)
+    assert quota.ask("second", volumes_left(0)).passes
+    quota.see("first", {"p": Standing(RUNNING.need, has_begun=True, is_stuck=True)}, NOW)
+    assert not quota.ask("second", volumes_left(0)).passes
+
+
+def test_a_project_is_known_by_its_id_and_its_keystone(quota):
+    assert quota.ask(1, volumes_left(1, "id one https://a.example/v3/")) is None
+    assert quota.ask(2, volumes_left(1, "id one https://a.example")).passes
+    assert quota.ask(3, volumes_left(1, "id one https://b.example")) is None
+
+
+DB = VolumeFacts("1", "db", "in-use", 100, volume_type="ssd")
+TEMPORARY = VolumeFacts("2", "", "available", 100, volume_type="ssd", metadata={BACKUP_TAG: "b"})
+
+
+@pytest.mark.parametrize(
+    ("left", "volumes", "level", "text"),
+    [
+        (QuotaLeft(9, 900, of_types={"gigabytes_ssd": 199}), [DB], "warning", "gigabytes_ssd has 199 free of the 200"),
+        (QuotaLeft(9, 900, of_types={"volumes_hdd": 0}), [DB], "ok", "0 volumes_hdd"),
+        (QuotaLeft(9, 900, per_volume_gib=50), [DB], "warning", "per_volume_gigabytes allows 50 GiB"),
+        (QuotaLeft(1, 100, snapshots_take_gib=False), [DB], "ok", "100 GiB"),
+        (QuotaLeft(0, 0, 0), [DB, TEMPORARY], "ok", "0 volumes"),
+    ],
+)
+def test_doctor_calculates_as_a_backup_does(left, volumes, level, text):
+    found = quota_finding(left, volumes)
+    assert found.level == level and text in found.text
