@@ -42,6 +42,7 @@ nav:
 - Understand:
   - How it works: how-it-works.md
   - Transport: transport.md
+  - Quota: quota.md
   - Security: security.md
   - Comparison: comparison.md
 - Reference:

@@ -102,8 +102,8 @@ def test_keystone_refuses_the_credentials(user: Reader, volume: str) -> None:
 def test_the_quota_is_used_up(user: Reader, volume: str, stage: Stage) -> None:
     with quota(stage, "a", user.site.cloud.connection.current_project_id, snapshots=0):
         assert re.search("PROBLEM +quota .* 0 snapshots", user.inits())
-        user.reads(user.runs("backup", volume), "QuotaExceeded", "snapshots", "Free or raise the quota.")
-        assert "QuotaExceeded" in user.runs("doctor", code=1)
+        user.reads(user.runs("backup", volume), "QuotaTooSmall", "snapshots", "Free or raise the quota.")
+        assert "QuotaTooSmall" in user.runs("doctor", code=1)
     user.follows("wait")
 
 

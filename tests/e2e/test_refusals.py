@@ -135,8 +135,8 @@ def test_quota_exceeded_then_raised(scene: Scene, a: Running, stage: Stage) -> N
     project_id = cloud.connection.current_project_id
     with quota(stage, "a", project_id, snapshots=0):
         scene.at_a.apply(backup("over-quota", source={"volumeID": volume_id}))
-        message = retried(scene.at_a, "over-quota", "QuotaExceeded")
-        assert "snapshot" in message.lower() and "quota" in message.lower()
+        stalled = condition(scene.at_a.wait("vbk", "over-quota", reason_is("QuotaTooSmall"), seconds=900), "Stalled")
+        assert stalled["status"] == "True" and "quota snapshots has 0 free of the 1 needed" in stalled["message"]
         assert a.site.cloud.temporaries() == []
     scene.at_a.wait_phase("vbk", "over-quota", "Completed", seconds=900)
     cloud.delete_volume(volume_id)
