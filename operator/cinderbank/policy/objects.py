@@ -232,9 +232,10 @@ class PolicyObjects:
     def children(self, key: Key) -> tuple[Child, ...]:
         """Returns the backups of the policy from the inventory. Backups that are damaged in the bank, as of some
         minutes ago, have the state LOST."""
+        damaged_in = cache(lambda bank: self._state_of(key.namespace, bank).damaged)
         return tuple(
             replace(child, state=ChildState.LOST)
-            if child.state is ChildState.GOOD and child.stored in self._state_of(key.namespace, child.bank).damaged
+            if child.state is ChildState.GOOD and child.stored in damaged_in(child.bank)
             else child
             for child in self._context.inventory.children(key.namespace, key.name)
         )

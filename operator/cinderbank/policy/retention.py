@@ -138,7 +138,7 @@ def needed_together(retention: Retention, children: Iterable[Child], zone: ZoneI
     kept.update(each for each in last.values() if any(member.volume_id not in lines for member in each.members))
     return {
         member.name: OF_KIND.get(group.kind, Why.WHOLE_SET)
-        for group in sorted(kept, key=lambda each: each.kind.value, reverse=True)
+        for group in sorted(kept, key=lambda each: each.kind, reverse=True)
         for member in group.members
         if len(group.members) > 1 or (group.kind is Kind.CONSISTENT and member.is_consistent)
     }

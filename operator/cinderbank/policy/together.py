@@ -19,7 +19,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from enum import Enum, auto
+from enum import IntEnum, auto
 
 from cinderbank.facts import VolumeId
 from cinderbank.policy.selection import Child, ChildState, newest_good
@@ -28,7 +28,7 @@ Lines = Mapping[VolumeId, VolumeId]
 """For each volume that counts, the one whose history its backups are: itself, or the restored one that replaced it."""
 
 
-class Kind(Enum):
+class Kind(IntEnum):
     SERVER = auto()
     HOOKS = auto()
     FROZEN = auto()
@@ -52,18 +52,29 @@ class Group:
 
 
 def complete_groups(children: Iterable[Child], lines: Lines) -> list[Group]:
-    """Returns the complete groups of every kind, the newest run first."""
+    """Returns the complete groups of every kind that occurs, the newest run first."""
     runs: dict[datetime, list[Child]] = defaultdict(list)
     for child in children:
         runs[child.run_at].append(child)
     found: list[Group] = []
+    kinds = _kinds_of([child for run in runs.values() for child in run])
     expected: set[VolumeId] = set()  # a run that has skipped a volume has no trace of it, but an earlier run has
     for _, run in sorted(runs.items()):
         present = {lines[each.volume_id] for each in run if each.volume_id in lines}
         expected |= present
         for kind, members in _of_run(run, has_skipped=len(present) < len(expected)):
-            found.append(Group(kind, members, max(members, key=lambda c: (c.hold, c.point_at, c.name))))
+            if kind in kinds:
+                found.append(Group(kind, members, max(members, key=lambda c: (c.hold, c.point_at, c.name))))
     return found[::-1]
+
+
+def _kinds_of(children: Sequence[Child]) -> set[Kind]:
+    found = {Kind.SET, Kind.RUN}
+    if any(each.server_volumes for each in children):
+        found.add(Kind.SERVER)
+    if any(each.has_hooks for each in children):
+        found |= {Kind.HOOKS, Kind.FROZEN, Kind.CONSISTENT}
+    return found
 
 
 def _of_run(run: Sequence[Child], *, has_skipped: bool) -> Iterator[tuple[Kind, Sequence[Child]]]:
@@ -112,8 +123,9 @@ def relied_on(children: Iterable[Child], lines: Lines, volumes: Collection[Volum
 
 def recovery_points(children: Iterable[Child], lines: Lines) -> dict[VolumeId, Child]:
     """Returns the newest good backup of each volume that is complete with those of its server and its hooks."""
-    whole: dict[Kind, dict[str, Child]] = {kind: {} for kind in BOUND}
-    for group in complete_groups(children, lines):
+    found = list(children)
+    whole: dict[Kind, set[str]] = {kind: set() for kind in _kinds_of(found) if kind in BOUND}
+    for group in complete_groups(found, lines) if whole else ():
         if group.kind in whole:
-            whole[group.kind].update((each.name, each) for each in group.members)
-    return newest_good(each for name, each in whole[Kind.SERVER].items() if name in whole[Kind.HOOKS])
+            whole[group.kind].update(each.name for each in group.members)
+    return newest_good(each for each in found if all(each.name in names for names in whole.values()))
