@@ -8,20 +8,22 @@ import socket
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from datetime import datetime
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from cinderbank.banks.copies import CopyReconciler
 from cinderbank.banks.work import BankReconciler, CheckReconciler
 from cinderbank.config import Settings, installed_version
-from cinderbank.errors import CinderbankError
+from cinderbank.errors import CinderbankError, Forbidden
 from cinderbank.jobs.job import CHECK, COLLECTION, TRANSFER, Kind
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.client import KubeApi, KubeSecrets, connect, is_in_pod, own_namespace
 from cinderbank.kube.context import Banks, Clouds, Context, DeviceSettings
 from cinderbank.kube.devices import delete_device
+from cinderbank.kube.failing import FailingTicks
 from cinderbank.kube.inventory import (
     BACKUP_BANK,
     BANK_CHECK,
@@ -36,9 +38,9 @@ from cinderbank.kube.inventory import (
     key_of,
 )
 from cinderbank.kube.jobs import KubeJobs, Runner
-from cinderbank.kube.kinds import collection_path
 from cinderbank.kube.lease import REQUEST_SECONDS, Lease
 from cinderbank.kube.left import LeftInCloud
+from cinderbank.kube.namespaces import NAMESPACE, Namespaces
 from cinderbank.kube.queue import Turns, Work, Workers, WorkQueue, reconcile
 from cinderbank.kube.records import KubeEvents, StatusWriter
 from cinderbank.kube.runs import BackupReconciler, RestoreReconciler, is_in_set
@@ -131,30 +133,33 @@ class Operator:
         self._banks = BankReconciler(self._context)
         self._copies = CopyReconciler(self._context, self._banks.reconcile)
         works: dict[str, Work] = {
-            VOLUME_BACKUP_POLICY: PolicyReconciler(self._context).reconcile,
             BACKUP_BANK: self._copies.reconcile,
             **{kind: runs.reconcile for kind, runs in self._runs.items()},
             BANK_CHECK: CheckReconciler(self._context).reconcile,
         }
-        others: dict[str, Callable[[Key], float | None]] = {
-            SECRET: self._ask,
-            CONFIG_MAP: lambda key: self._context.left.clean(),
+        self._failing = FailingTicks(self._context)
+        self._works: dict[str, Work] = {
+            VOLUME_BACKUP_POLICY: PolicyReconciler(self._context).reconcile,  # it reports its failures itself
+            **{kind: partial(self._failing.run, work) for kind, work in works.items()},
         }
+        self._namespaces = namespaces = Namespaces(
+            api, settings.namespaces, self._context.clock, on_listed=self._on_listed, on_change=self._on_namespace
+        )
         self._workers: Workers[Key] = Workers(
-            self._queue,
-            lambda key: others[key.kind](key) if key.kind in others else reconcile(key, api, works, self._on_gone),
-            settings.max_concurrent_ticks,
-            self._context.metrics.error,
+            self._queue, self._work, settings.max_concurrent_ticks, self._context.metrics.error
         )
         self._queue.add(Key(CONFIG_MAP, "", "left-in-cloud", ""))
-        self._informer = Informer(self._on_event, settings.namespaces)
+        self._informer = Informer(
+            self._on_event, settings.namespaces, on_refused=self._check_namespace, is_lost=namespaces.is_lost
+        )
         self._resync = Resync(
-            self._list,
+            namespaces.objects,
             self._context.inventory,
             on_seen=self._on_listed,
             on_missing=self._queue.add,
             interval_seconds=settings.resync_interval_seconds,
             stop=stop,
+            is_lost=namespaces.is_lost,
         )
         self._probes = ProbeServer(
             settings.listen_address,
@@ -207,7 +212,37 @@ class Operator:
         self._probes.close()
         log.info("ended")
 
+    def _work(self, key: Key) -> float | None:
+        """Does the work of one key of the queue; returns the seconds until it is due again."""
+        if key.kind == CONFIG_MAP:
+            return self._context.left.clean()
+        if key.kind == NAMESPACE:
+            return self._namespaces.check(key.name)
+        rest_seconds = self._namespaces.rest_seconds(key.namespace)
+        if rest_seconds is not None:
+            if key.kind == SECRET:  # it is asked for again when its objects are listed
+                return self._settings.blocked_retry_seconds if rest_seconds else None
+            if not rest_seconds:
+                self._on_gone(key)
+            return rest_seconds or None
+        try:
+            if key.kind == SECRET:
+                return self._ask(key)
+            return reconcile(key, self._context.api, self._works, self._on_gone)
+        except Forbidden:
+            self._check_namespace(key.namespace)  # an open watch outlives the right to it
+            raise
+
     # Events that add keys to the queue.
+
+    def _check_namespace(self, name: str) -> None:
+        self._queue.add(Key(NAMESPACE, "", name, ""))
+
+    def _on_namespace(self, name: str) -> None:
+        self._check_namespace(name)
+        known = self._context.inventory.keys()
+        for key in sorted((each for each in known if each.namespace == name), key=str):
+            self._queue.add(key)
 
     def _on_event(self, gone: bool, raw: Raw) -> None:
         if gone:
@@ -272,6 +307,7 @@ class Operator:
         for dependent in self._context.inventory.forget(key):
             self._queue.wake(dependent)
         self._context.writer.forget(key.uid)
+        self._failing.forget(key)
         for work in self._runs.values():
             work.forget(key)
         self._context.sets.forget(key)
@@ -281,10 +317,6 @@ class Operator:
             jobs.forget(key)
         if self._context.devices.are_enabled and key.kind in self._runs:
             delete_device(self._context, key)  # it may have gone without its clean-up
-
-    def _list(self, kind: str) -> Iterator[Raw]:
-        for namespace in self._settings.namespaces or (None,):
-            yield from self._context.api.list_all(collection_path(kind, namespace))
 
     # Construction.
 
@@ -343,6 +375,7 @@ class Operator:
             "bank_copy_lag_seconds": inventory.copy_lags(),
             **inventory.policies(),
             "unprotected_volumes": inventory.unprotected_counts(),
+            "namespace_served": self._namespaces.served(),
             "queue_depth": {(): self._queue.depth()},
             "loop_lag_seconds": {(): self._informer.lag_seconds()},
             "build_info": {installed_version(): 1},

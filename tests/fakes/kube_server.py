@@ -47,6 +47,8 @@ class WatchedKube(FakeKube):
         self.changed = threading.Condition()
         self.changes: list[tuple[str, bytes]] = []
         """Of each version: the collection and the event."""
+        self.refused: dict[str, int] = {}
+        """The HTTP status for each new request, by namespace. A watch that is open continues, as a real one does."""
 
     def put(self, path: str, body: Mapping[str, Any]) -> Object:
         return self._tell("ADDED", path, super().put(path, body))
@@ -87,6 +89,9 @@ class _Handler(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         query = dict(parse_qsl(url.query))
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
+        if status := self.kube.refused.get(url.path.partition("/namespaces/")[2].partition("/")[0]):
+            self._send(status, json.dumps({"kind": "Status", "code": status, "message": "refused"}))
+            return
         if "watch" in query:
             self._watch(url.path, int(query["resourceVersion"]))
             return
@@ -95,6 +100,9 @@ class _Handler(BaseHTTPRequestHandler):
                 status, text = 200, json.dumps(self._do(url.path, query, body))
         except CinderbankError as error:
             status, text = 404 if isinstance(error, SourceGone) else 409, json.dumps({"message": error.message})
+        self._send(status, text)
+
+    def _send(self, status: int, text: str) -> None:
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(text)))

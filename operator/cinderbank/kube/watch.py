@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any
 
 import kopf
-from kopf._cogs.clients import watching
+from kopf._cogs.clients import errors, watching
 
 from cinderbank.errors import CinderbankError
 from cinderbank.kube.inventory import Inventory, Key, Raw, key_of
@@ -34,6 +34,7 @@ log = logging.getLogger(__name__)
 
 HEARTBEAT_SECONDS = 1.0
 FIRST_LIST_RETRY_SECONDS = 5.0
+REFUSED_WATCH_SECONDS = 2.0
 
 OnEvent = Callable[[bool, dict[str, Any]], None]
 """Called with (is_gone, object) on the event loop: MUST return at once."""
@@ -45,7 +46,17 @@ class Informer:
     It is not the main thread, as kopf would install its own signal handlers there.
     """
 
-    def __init__(self, on_event: OnEvent, namespaces: Sequence[str]) -> None:
+    def __init__(
+        self,
+        on_event: OnEvent,
+        namespaces: Sequence[str],
+        *,
+        on_refused: Callable[[str], None] = lambda namespace: None,
+        is_lost: Callable[[str], bool] = lambda namespace: False,
+    ) -> None:
+        """`on_refused` gets a namespace that refuses a watch. That watch starts again when `is_lost` is false."""
+        self._on_refused = on_refused
+        self._is_lost = is_lost
         self._on_event = on_event
         self._namespaces = tuple(namespaces)
         self._stop = threading.Event()
@@ -82,7 +93,7 @@ class Informer:
     async def _main(self) -> None:
         heartbeat = asyncio.create_task(self._heartbeat())
         stream = watching.infinite_watch
-        watching.infinite_watch = partial(take_events, stream, self._on_event)
+        watching.infinite_watch = partial(take_events, partial(self._lasting, stream), self._on_event)
         try:
             await kopf.operator(
                 registry=build_registry(),
@@ -100,6 +111,20 @@ class Informer:
             heartbeat.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await heartbeat
+
+    async def _lasting(self, stream: Callable[..., AsyncIterator[Any]], **about: Any) -> AsyncIterator[Any]:
+        """`stream`, but a refusal in one namespace does not end it. kopf would end all watches with it."""
+        namespace = about["namespace"]
+        while True:
+            if not self._is_lost(namespace):
+                try:
+                    async for event in stream(**about):
+                        yield event
+                except (errors.APIForbiddenError, errors.APINotFoundError):
+                    if namespace is None:
+                        raise
+                    self._on_refused(namespace)
+            await asyncio.sleep(REFUSED_WATCH_SECONDS)
 
     async def _heartbeat(self) -> None:
         while True:
@@ -168,7 +193,10 @@ class Resync:
         on_missing: Callable[[Key], None],
         interval_seconds: float,
         stop: threading.Event,
+        is_lost: Callable[[str], bool] = lambda namespace: False,
     ) -> None:
+        """`is_lost` is true for a namespace that `list_kind` leaves out."""
+        self._is_lost = is_lost
         self._list_kind = list_kind
         self._inventory = inventory
         self._on_seen = on_seen
@@ -197,8 +225,9 @@ class Resync:
                 self._on_seen(raw)
             total += len(present)
             for key in self._inventory.missing(present, kind, before):
-                log.info("%s is gone; the watches missed its deletion", key)
-                self._on_missing(key)
+                if not self._is_lost(key.namespace):
+                    log.info("%s is gone; the watches missed its deletion", key)
+                    self._on_missing(key)
         self._listed_at = time.monotonic()
         log.info("listed %d objects in %.1f s", total, self._listed_at - started_at)
 
