@@ -18,6 +18,7 @@ from cinderbank.kube.kinds import RESOURCES, events_path
 from cinderbank.people.advice import activity, explained, has_failed, is_ready, problems
 from cinderbank.people.cluster import KINDS, WORDS, Cluster, at, condition, kind_and_name, kind_named, title
 from cinderbank.people.operators import absence, has_worked_lately
+from cinderbank.people.points import claim_in
 from cinderbank.runs.model import MESSAGE, REASON, Column
 from cinderbank.runs.status import shown_bytes, shown_seconds
 
@@ -103,7 +104,8 @@ def _names(raw: Raw) -> set[str]:
         "metadata.name", "spec.source.volumeName", "spec.source.volumeID", "spec.source.persistentVolumeClaim.name",
         "spec.volumeID", "spec.target.name", "status.source.name", "status.source.volumeID", "status.volumeName",
     )  # fmt: skip
-    return {name for path in paths if (name := at(raw, path))}
+    claim = claim_in(raw)
+    return set(filter(None, (claim, claim.partition("/")[2], *(at(raw, path) for path in paths))))
 
 
 def _row(raw: Raw, arguments: argparse.Namespace) -> dict[str, object]:
@@ -198,7 +200,8 @@ def _facts(raw: Raw) -> Iterator[tuple[str, object]]:
     yield "No device:", at(raw, "status.noDevice.message")
     for each in at(raw, "status.temporaries") or ():
         yield "Temporary:", f"{each['kind']} {each['id']}"
-    for each in at(raw, "status.plan.warnings") or at(raw, "status.placement.warnings") or ():
+    warned = [each for part in ("resolved", "placement") for each in at(raw, f"status.{part}.warnings") or ()]
+    for each in at(raw, "status.plan.warnings") or warned:
         yield "Warning:", each["message"]
     ready = condition(raw, "Ready")
     if all(each.reason != ready.get("reason") for each in problems(raw)):

@@ -1,6 +1,7 @@
 """Says what is wrong with an object, and what to do about it.
 
-The advice for each reason is its row in docs/troubleshooting.md. The file of that name in this folder links to it.
+`reasons.py` decides what is wrong. The advice for a reason is its row in docs/troubleshooting.md, to which the file of
+that name in this folder links.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from importlib.resources import files
 
 from cinderbank.kube.inventory import BACKUP_BANK, RECOVERY_POINT, Raw, time_of
 from cinderbank.people.cluster import WORDS, at, condition, credentials_of
+from cinderbank.people.reasons import Verdict, of_condition, of_outcome, of_trouble
 from cinderbank.runs.conditions import PHASE_MESSAGES
 
 UNSEEN_LIMIT = timedelta(seconds=30)
@@ -38,15 +40,12 @@ class Problem:
     message: str
     meaning: str
     action: str
-
-    @property
-    def passes(self) -> bool:
-        """True if waiting is enough."""
-        return re.match("Wait[.,:]", self.action) is not None
+    passes: bool = False
+    """True if waiting is enough."""
 
 
 def advice(reason: str, of: str = "") -> Advice | None:
-    """Returns None for a reason that means that nothing is wrong, or is unknown. `of` is a word such as restore or
+    """Returns None for a reason for which the page has no advice. `of` is a word such as restore or
     drill: a few reasons have a separate row for it."""
     return _rows().get((reason, f"of a {of}")) or _rows().get((reason, ""))
 
@@ -70,18 +69,18 @@ def _link_as_text(link: re.Match[str]) -> str:
 
 def explained(reason: str, message: str, of: str = "") -> Problem:
     known = advice(reason, of) or Advice("", "")
-    return Problem(reason, message, known.meaning, known.action)
+    return Problem(reason, message, known.meaning, known.action, of_trouble(reason) is Verdict.WAITS)
 
 
 def problems(raw: Raw, now: datetime | None = None) -> list[Problem]:
     """Returns why this object has failed, waits, or needs attention: each reason once, that of Ready first."""
     of = "drill" if at(raw, "spec.drill") is True else WORDS[raw["kind"]]
-    stalled = condition(raw, "Stalled")
     found: dict[str, Problem] = {}
-    for reason, message in _reasons(raw, now or datetime.now(UTC)):
-        is_stalled = (stalled.get("status"), stalled.get("reason")) == ("True", reason)
-        if message and (is_stalled or advice(reason, of)):
-            found.setdefault(reason, explained(reason, message, of))
+    for verdict, reason, message in _reasons(raw, now or datetime.now(UTC)):
+        if verdict is not Verdict.WELL:
+            first = found.get(reason) or explained(reason, message, of)
+            passes = first.passes and verdict is Verdict.WAITS
+            found[reason] = replace(first, message=first.message or message, passes=passes)
     return [replace(each, action=_INIT.sub(partial(_aimed_at, raw), each.action)) for each in found.values()]
 
 
@@ -99,15 +98,25 @@ def _aimed_at(raw: Raw, command: re.Match[str]) -> str:
     return " ".join([command[0], *(f"{name} {shlex.quote(value)}" for name, value in given.items() if value)])
 
 
-def _reasons(raw: Raw, now: datetime) -> Iterator[tuple[str, str]]:
+def _reasons(raw: Raw, now: datetime) -> Iterator[tuple[Verdict, str, str]]:
+    """Yields each reason in the status, with its message."""
     age = now - (time_of(at(raw, "metadata.creationTimestamp")) or now)
-    if raw["kind"] != RECOVERY_POINT and not at(raw, "status.observedGeneration") and age > UNSEEN_LIMIT:
-        yield "NotSeen", "no operator has written a status for this object"
-    others = (at(raw, "status.outcome"), at(raw, "status.catalog"))
-    for each in (condition(raw, "Ready"), *(at(raw, "status.conditions") or ()), *others):
-        yield at(each, "reason"), at(each, "message")
-    yield at(raw, "status.maintenance.refusedReason"), at(raw, "status.maintenance.refusedMessage")
-    yield "VolumesKept", at(raw, "status.maintenance.keptMessage")
+    ready = condition(raw, "Ready")
+    is_seen = at(raw, "status.observedGeneration") or ready.get("observedGeneration")
+    if raw["kind"] != RECOVERY_POINT and not is_seen and age > UNSEEN_LIMIT:
+        yield Verdict.PROBLEM, "NotSeen", "no operator has written a status for this object"
+    for each in filter(None, (ready, *(at(raw, "status.conditions") or ()))):
+        reason = at(each, "reason") or "Unknown"
+        yield of_condition(at(each, "type"), at(each, "status"), reason), reason, at(each, "message") or ""
+    if reason := at(raw, "status.outcome.reason"):
+        yield of_outcome(at(raw, "status.outcome.phase"), reason), reason, at(raw, "status.outcome.message") or ""
+    for reason, message in (
+        (at(raw, "status.catalog.reason"), at(raw, "status.catalog.message")),
+        (at(raw, "status.maintenance.refusedReason"), at(raw, "status.maintenance.refusedMessage")),
+        ("VolumesKept", at(raw, "status.maintenance.keptMessage")),
+    ):
+        if reason and message:
+            yield of_trouble(reason), reason, message
 
 
 def activity(raw: Raw) -> str:

@@ -1,0 +1,62 @@
+"""Decides whether what a status says is a problem, a wait, or nothing to mention.
+
+The conditions decide first, and the tables here list only exceptions. So a reason that is missing from them, such as
+one of a newer operator, is a problem wherever a condition is not as it should be.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+
+from cinderbank.runs.record import Phase
+
+
+class Verdict(IntEnum):
+    WELL = 0
+    WAITS = 1
+    PROBLEM = 2
+
+
+BAD_IF_TRUE = frozenset({"Stalled", "SiteShared", "RolledBack"})
+"""Types of conditions. All others should be True, except Reconciling, which only repeats Ready."""
+
+ORDINARY = frozenset({
+    *(each.value for each in Phase if each is not Phase.FAILED),
+    "Attaching", "BackingOff", "BindingClaim", "Freezing", "Settling", "Thawing", "WaitingForSet",
+    "InUse", "NotCommitted", "NotCompared", "NotObserved",
+    "Checking", "Copying",
+    "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoDrillYet", "Suspended",
+})  # fmt: skip
+"""Work in progress, or what the spec asks for."""
+
+PASSING = frozenset({
+    "NoCheckSlot", "NoCollectionSlot", "NoTransferSlot", "WaitingForQuota",
+    "CheckRunning", "CollectionRunning", "TransferRunning", "PodEnding", "PodLost",
+    "BackupNotCompleted", "Detaching", "ImageBusy", "ImageNotActive", "VolumeBusy", "WaitingForHookPods",
+    "Conflict", "KubernetesUnavailable", "NotConfirmed", "OutcomeUnknown", "TransientError",
+})  # fmt: skip
+"""Something holds the work up, and waiting is enough."""
+
+FLAWED_SUCCESS = frozenset({"Salvaged", "DrillFoundDifference"})
+"""A problem even though the work is done."""
+
+
+def of_trouble(reason: str) -> Verdict:
+    """For a reason that says why something is not as it should be."""
+    return Verdict.WELL if reason in ORDINARY else Verdict.WAITS if reason in PASSING else Verdict.PROBLEM
+
+
+def of_condition(type_: str, status: str, reason: str) -> Verdict:
+    if type_ in BAD_IF_TRUE:
+        return Verdict.PROBLEM if status == "True" else Verdict.WELL
+    if type_ == "Reconciling" or (type_, reason) == ("Together", "SetPartial"):  # each large run has several sets
+        return Verdict.WELL
+    if status == "True":
+        return Verdict.PROBLEM if reason in FLAWED_SUCCESS else Verdict.WELL
+    verdict = of_trouble(reason)
+    is_settled = type_ in ("Consistent", "Together")  # no wait changes how a snapshot was taken
+    return Verdict.PROBLEM if is_settled and verdict else verdict
+
+
+def of_outcome(phase: str, reason: str) -> Verdict:
+    return Verdict.PROBLEM if phase == Phase.FAILED or reason in FLAWED_SUCCESS else Verdict.WELL
