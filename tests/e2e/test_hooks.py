@@ -126,7 +126,7 @@ def test_a_database_holds_its_lock(stage: Stage, home: Namespace, volumes: list[
     allow_hooks(home)
     write = "SET lock_wait_timeout = 1; INSERT INTO orders VALUES (1)"
     with database(stage.rig, home, kind, disk) as db:
-        start(home, "locked", volumes[0], *sample_hooks(kind), PAUSE)
+        start(home, "locked", volumes[0], *sample_hooks(f"{kind}-quiet", kind), PAUSE)
         wait_until_paused(db)
         with pytest.raises(Refused, match="Lock wait timeout"):
             db.sql(write)

@@ -45,6 +45,11 @@ class FakeContainers:
         now, name = self.clock.now(), pod.rpartition("/")[2]
         if name in self.unreachable:
             raise Unavailable("no kubelet answers")
+        if request != "thaw" and (name, token) not in self.freezes and self._is_frozen(name):
+            return "busy\n"
+        if request == "check":
+            self.faults.read(request)
+            return "able\n"
         with self.faults.effect(request):
             new = Freeze(now + COMMAND, now + timedelta(seconds=int(max_freeze)), "expired")
             if request == "thaw" or before == "false":
@@ -55,3 +60,6 @@ class FakeContainers:
         if now >= freeze.until + COMMAND:
             return f"ended {freeze.problem}\n"
         return "frozen\n" if freeze.since <= now < freeze.until else "running\n"
+
+    def _is_frozen(self, pod: str) -> bool:
+        return any(name == pod and self.clock.now() < each.until for (name, _), each in [*self.freezes.items()])

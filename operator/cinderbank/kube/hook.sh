@@ -1,9 +1,11 @@
 # Runs one hook in a container of the application. kube/hooks.py starts it as
 #
-#     sh -c 'eval "$0"' THIS_TEXT freeze|thaw FOLDER TOKEN HOOK TIMEOUT MAX_FREEZE BEFORE AFTER READY_LINE
+#     sh -c 'eval "$0"' THIS_TEXT check|freeze|thaw FOLDER TOKEN HOOK TIMEOUT MAX_FREEZE BEFORE AFTER READY_LINE
 #
+# `check` runs no command of the hook and leaves nothing behind. It prints what would hinder a freeze, or `able`.
 # `freeze` starts a watchdog process, which runs BEFORE, waits for `thaw` or for MAX_FREEZE seconds, and runs AFTER.
 # Requests can be repeated. Each prints the state within two seconds: busy, running, frozen, or "ended [PROBLEM...]".
+# `freeze` prints "failed PROBLEM" while AFTER still runs, so that the other Pods do not stay frozen for that.
 
 # The arguments move into the environment. Otherwise a hook such as `pkill -STOP -f shop` would stop its own watchdog.
 if [ $# -gt 1 ]; then
@@ -55,16 +57,21 @@ stop() {
 
 has_exited() { ! alive "$child"; }
 is_ready() { grep -qxF -e "$HOOK_READY_LINE" "$here/output"; }
-is_ready_or_has_exited() { is_ready || has_exited; }
+is_over() { has_exited || has thaw; }
+is_ready_or_over() { is_ready || is_over; }
 
-# finish before|after SECONDS: waits for the command. If it fails, $failure says how.
+# note NAME: records the process that was started last. runs NAME: true if it still runs; sets $pid.
+note() { alive $! && echo "$! $started" >"$here/$1"; }
+runs() { read -r pid since 2>/dev/null <"$here/$1" && alive "$pid" && [ "$started" = "$since" ]; }
+
+# finish before|after SECONDS [CONDITION]: waits for the command. If it fails, $failure says how.
 finish() {
-    if within "$2" has_exited; then
+    if within "$2" "${3:-has_exited}"; then failure=stopped; else failure=$1-timeout; fi
+    if has_exited; then
         wait "$child" && return
         failure="$1-exit $?"
     else
         stop "$child"
-        failure=$1-timeout
     fi
     return 1
 }
@@ -77,7 +84,8 @@ hold() {
 run_before() {
     sh -ec 'eval "$HOOK_BEFORE"' &
     child=$!
-    if finish before "$HOOK_TIMEOUT"; then hold; else problem "$failure"; fi
+    note command
+    if finish before "$HOOK_TIMEOUT" is_over; then hold; else problem "$failure"; fi
 }
 
 # Only the watchdog writes to the command's input, so the session also ends if the watchdog is killed.
@@ -85,13 +93,28 @@ run_session() {
     mkfifo "$here/input"
     sh -ec 'eval "$HOOK_BEFORE"' >"$here/output" <"$here/input" &
     child=$!
+    note command
     exec 3>"$here/input"
-    within "$HOOK_TIMEOUT" is_ready_or_has_exited
-    if is_ready; then hold; else problem not-ready; fi
-    if has frozen && has_exited; then problem released; fi
-    exec 3>&-
-    if has frozen; then seconds=$HOOK_TIMEOUT; else seconds=1; fi
-    finish before "$seconds" || problem "$failure"
+    within "$HOOK_TIMEOUT" is_ready_or_over
+    if is_ready; then
+        hold
+        if has_exited; then problem released; fi
+        exec 3>&-
+        finish before "$HOOK_TIMEOUT" || problem "$failure"
+    else
+        exec 3>&-
+        if finish before 1; then failure=not-ready; fi
+        if has thaw; then problem stopped; else problem "$failure"; fi
+    fi
+}
+
+# A BEFORE that has outlived its watchdog could freeze again behind AFTER.
+recover() {
+    problem lost
+    if runs command; then
+        child=$pid
+        within 1 has_exited || stop "$child"
+    fi
 }
 
 run_after() {
@@ -106,11 +129,7 @@ run_after() {
 
 detach() {
     $(command -v setsid) sh -c 'eval "$HOOK_SCRIPT"' cinderbank-hook "$1" </dev/null >/dev/null 2>>"$here/log" &
-    alive $! && echo "$! $started" >"$here/watchdog"
-}
-
-is_watched() {
-    read -r pid since 2>/dev/null <"$here/watchdog" && alive "$pid" && [ "$started" = "$since" ]
+    note watchdog
 }
 
 # The AFTER of another set would end our freeze. This also deletes the folders of an hour ago.
@@ -127,9 +146,23 @@ is_busy() {
 is_frozen() { has frozen && ! has thaw && ! has problem; }
 is_settled() { has ended || is_frozen; }
 
+check() {
+    for tool in grep mkdir rm sleep ${HOOK_READY_LINE:+mkfifo}; do
+        command -v "$tool" >/dev/null && alive $$ || { echo no-tools; return; }
+    done
+    clock
+    if ! echo >"$all-check.$$"; then echo no-folder; elif is_busy; then echo busy; else echo able; fi
+    rm -f "$all-check.$$"
+}
+
 case $request in
+check)
+    check
+    exit 0
+    ;;
 watch | recover)
-    if [ "$request" = recover ]; then problem lost; elif [ "$HOOK_READY_LINE" ]; then run_session; else run_before; fi
+    trap 'problem lost; true >"$here/thaw"' HUP TERM
+    if [ "$request" = recover ]; then recover; elif [ "$HOOK_READY_LINE" ]; then run_session; else run_before; fi
     run_after
     true >"$here/ended"
     exit 0
@@ -154,7 +187,7 @@ if mkdir -m 755 "$here" 2>/dev/null; then
 elif [ ! -d "$here" ]; then
     echo ended no-folder
     exit 0
-elif ! is_watched && ! has ended; then
+elif ! runs watchdog && ! has ended; then
     true >"$here/thaw"
     detach recover
 fi
@@ -166,6 +199,8 @@ if has ended; then
     echo ended $found
 elif is_frozen; then
     echo frozen
+elif [ "$request" = freeze ] && [ -s "$here/problem" ]; then
+    echo failed $(grep . "$here/problem")
 else
     echo running
 fi

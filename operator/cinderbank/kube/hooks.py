@@ -9,15 +9,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
-from itertools import islice
 from urllib.parse import quote
 
+from cinderbank.backup.freeze import BUSY
 from cinderbank.backup.sets import MOST_PODS, Answer, Hook, Problem, Target
-from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, SourceGone
+from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.inventory import Raw
 from cinderbank.kube.kinds import namespace_path
@@ -40,10 +40,11 @@ PROBLEMS = {
         "FreezeExpired", "it thawed by itself after maxFreeze ({max_freeze}), before the operator asked"
     ),
     "lost": Problem("HookInterrupted", "the Pod, the container or the hook's process ended during the freeze"),
+    "stopped": Problem("HookInterrupted", "`before` was stopped, because the freeze was given up"),
+    "no-tools": Problem("HookFailed", "the container lacks /proc, grep, mkdir, mkfifo, rm or sleep; use a sidecar"),
     "no-folder": Problem("HookFailed", f"{FOLDER} is full or not writable in the container"),
 }
 """By the word that hook.sh prints."""
-_BUSY = Answer(False, Problem("HookTimeout", "the hooks of another backup are running in this Pod"))
 _PROBLEM = re.compile(f"({'|'.join(PROBLEMS)}) ?([0-9]{{0,3}})")
 
 
@@ -51,23 +52,37 @@ _PROBLEM = re.compile(f"({'|'.join(PROBLEMS)}) ?([0-9]{{0,3}})")
 class PodHooks:
     api: KubeApi
     namespace: str
+    answer_seconds: float = 10.0
+    """A request to a lost node hangs until the client's timeout, and other Pods may be frozen meanwhile."""
 
     def targets(self, hook: Hook) -> Sequence[Target]:
         labels = ",".join(f"{key}={value}" for key, value in sorted(hook.labels.items()))
-        listed = self.api.list_all(f"{namespace_path(self.namespace)}/pods", labels)
+        pods, starting = [], ""
         try:
-            pods = list(islice((pod for pod in listed if pod["status"].get("phase") == "Running"), MOST_PODS + 1))
+            for pod in self.api.list_all(f"{namespace_path(self.namespace)}/pods", labels):
+                if _may_write(pod):
+                    pods.append(pod)
+                elif pod["status"].get("phase") == "Pending":
+                    starting = pod["metadata"]["name"]
+                if len(pods) > MOST_PODS:
+                    break
         except Forbidden as error:
             raise Forbidden(NO_RIGHT.format(self.namespace), reason="HookNotAllowed") from error
+        if starting and not pods:
+            message = f"no running Pod has the labels {labels}; Pod {starting} is Pending"
+            raise Unavailable(message, reason="HookPodsMismatch")
         if not 1 <= len(pods) <= MOST_PODS:
             count = f"more than {MOST_PODS} running Pods have" if pods else "no running Pod has"
             raise InvalidSpec(f"{count} the labels {labels}; check podSelector", reason="HookPodsMismatch")
         return [Target(hook.name, pod["metadata"]["name"], _container(pod, hook.container)) for pod in pods]
 
+    def check(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
+        return self._ask_all("check", token, hook, targets)
+
     def freeze(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
-        # The first Pod decides between two sets. If each froze some Pods, both would wait until maxFreeze.
+        # The first Pod decides between two sets. If each froze some Pods, both would fail.
         first = self._ask_all("freeze", token, hook, targets[:1])
-        if first == [_BUSY]:
+        if first == [BUSY]:
             return first * len(targets)
         return first + self._ask_all("freeze", token, hook, targets[1:])
 
@@ -75,20 +90,25 @@ class PodHooks:
         return self._ask_all("thaw", token, hook, targets)
 
     def _ask_all(self, request: str, token: str, hook: Hook, targets: Sequence[Target]) -> list[Answer]:
-        with ThreadPoolExecutor(MOST_PODS, "hook") as pool:
-            return list(pool.map(lambda target: self._ask(request, token, hook, target), targets))
+        pool = ThreadPoolExecutor(MOST_PODS, "hook")
+        asked = [pool.submit(self._ask, request, token, hook, each) for each in targets]
+        pool.shutdown(wait=False)  # a late request does no harm: a freeze after its thaw does nothing
+        wait(asked, self.answer_seconds)
+        silent = Answer(False, Problem("HookUnreachable", f"no answer within {self.answer_seconds:.0f} s"))
+        return [each.result() if each.done() else silent for each in asked]
 
     def _ask(self, request: str, token: str, hook: Hook, target: Target) -> Answer:
         path = f"{namespace_path(self.namespace)}/pods/{quote(target.pod, safe='')}"
         limits = (f"{each.total_seconds():.0f}" for each in (hook.timeout, hook.max_freeze))
         arguments = request, FOLDER, token, hook.name, *limits, hook.before, hook.after, hook.ready_line
+        has_begun = request != "check"  # until then there is time for a Pod to be replaced, or to recover
+        gone = Answer(has_begun, PROBLEMS["lost"] if has_begun else Problem("HookUnreachable", "the Pod is gone"))
         try:
             pod = self.api.get(path)
             if pod is None:
-                return Answer(True, PROBLEMS["lost"])
-            if request == "freeze" and "deletionTimestamp" in pod["metadata"]:
-                # Its preStop command has run, and the watchdog would end with it. Nothing would thaw a file system.
-                return Answer(True, Problem("HookInterrupted", "the Pod is being deleted"))
+                return gone
+            if request != "thaw" and (obstacle := _obstacle(pod, target.container)):
+                return Answer(has_begun, obstacle)
             _container(pod, target.container)  # the target comes from a status, and the Pod may be another one by now
             state = self.api.execute(path, target.container, ["sh", "-c", 'eval "$0"', _script(), *arguments]).strip()
         except InvalidSpec as error:
@@ -96,7 +116,7 @@ class PodHooks:
         except Forbidden:
             return Answer(True, Problem("HookNotAllowed", NO_RIGHT.format(self.namespace)))
         except SourceGone:
-            return Answer(True, PROBLEMS["lost"])
+            return gone
         except CinderbankError as error:
             return Answer(False, Problem("HookUnreachable", error.message))
         if found := _PROBLEM.findall(state)[:2]:  # `after` may fail because `before` has
@@ -105,8 +125,30 @@ class PodHooks:
             message = ". Then ".join(PROBLEMS[word].message.format(code=code, **values) for word, code in found)
             return Answer(True, Problem(PROBLEMS[found[0][0]].reason, message))
         if state == "busy":
-            return _BUSY
-        return Answer(state == ("frozen" if request == "freeze" else "ended"))
+            return BUSY
+        return Answer(not has_begun or state == ("frozen" if request == "freeze" else "ended"))
+
+
+def _statuses(pod: Raw) -> list[Raw]:
+    return [each for kind in ("initContainerStatuses", "containerStatuses") for each in pod["status"].get(kind) or ()]
+
+
+def _may_write(pod: Raw) -> bool:
+    """False for a Pod that has ended, or in which nothing runs yet. Init containers run in the phase Pending."""
+    if pod["status"].get("phase") == "Pending":
+        return any("running" in (each.get("state") or {}) or each.get("restartCount") for each in _statuses(pod))
+    return pod["status"].get("phase") not in ("Succeeded", "Failed")
+
+
+def _obstacle(pod: Raw, container: str) -> Problem | None:
+    """What the Pod's own state says against a freeze. A Pod whose container keeps crashing still has the phase Running."""
+    if "deletionTimestamp" in pod["metadata"]:
+        # Its preStop command has run, and the watchdog would end with it. Nothing would thaw a file system.
+        return Problem("HookInterrupted", "the Pod is being deleted")
+    states: Raw = next((each.get("state") or {} for each in _statuses(pod) if each["name"] == container), {})
+    for state in states.keys() - {"running"}:
+        return Problem("HookUnreachable", f"the container does not run ({states[state].get('reason') or state})")
+    return None
 
 
 def _container(pod: Raw, wanted: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import threading
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -75,6 +76,7 @@ def test_the_container_thaws_by_itself_and_says_so(container: Container) -> None
 def test_after_follows_a_failed_command_whose_output_stays_in_the_container(container: Container, changes: Any) -> None:
     container.define(before="echo s3cret; echo s3cret >&2; (exit 7); echo not reached >>ran", **changes)
     message = container.result("freeze").message
+    assert container.result("thaw").message == message
     assert "exited with 7" in message and "s3cret" not in message
     assert container.ran() == ["after"]
 
@@ -82,7 +84,7 @@ def test_after_follows_a_failed_command_whose_output_stays_in_the_container(cont
 @pytest.mark.nightly
 def test_a_slow_command_is_killed_with_its_children(container: Container) -> None:
     container.define(before="sh -c 'echo $$ >pid; exec sleep 600' | cat; sleep 600", timeout="3s")
-    assert container.result("freeze").reason == "HookTimeout"
+    assert container.result("freeze").reason == container.result("thaw").reason == "HookTimeout"
     assert not Path("/proc", (container.folder / "pid").read_text().strip()).exists()
     assert container.ran() == ["after"]
 
@@ -97,7 +99,8 @@ def test_after_is_tried_three_times(container: Container) -> None:
 @pytest.mark.nightly
 def test_a_failed_after_does_not_hide_why_before_failed(container: Container) -> None:
     container.define(before="exit 7", after="exit 8")
-    problem = container.result("freeze")
+    container.result("freeze")
+    problem = container.result("thaw")
     assert problem.reason == "HookFailed" and "with 7" in problem.message and "with 8" in problem.message
 
 
@@ -160,3 +163,49 @@ def test_only_containers_that_the_pod_names_are_used(container: Container) -> No
         container.hooks.targets(container.hook)
     del container.pod["metadata"]["annotations"]
     assert (container.result("freeze").reason, container.ran()) == ("HookNotAllowed", [])
+
+
+def test_a_check_runs_no_command_and_leaves_nothing(container: Container) -> None:
+    assert (container.ask("check"), container.ran(), os.listdir(container.folder)) == (Answer(True), [], ["ran"])
+    container.result("freeze")
+    assert "another backup" in container.ask("check", "B").problem.message
+
+
+def test_a_check_finds_missing_programs(container: Container, monkeypatch: pytest.MonkeyPatch) -> None:
+    (container.folder / "sh").symlink_to("/bin/sh")
+    monkeypatch.setenv("PATH", str(container.folder))
+    assert "lacks" in container.ask("check").problem.message
+
+
+def test_a_check_finds_a_folder_that_cannot_be_written(container: Container) -> None:
+    execute, missing = container.execute, str(container.folder / "missing")
+    container.execute = lambda pod, name, words: execute(pod, name, [missing if w == FOLDER else w for w in words])
+    assert "not writable" in container.ask("check").problem.message
+
+
+@pytest.mark.parametrize("changes", [{}, {"readyLine": "locked"}])
+@pytest.mark.parametrize("is_watched", [True, False])
+def test_a_thaw_ends_a_before_that_still_runs(container: Container, changes: Any, is_watched: bool) -> None:
+    after = "grep -qs '(sleep) S' /proc/$(cat pid)/stat || echo after >>ran"
+    container.define(before="echo $$ >pid; exec sleep 600", after=after, timeout="10m", **changes)
+    container.ask("freeze")
+    until((container.folder / "pid").exists, 120, "its start")
+    if not is_watched:
+        os.kill(int((container.folder / "cinderbank-hook.A.db/watchdog").read_text().split()[0]), signal.SIGKILL)
+    assert (container.result("thaw").reason, container.ran()) == ("HookInterrupted", ["after"])
+
+
+def test_a_watchdog_that_is_terminated_thaws_first(container: Container) -> None:
+    container.result("freeze")
+    os.kill(int((container.folder / "cinderbank-hook.A.db/watchdog").read_text().split()[0]), signal.SIGTERM)
+    until(lambda: "after" in container.ran(), 100, "the thaw")
+    assert container.result("thaw").reason == "HookInterrupted"
+
+
+def test_a_request_that_hangs_is_not_waited_for(container: Container) -> None:
+    answered = threading.Event()
+    container.execute = lambda *_: answered.wait(120) and "ended"
+    container.hooks = PodHooks(container, "team", answer_seconds=0.01)
+    answer = container.ask("thaw")
+    answered.set()
+    assert not answer.is_over and answer.problem.reason == "HookUnreachable"
