@@ -88,13 +88,13 @@ def _with_resources(
     tag = (intents.BACKUP_TAG, backup_id)
     # Nothing exists before its intent. Not asking for it saves a sixth of all requests to the cloud.
     if cleaning or intents.find(memory, intents.SNAPSHOT):
-        seen = if_readable(seen, lambda o: replace(o, snapshots=context.cinder.snapshots_tagged(*tag)))
+        seen = if_readable(seen, lambda o: replace(o, snapshots=context.cinder.snapshots_tagged(*tag)), "snapshot")
     if cleaning or intents.find(memory, intents.VOLUME):
-        seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)))
-        seen = if_readable(seen, lambda o: with_device(o, context, *tag))
+        seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
+        seen = if_readable(seen, lambda o: with_device(o, context, *tag), "volume")
     if intents.find(memory, intents.IMAGE) or (cleaning and memory.transport is not Transport.DEVICE):
         name = intents.image_name(backup_id)
-        seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)))
+        seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
     seen = _with_bank(seen, context, backup_id, tolerant=cleaning)
     if cleaning:
         return seen

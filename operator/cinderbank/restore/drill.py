@@ -121,7 +121,7 @@ def with_drill_images(seen: RestoreObserved, context: TickContext) -> RestoreObs
         if volume.name == intents.drill_volume_name(uid) and intents.DRILL_TAG in volume.metadata
     ]
     seen, name = replace(seen, volumes=volumes), intents.drill_image_name(uid)
-    return if_readable(seen, lambda o: replace(o, drill_images=context.glance.images_named(name)))
+    return if_readable(seen, lambda o: replace(o, drill_images=context.glance.images_named(name)), "image")
 
 
 # What comes next.

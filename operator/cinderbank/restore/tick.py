@@ -60,11 +60,12 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
     seen = if_readable(seen, lambda o: replace(o, transfer=context.transfers.observe()))
     # Nothing exists before its intent; see the tick of a backup.
     if cleaning or intents.find(memory, intents.VOLUME) or memory.transport is Transport.DEVICE:
-        seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(intents.RESTORE_TAG, uid)))
-        seen = with_own_volumes(if_readable(seen, lambda o: with_device(o, context, intents.RESTORE_TAG, uid)))
+        tag = (intents.RESTORE_TAG, uid)
+        seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
+        seen = with_own_volumes(if_readable(seen, lambda o: with_device(o, context, *tag), "volume"))
     if memory.transport is not Transport.DEVICE:
         name = intents.restore_image_name(uid)
-        seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)))
+        seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
     if request.drill:
         seen = with_drill_images(seen, context)
     seen = with_secrets(seen, context, cleaning=cleaning)

@@ -282,6 +282,7 @@ class Observed(Record):
     """Those of `volumes` that are in the project of the nodes."""
     unread: CinderbankError | None = field(default=None, kw_only=True)
     """Why a part of the above is missing. Only a clean-up continues then, with the rest."""
+    unread_kinds: tuple[str, ...] = field(default=(), kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
