@@ -9,8 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from cinderbank.kube.hooks import ANNOTATION
 from tests.e2e.conftest import Running
 from tests.e2e.test_policy import children, policy
+from tests.rig.node import PAUSE_IMAGE
 from tests.stage.cloud import until
 from tests.stage.databases import Database, allow_hooks, database, sample_hooks
 from tests.stage.devices import nodes
@@ -70,6 +72,14 @@ def start(home: Namespace, name: str, volume_id: str, *hooks: Object) -> None:
     home.apply(backup(name, source={"volumeID": volume_id}, hooks=hooks))
 
 
+def add_crashing_replica(home: Namespace) -> None:
+    metadata = {"name": "replica", "labels": {"app": "shop"}, "annotations": {ANNOTATION: "db"}}
+    containers = [{"name": "db", "image": PAUSE_IMAGE, "command": ["/missing"]}]
+    spec = {"containers": containers, "automountServiceAccountToken": False}
+    home.apply({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    home.run("wait", "pod/replica", "--for=jsonpath={.status.phase}=Running", "--timeout=300s")
+
+
 def failure(home: Namespace, name: str) -> str:
     return "{reason}: {message}".format(**condition(home.wait_phase("vbk", name, "Failed", seconds=600), "Ready"))
 
@@ -126,7 +136,11 @@ def test_a_database_holds_its_lock(stage: Stage, home: Namespace, volumes: list[
     allow_hooks(home)
     write = "SET lock_wait_timeout = 1; INSERT INTO orders VALUES (1)"
     with database(stage.rig, home, kind, disk) as db:
+        add_crashing_replica(home)
         start(home, "locked", volumes[0], *sample_hooks(f"{kind}-quiet", kind), PAUSE)
+        until(lambda: "Pod replica" in condition(home.get("vbk", "locked"), "Ready")["message"], 300, "the check")
+        db.sql("SET lock_wait_timeout = 1; INSERT INTO orders VALUES (0)")
+        home.run("delete", "pod", "replica")
         wait_until_paused(db)
         with pytest.raises(Refused, match="Lock wait timeout"):
             db.sql(write)

@@ -144,10 +144,23 @@ def test_writes_go_on_while_a_long_query_is_waited_for(db, pod):
 @only_mysql
 @pytest.mark.parametrize("is_canceled", [False, True])
 def test_a_query_that_began_too_late_to_be_seen_does_not_keep_its_table_blocked(db, pod, is_canceled):
-    use(pod, "mysql", before=sample_hooks("mysql")[0]["before"].replace("time > 0", "time > 600"), timeout="10m")
+    use(pod, "mysql", before=sample_hooks("mysql")[0]["before"].replace("info IS NOT NULL", "FALSE"), timeout="10m")
     flushes = db.sql("SHOW GLOBAL STATUS LIKE 'Flush_commands'").stdout
     with db.running(REPORT):
         pod.ask("freeze")
         until(lambda: db.sql("SHOW GLOBAL STATUS LIKE 'Flush_commands'").stdout != flushes, 120, "the FLUSH")
         assert is_canceled or pod.result("freeze").reason == "HookFailed"
         assert pod.result("thaw") is not None and db.takes_writes()
+
+
+def test_the_lock_is_granted_while_short_transactions_never_pause(db, pod):
+    use(pod, db.kind)
+    work = "BEGIN; INSERT INTO d.orders VALUES (3); SELECT SLEEP(0.02) FROM d.report LIMIT 1; COMMIT;"
+    script = f"until [ -e stop ]; do yes '{work}' | head -50 | {db.kind} -u root; done"
+    clients = [subprocess.Popen(["sh", "-ec", script], cwd=pod.folder, **QUIET) for _ in range(4)]
+    try:
+        until(lambda: db.sessions("state = 'User sleep'"), 120, "the load")
+        assert (pod.result("freeze"), pod.result("thaw")) == (None, None)
+    finally:
+        (pod.folder / "stop").touch()
+    assert [each.wait() for each in clients] == [0] * 4

@@ -41,9 +41,11 @@ spec:
         podSelector: {matchLabels: {database: mysql}}
         before: |
           sql() { MYSQL_PWD="$MYSQL_ROOT_PASSWORD" mysql -u root -N --unbuffered --skip-reconnect "$@"; }
-          for try in 1 2 3 4 5 6 7 8; do
+          for ms in 0 10 30 100 300 1000 1000 1000; do  # the age from which a statement may be a long one
             long=$(sql -e "SELECT id FROM information_schema.processlist WHERE id != CONNECTION_ID()
-              AND time > 0 AND info IS NOT NULL AND state != 'User lock' AND user != 'system user'
+              AND info IS NOT NULL AND state != 'User lock' AND user != 'system user' AND (time > 0 OR id IN (
+                SELECT processlist_id FROM performance_schema.events_statements_current
+                JOIN performance_schema.threads USING (thread_id) WHERE timer_wait > $ms * 1e9))
               UNION SELECT processlist_id FROM performance_schema.metadata_locks JOIN performance_schema.threads
               ON thread_id = owner_thread_id WHERE lock_type IN ('SHARED_READ_ONLY', 'SHARED_NO_READ_WRITE')")
             [ "$long" ] || break
