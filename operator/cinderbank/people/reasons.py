@@ -22,10 +22,10 @@ BAD_IF_TRUE = frozenset({"Stalled", "SiteShared", "RolledBack"})
 
 ORDINARY = frozenset({
     *(each.value for each in Phase if each is not Phase.FAILED),
-    "Attaching", "BackingOff", "BindingClaim", "Freezing", "Settling", "Thawing", "WaitingForSet",
+    "Attaching", "BackingOff", "BindingClaim", "Freezing", "JobSuspended", "Settling", "Starting", "Thawing", "WaitingForSet",
     "InUse", "NotCommitted", "NotCompared", "NotObserved",
     "Checking", "Copying",
-    "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoDrillYet", "Suspended",
+    "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoDrillYet", "Suspended", "VolumesNotSelected",
 })  # fmt: skip
 """Work in progress, or what the spec asks for."""
 

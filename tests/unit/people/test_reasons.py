@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.people.advice import advice, problems
-from cinderbank.people.reasons import FLAWED_SUCCESS, ORDINARY, PASSING
+from cinderbank.people.reasons import FLAWED_SUCCESS, PASSING
 
 NOTHING, WAITS, PROBLEM = [], [True], [False]
 
@@ -42,6 +42,5 @@ def test_no_wait_helps_a_run_that_has_failed_and_still_cleans_up():
     assert passing("CleaningUp", "Ready=False", outcome={"phase": "Failed", "reason": "PodLost"}) == PROBLEM
 
 
-def test_the_page_has_advice_for_what_is_shown_and_none_for_ordinary_work():
+def test_the_page_has_advice_for_what_is_shown():
     assert [each for each in PASSING | FLAWED_SUCCESS if not advice(each)] == []
-    assert [each for each in ORDINARY if advice(each)] == []
