@@ -23,6 +23,7 @@ TWO_SITES_SECONDS = 900
 PARTS: dict[str, list[str]] = {
     "model": ["-m", "tests.model", "--schedules", str(SCHEDULES), "--mutants", str(MUTANT_SCHEDULES)],
     "interleavings": ["-m", "pytest", "-q", "--timeout=0", "-n", "auto", "tests/crash/bank/test_interleaving.py"],
+    "life": ["-m", "pytest", "-q", "--timeout=0", "-n", "auto", "tests/life"],
     "memory": ["-m", "pytest", "-q", "--timeout=0", "tests/unit/transfer/test_memory.py"],
     "schedules": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/unit/policy"],
     "ui": ["-m", "pytest", "-q", "-s", "tests/e2e/test_ui.py"],
@@ -31,11 +32,28 @@ PARTS: dict[str, list[str]] = {
     "people": ["-m", "pytest", "-q", "--timeout=0", "tests/e2e/test_commands.py", "tests/e2e/test_failures.py"],
     "two-sites": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_two_sites.py"],
     "sets": ["-m", "pytest", "-q", "--timeout=0", "tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"],
-    "hooks": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_hooks.py"],
+    "hooks": [
+        "-m",
+        "pytest",
+        "-q",
+        "-s",
+        "--timeout=0",
+        "tests/e2e/test_hooks.py",
+        "tests/integration/test_sample_hooks.py",
+    ],
     "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
     "servers": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_servers.py"],
     "in-cluster": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_in_cluster.py"],
-    "devices": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_claim_life.py", "tests/e2e/test_devices.py"],
+    "devices": [
+        "-m",
+        "pytest",
+        "-q",
+        "-s",
+        "--timeout=0",
+        "tests/e2e/test_claim_life.py",
+        "tests/e2e/test_policy_claims.py",
+        "tests/e2e/test_devices.py",
+    ],
 }
 NEEDS_RIG = {"ui", "servers", "people", "hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
 

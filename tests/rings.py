@@ -60,6 +60,7 @@ RINGS = {
     "e2e": Ring([pytest("e2e", *SIDE_BY_SIDE, "-m", "not alone")], ("rig", "integration", "contract")),
     "e2e-alone": Ring([pytest("e2e", "-m", "alone")], ("rig", "integration", "contract", "e2e")),
     "crash": Ring([pytest("crash", *ON_ALL_CORES)], ("unit", "e2e")),
+    "life": Ring([pytest("life", "-n", "2")], ("unit", "e2e", "crash")),
     "rights": Ring([[sys.executable, "-m", "tests.rights"]], ("rig", "integration", "e2e", "e2e-alone")),
 }
 """Each is listed behind those that it waits for."""

@@ -1,0 +1,22 @@
+"""Lives one life and prints its events: `python -m tests.life SEED DAYS`. The last line counts the promises."""
+
+import json
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.life.clock import ProcessClock
+
+seed, days = map(int, sys.argv[1:])
+clock = ProcessClock(seed)
+
+from tests.life.life import Life  # noqa: E402
+
+with tempfile.TemporaryDirectory() as folder:
+    life = Life(clock, seed, Path(folder))
+    try:
+        life.live(days)
+    except AssertionError:
+        print(life.site.command("get", "--problems").text)
+        raise
+    print(json.dumps({**life.promises.seen, "ticks": life.site.ticks}))

@@ -1,0 +1,272 @@
+"""What happens in a life. An act is over at once. A trouble is a generator: it lasts for some nights, while it yields."""
+
+import json
+from functools import partial
+
+from cinderbank.bank import layout
+from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.keyring import add_kek, remove_kek
+from cinderbank.errors import Conflict, Forbidden, OutcomeUnknown, Retryable, Unavailable
+from cinderbank.facts import JobFailed
+from cinderbank.kube.kinds import claim_path, collection_path, object_path, persistent_volume_path, secret_path
+from cinderbank.people.cluster import new
+from cinderbank.ports import BackupTransfer
+from tests.fakes.cinder import FakeCinder
+from tests.life.clock import HOUR, MINUTE
+from tests.life.promises import asking_for
+from tests.life.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, SITE
+
+# Acts. One that returns False is not possible now.
+
+
+def back_up_by_command(life):
+    disk = life.any_disk()
+    known_as = f"--claim={disk.name}" if disk.app == "db" else disk.name
+    done = life.site.command("backup", life.rng.choice((known_as, disk.volume.id)))
+    assert done.code == 0, done.text
+    if life.rng.random() < 0.2:
+        life.site.run(life.rng.uniform(0, 6))
+        assert life.site.command("cancel", done.out.strip()).code == 0
+
+
+def trigger_a_run(life):
+    path = object_path("VolumeBackupPolicy", "team", life.rng.choice([*DISKS]))
+    life.kube.merge_patch(path, {"spec": {"trigger": str(life.site.clock.seconds)}})
+
+
+def apply_a_policy_anew(life):
+    """As a GitOps tool does: it has another uid and no status."""
+    old = life.team.policy(app := life.rng.choice([*DISKS]))
+    life.kube.remove(path := object_path("VolumeBackupPolicy", "team", app))
+    life.site.run(5)
+    life.kube.put(path, old | {"metadata": {"namespace": "team", "name": app}})
+
+
+def _lose_and_restore(life, app):
+    if not life.is_calm() or not life.promises.is_green(app):
+        return False
+    wanted = life.promises.newest(app)
+    for disk in life.team.of(app):
+        del life.cloud.volumes[disk.volume.id]
+        if app == "db":
+            claim = life.kube.objects.pop(claim_path("team", disk.name))
+            del life.kube.objects[persistent_volume_path(claim["spec"]["volumeName"])]
+    if app == "web":
+        life.cloud.servers.clear()
+    done = life.site.command("restore", *asking_for(app), "--yes", "--timeout", "30m", "-o", "json")
+    assert done.code == 0, f"green: {done.text}"
+    volumes = (life.cloud.volumes[raw["status"]["volumeID"]] for raw in json.loads(done.out)["items"])
+    restored = {each.content: each for each in volumes}
+    assert restored.keys() == {each.content for each in wanted}, f"green: the restore gave {[*restored]}"
+    for each in wanted:
+        life.team.use(each.disk, restored[each.content])
+    return True
+
+
+def restore_the_claims(life):
+    if not _lose_and_restore(life, "db"):
+        return False
+    for name, had in CLAIMS.items():
+        claim = life.kube.objects[claim_path("team", name)]
+        about, spec = claim["metadata"], claim["spec"]
+        csi = life.kube.objects[persistent_volume_path(spec["volumeName"])]["spec"]["csi"]
+        has = csi["volumeHandle"], spec["storageClassName"], spec["volumeMode"], csi.get("fsType")
+        assert has == (life.team.disks[name].volume.id, "fast", *had), f"identity: {name} came back as {has}"
+        is_labelled = LABELS.items() <= about["labels"].items() and about.get("annotations") == ANNOTATIONS
+        assert is_labelled, f"identity: {about}"
+    return True
+
+
+def restore_the_server(life):
+    return _lose_and_restore(life, "web") and life.team.create_server()
+
+
+def restore_by_name(life):
+    return _lose_and_restore(life, "nightly")
+
+
+def change_the_key(life):
+    """Encrypts the banks, or replaces their key, as docs/banks.md says. The other site is forgotten."""
+    if not life.is_calm():
+        return False
+    team, old = life.team, life.team.keys
+    team.keys, team.spare_has_keys = [*old, KeyEncryptionKey(life.rng.randbytes(32))], False
+    _give_keys(life, "team", "main", "offsite")
+    for bucket in ("cinderbank", "offsite"):
+        add_kek(team.bank(bucket).keys, team.keys[-1])
+        for each in old:
+            remove_kek(team.bank(bucket).keys, each.id)
+    team.keys = team.keys[-1:]
+    life.kube.merge_patch(object_path("BackupBank", "team", "main"), {"spec": {"copyTo": {"plainCopy": "Allowed"}}})
+    return _give_keys(life, "team")
+
+
+def give_the_other_site_the_key(life):
+    life.team.spare_has_keys = bool(life.team.keys)
+    return life.team.spare_has_keys and _give_keys(life, "spare", "main")
+
+
+def _give_keys(life, namespace, *banks):
+    life.team.secret(namespace, "keys", {each.id: each.secret for each in life.team.keys})
+    encryption = {"keySecretRef": {"name": "keys"}, "plainBackups": "Readable"}
+    for name in banks:
+        life.kube.merge_patch(object_path("BackupBank", namespace, name), {"spec": {"encryption": encryption}})
+
+
+def _newest_backup(life):
+    return life.is_calm() and next(iter(life.team.whole(life.any_disk())), False)
+
+
+def delete_a_backup_in_the_bank(life):
+    if backup := _newest_backup(life):
+        life.team.bank().delete(SITE, backup.id)
+        life.promises.kept = life.promises.needed()
+    return backup
+
+
+def delete_a_volume_backup(life):
+    """With the default deletionPolicy, so its data stays."""
+    if found := life.site.all("VolumeBackup"):
+        life.kube.remove(object_path("VolumeBackup", "team", life.rng.choice(found)["metadata"]["name"]))
+    return bool(found)
+
+
+def damage_a_backup_and_check(life):
+    if backup := _newest_backup(life):
+        objects, index = life.site.stores["cinderbank"].objects, layout.index_prefix(SITE, backup.id, backup.volume_id)
+        for key in [key for key in objects if key.startswith(index)]:
+            life.site.stores["cinderbank"].lose(key)
+        backup.is_damaged = True
+        life.promises.kept = life.promises.needed()
+        life.kube.create(collection_path("BankCheck", "team"), new("BankCheck", "all", {"bankRef": {"name": "main"}}))
+    return backup
+
+
+def stop_the_operator(life):
+    if any(each.until > life.site.clock.now() for each in life.site.containers.freezes.values()):
+        return False
+    life.site.clock.advance(life.rng.choice((MINUTE, 3 * HOUR, 30 * HOUR)))
+    life.promises.can_clean_since = now = life.site.clock.now()
+    life.promises.waits = {uid: (says, now) for uid, (says, _) in life.promises.waits.items()}
+    return life.site.restart()
+
+
+def kill_the_operator_at_work(life):
+    faults = life.site.faults
+    faults.crashes |= {(faults.begun + life.rng.randrange(50), when) for when in ("before", "after")}
+
+
+def lose_an_answer(life):
+    verb = life.rng.choice(("create_snapshot", "create_volume_from_snapshot", "upload_to_image", "delete_volume"))
+    life.site.faults.fail_next(verb, OutcomeUnknown("no answer"), when=life.rng.choice(("before", "after")))
+
+
+def fail_a_resource(life):
+    life.cloud.turn_out(life.rng.choice(("snapshot", "volume")), "error")
+
+
+def change_the_quota(life):
+    """To the least in which the set with the hook fits: two snapshots and a volume. That is no trouble."""
+    if life.promises.unfinished():
+        return False
+    sizes = sorted(each.volume.size_gib for each in life.team.disks.values())
+    name = life.rng.choice(("gigabytes", "volumes", "snapshots"))
+    room = {"gigabytes": sizes[-2] + 2 * sizes[-1], "volumes": 1, "snapshots": 2}[name]
+    limit = FakeCinder(life.cloud).quota.used().get(name, 0) + room
+    life.cloud.quotas[""] = {name + life.rng.choice(("", "_ssd")): limit}
+    return True
+
+
+# Troubles.
+
+
+def one_volume_fails(life):
+    disk, jobs = life.rng.choice([*life.team.of("db"), life.any_disk()]), life.site.jobs["transfer"]
+    failure = JobFailed("DataCorrupt", "the image has another hash", retryable=False)
+    jobs.failure_of = lambda job: isinstance(job, BackupTransfer) and job.source.id == disk.volume.id and failure
+    yield
+    jobs.failure_of = lambda job: None
+
+
+def a_volume_leaves_its_selector(life):
+    disk = life.rng.choice([*life.team.of("db"), *life.team.of("nightly")])
+
+    def label(value):
+        if disk.app == "db":
+            life.kube.merge_patch(claim_path("team", disk.name), {"metadata": {"labels": {"app": value}}})
+        else:
+            disk.volume.metadata["backup"] = value
+
+    label("other")
+    yield
+    label(disk.app)
+
+
+def a_replica_cannot_be_reached(life):
+    life.site.containers.unreachable.add("db-1")
+    yield
+    life.site.containers.unreachable.clear()
+
+
+def no_pod_starts(life):
+    life.site.jobs["transfer"].pod_problem = "every node has a taint"
+    yield
+    life.site.jobs["transfer"].pod_problem = ""
+
+
+def _lasting(life, verb, error):
+    life.site.faults.lasting[verb] = error
+    yield
+    del life.site.faults.lasting[verb]
+
+
+def cinder_refuses(life):
+    verb = life.rng.choice(("create_snapshot", "create_volume_from_snapshot", "upload_to_image"))
+    errors = {400: partial(Retryable, reason="RequestRefused"), 403: Forbidden, 409: Conflict, 500: OutcomeUnknown}
+    status, error = life.rng.choice([*errors.items(), (503, Unavailable)])
+    yield from _lasting(life, verb, partial(error, f"Cinder answers {verb} with {status}", status_code=status))
+
+
+def the_store_is_down(life):
+    trigger_a_run(life)
+    life.site.run(life.rng.uniform(0, 8))
+    yield from _lasting(life, "store", partial(Unavailable, "the store does not answer", reason="BankUnavailable"))
+
+
+def a_secret_is_gone(life):
+    name = life.rng.choice(("openstack", "bank"))
+    secret = life.kube.objects.pop(secret_path("team", name))
+    if name == "openstack":
+        life.promises.can_clean_since = life.site.clock.now().replace(year=9999)
+    yield
+    life.kube.put(secret_path("team", name), secret)
+    life.promises.can_clean_since = life.site.clock.now()
+
+
+ACTS = (
+    back_up_by_command,
+    trigger_a_run,
+    apply_a_policy_anew,
+    restore_the_claims,
+    restore_the_server,
+    restore_by_name,
+    change_the_key,
+    give_the_other_site_the_key,
+    delete_a_backup_in_the_bank,
+    delete_a_volume_backup,
+    damage_a_backup_and_check,
+    stop_the_operator,
+    kill_the_operator_at_work,
+    lose_an_answer,
+    fail_a_resource,
+    change_the_quota,
+)
+TROUBLES = (
+    one_volume_fails,
+    a_volume_leaves_its_selector,
+    a_replica_cannot_be_reached,
+    no_pod_starts,
+    cinder_refuses,
+    the_store_is_down,
+    a_secret_is_gone,
+)

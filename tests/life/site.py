@@ -1,0 +1,206 @@
+"""The real operator with its default settings, driven in one thread, and the real commands beside it."""
+
+import io
+import json
+import os
+import threading
+from collections import defaultdict
+from contextlib import redirect_stderr, redirect_stdout
+from datetime import datetime
+from types import SimpleNamespace
+from uuid import UUID
+
+from cinderbank import cli
+from cinderbank.app import Operator
+from cinderbank.config import load_settings
+from cinderbank.errors import CinderbankError
+from cinderbank.kube.context import Banks, need_secret
+from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE
+from cinderbank.kube.kinds import RESOURCES, collection_path, crd_path, object_path
+from tests.fakes.cinder import FakeCinder
+from tests.fakes.cloud import FakeCloud
+from tests.fakes.faults import Crash, Faults
+from tests.fakes.glance import FakeGlance
+from tests.fakes.key_manager import FakeKeyManager
+from tests.fakes.nova import FakeNova
+from tests.fakes.object_store import MemoryStore
+from tests.fakes.pods import FakeContainers
+from tests.life.clock import HOUR, MINUTE
+from tests.life.cluster import Cluster, serve
+from tests.life.jobs import Jobs
+
+KEYSTONE = "https://keystone.example.org/v3"
+SETTINGS = {
+    "CINDERBANK_JOB_RUNNER": "kubernetes",
+    "CINDERBANK_CSI_AUTH_URLS": KEYSTONE,
+    "CINDERBANK_LISTEN_ADDRESS": "127.0.0.1",
+    "CINDERBANK_LISTEN_PORT": "0",
+}
+RUNS = (VOLUME_BACKUP, VOLUME_RESTORE)
+DOZE_SECONDS = 3 * HOUR
+"""While nobody looks, the polls of banks and policies are this far apart. They would take nine tenths of the test."""
+
+
+class LastingFaults(Faults):
+    def __init__(self):
+        super().__init__()
+        self.lasting = {}
+        """By verb: a function that returns its error."""
+
+    def _raise(self, verb, when):
+        if verb in self.lasting:
+            error = self.lasting[verb]()
+            raise error
+        super()._raise(verb, when)
+
+
+class Cloud(FakeCloud):
+    def new_id(self, kind):
+        return str(UUID(int=self.rng.getrandbits(128), version=4))
+
+
+class Store(MemoryStore):
+    def __init__(self, clock, faults):
+        super().__init__()
+        self.clock, self.faults = clock, faults
+
+    def _do(self, verb, key, act):
+        self.faults.read("store")
+        with self._lock:
+            self.now = self.clock.now()
+            return act()
+
+    def close(self):
+        pass
+
+
+class FakeClouds:
+    def __init__(self, secrets, cloud):
+        self.secrets = secrets
+        self.clients = {
+            "cinder": FakeCinder(cloud),
+            "glance": FakeGlance(cloud),
+            "nova": FakeNova(cloud),
+            "key_manager": FakeKeyManager(cloud),
+        }
+
+    def open(self, namespace, secret_name, cloud_name):
+        secret = need_secret(self.secrets, namespace, secret_name)
+        place = {"auth_url": KEYSTONE, "project": "project", "origin": "project", "has_endpoint_overrides": False}
+        return SimpleNamespace(**self.clients, **place, secret=secret, name=cloud_name, for_job=lambda: None)
+
+    def projects(self):
+        return {"project": (self.clients["cinder"], self.clients["glance"])}
+
+
+class OnFakes(Operator):
+    """Does what the operator's threads do, when it is called."""
+
+    def __init__(self, site):
+        self.site, self.dozing, self.stages = site, {}, {}
+        super().__init__(load_settings(SETTINGS), site.kube, site.folder, threading.Event())
+        site.kube.changed.clear()
+        self._resync.run_once()
+
+    def _runner(self, api, kind, *slots, **spare):
+        return self.site.jobs[kind.name]
+
+    def _make_context(self, api):
+        context = super()._make_context(api)
+        context.clouds = FakeClouds(self._secrets, self.site.cloud)
+        context.banks = Banks(self._secrets, 8, self.site.folder, lambda at, *_, **__: self.site.stores[at.bucket])
+        return context
+
+    def work(self, may_doze):
+        """Does all that is due. Returns when the next thing is."""
+        site = self.site
+        for key in [] if may_doze else [*self.dozing]:
+            self._queue.add(key, self.dozing.pop(key) - site.clock.seconds)
+        for jobs in site.jobs.values():
+            for key in [key for key, at in jobs.ends().items() if at <= site.clock.seconds]:
+                jobs.finish(key)
+                self._on_job_end(key)
+        for _ in range(10_000):
+            while site.kube.changed:
+                path, raw = site.kube.changed.popleft()
+                self._on_event(path not in site.kube.objects, raw)
+            if (key := self._queue.take_due()) is None:
+                ends = (at for jobs in site.jobs.values() for at in jobs.ends().values())
+                return min([self._queue._next_due_at(), *ends])
+            self._tick(key, may_doze)
+        raise AssertionError(f"the operator never rests: {key}")
+
+    def _tick(self, key, may_doze):
+        self.site.ticks[key.kind] += 1
+        try:
+            seconds = self._work(key)
+        except CinderbankError:
+            self._queue.failed(key)
+            return
+        if may_doze and key.kind not in RUNS and (seconds or 0) >= MINUTE / 2:
+            self.dozing[key] = self.site.clock.seconds + seconds
+            seconds = max(seconds, min(DOZE_SECONDS, self.site.seconds_to_run(key)))
+        if key.kind in RUNS and (seconds or 0) >= 1 and (held := self._seconds_in_stage(key)) > 2 * MINUTE:
+            seconds = max(seconds, min(held, HOUR / 2))  # for the same reason
+        self._queue.done(key, seconds)
+        self.site.on_tick(key)
+
+    def _seconds_in_stage(self, key):
+        status, now = self.site.status(key), self.site.clock.seconds
+        return now - self.stages.setdefault((key, status.get("phase"), status.get("set", {}).get("stage")), now)
+
+
+class Site:
+    def __init__(self, clock, rng, folder):
+        self.clock, self.folder, self.faults = clock, folder, LastingFaults()
+        self.cloud = Cloud(clock, self.faults, 0.5, 0, 0, 0, 0)
+        self.cloud.rng = rng
+        self.containers = FakeContainers(clock, self.faults)
+        self.kube = Cluster(clock, rng, self.containers)
+        for each in RESOURCES:
+            self.kube.put(crd_path(each.kind), {"metadata": {}})
+        self.stores = defaultdict(lambda: Store(clock, self.faults))
+        self.jobs = defaultdict(lambda: Jobs(self))
+        self.ticks = defaultdict(int)
+        self.on_backup = self.on_tick = lambda *_: None
+        (folder / "kubeconfig").write_text(json.dumps(serve(self.kube)))
+        os.environ["KUBECONFIG"] = str(folder / "kubeconfig")
+        self.restart()
+
+    def restart(self):
+        self.operator = OnFakes(self)
+
+    def run(self, seconds, may_doze=False):
+        end = self.clock.seconds + seconds
+        self.clock.on_sleep = self.clock.advance
+        while self.clock.seconds < end:
+            try:
+                next_at = self.operator.work(may_doze)
+            except Crash:
+                self.restart()
+                next_at = self.clock.seconds + 5
+            self.clock.advance(max(min(next_at, end) - self.clock.seconds, 0.001))
+        self.cloud.settle()
+        self.clock.on_sleep = self.run  # the operator works while a command waits
+
+    def command(self, *words):
+        out, err = io.StringIO(), io.StringIO()
+        with redirect_stdout(out), redirect_stderr(err):
+            code = cli.main(words)
+        text = f"`cinderbank {' '.join(words)}` ended with {code}:\n{err.getvalue()}{out.getvalue()}"
+        return SimpleNamespace(code=code, out=out.getvalue(), text=text)
+
+    def all(self, *kinds):
+        return [raw for kind in kinds for raw in self.kube.stored(collection_path(kind, None))]
+
+    def status(self, key):
+        return self.kube.objects.get(object_path(key.kind, key.namespace, key.name), {}).get("status", {})
+
+    def seconds_to_run(self, key):
+        """Until the next run of a policy. Infinite for other objects."""
+        if key.kind != "VolumeBackupPolicy":
+            return float("inf")
+        status = self.status(key)
+        times = (datetime.fromisoformat(status[name]) for name in ("nextRunTime", "nextRepeatTime") if name in status)
+        now = self.clock.now()
+        return min(((at - now).total_seconds() + 1 for at in times if at > now), default=float("inf"))

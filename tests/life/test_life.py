@@ -1,0 +1,64 @@
+"""Runs lives, each in a process of its own, and shows that they notice when a safeguard is taken out of the code."""
+
+import ast
+import json
+import os
+import shutil
+import subprocess
+import sys
+from datetime import date
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+
+
+def live(seed, days, source=ROOT / "operator"):
+    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(source), "PYTHONHASHSEED": "0"}
+    command = [sys.executable, "-m", "tests.life", str(seed), str(days)]
+    return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
+
+
+def keeps_promises(seed, days):
+    done = live(seed, days)
+    assert done.returncode == 0, f"PYTHONHASHSEED=0 python -m tests.life {seed} {days}\n{done.stdout}{done.stderr}"
+    assert json.loads(done.stdout.splitlines()[-1]).keys() >= {"green", "not green", "well", "waits", "lost", "copied"}
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_three_weeks_keep_every_promise(seed):
+    keeps_promises(seed, 21)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("number", range(4))
+def test_four_months_keep_every_promise(number):
+    keeps_promises(int(f"{date.today():%Y%m%d}{number}"), 120)
+
+
+MUTANTS = {
+    "a backup does not look for its claim": ("backup/subject.py", "of_volume", "Subject()", "green|identity"),
+    "a name is not followed across restores": ("bank/succession.py", "replaces", "False", "green"),
+    "newer backups are not named": ("bank/choice.py", "passed_over", "[]", "older in silence"),
+    "a missing key does not stop a restore": ("bank/choice.py", "is_locked", "False", "older in silence"),
+    "retention judges each volume alone": ("policy/retention.py", "needed_together", "{}", "retention"),
+    "quota is not reserved": ("runs/reservations.py", "ask", "None", "quota"),
+}
+"""File, function, what it returns instead, and the promises of which one must break."""
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("name", MUTANTS)
+def test_a_life_notices_that(name, tmp_path):
+    file, function, result, promises = MUTANTS[name]
+    path = shutil.copytree(ROOT / "operator/cinderbank", tmp_path / "cinderbank") / file
+    tree = ast.parse(path.read_text())
+    [found] = [each for each in ast.walk(tree) if isinstance(each, ast.FunctionDef) and each.name == function]
+    found.body = ast.parse(f"return {result}").body
+    path.write_text(ast.unparse(tree))
+    lives = (live(seed, 21, tmp_path) for seed in range(1, 9))
+    failed = next((each for each in lives if each.returncode), None)
+    assert failed, "no life has noticed it"
+    print(name, failed.args[-2:])
+    assert any(f"AssertionError: {each}:" in failed.stderr for each in promises.split("|")), failed.stderr
