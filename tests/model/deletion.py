@@ -21,7 +21,7 @@ def delete(place: Place, session: int, rows: int = 3) -> Actor:
         store.put(Key("tomb", session), Tomb.BEGUN)
     elif store.get("tomb", session) is Tomb.ROLLED:
         known = yield from rolls.read_all(place, volume)
-        if any(session in roll.over for roll in known.values()):
+        if any(session in roll.over - roll.live for roll in known.values()):
             return
     yield Request("GET", "seal", session)
     if rules.deleted_backup_loses_its_seal and is_ok(store.get("seal", session)):

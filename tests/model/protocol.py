@@ -106,7 +106,7 @@ class Mutant:
 MUTANTS = (
     Mutant(("seal_is_read_back",), 1),
     Mutant(("members_are_asked",), 155),
-    Mutant(("missing_member_keeps",), 155),
+    Mutant(("missing_member_keeps",), 204),
     Mutant(("void_waits",), 24),
     Mutant(("discard_looks_for_a_seal",), 199),
 )

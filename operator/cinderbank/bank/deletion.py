@@ -286,7 +286,7 @@ def delete(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | N
     try:
         if not is_noted:
             write_roll(store, site, volume_id, backup_id)
-        return _free(store, key, keys)
+        return _free(store, key, keys, is_roll_new=not is_noted)
     except StoreFull:
         return True
     except (Conflict, DataCorrupt, Unsupported, InvalidSpec) as error:
@@ -394,7 +394,7 @@ def _tomb(store: ObjectStore, key: SealKey) -> bool:
     return tomb.cause is Cause.DELETED and any(key.backup_id in roll.deleted for _, roll in of_volume)
 
 
-def _free(store: ObjectStore, key: SealKey, keys: Keyring | None) -> bool:
+def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_roll_new: bool = False) -> bool:
     """Delete the chunks that no other backup needs. Returns True when this call cannot delete more: what the store
     refuses to delete (an object lock) is retried by maintenance, not by ticks."""
     volume: Volume = key.site, key.volume_id
@@ -404,7 +404,9 @@ def _free(store: ObjectStore, key: SealKey, keys: Keyring | None) -> bool:
     if key.backup_id in known.pinned(volume) or len(known.parts) > MOST_BACKUPS:
         return True
     judge = Judge(store, known, keys, lambda moment: False, frozenset([key.backup_id]))
-    needs = judge.needs(volume, [key.backup_id])
+    # An older roll does not know the backups that were brought back since.
+    stored = [] if is_roll_new else [each.backup_id for each in known.parts if each.session not in known.tombs]
+    needs = judge.needs(volume, [key.backup_id, *stored])
     if needs.kept:
         log.info("backup %s is deleted, its space stays for now: %s", key.backup_id, needs.kept)
     borrowers = [each for each in needs.live.values() if key.session in each.sessions]

@@ -24,7 +24,6 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime, timedelta
-from functools import cached_property
 
 import numpy as np
 import numpy.typing as npt
@@ -206,9 +205,7 @@ class Judge:
         pinned = known.pinned(volume)
         members = {each for roll in of_volume for each in roll.live}
         gone = {each for each in members if SessionRef(site, each) in known.tombs}
-        # A backup that was brought back may be on no roll at all.
-        others = {each for each in self._described.get(volume, set()) - noted if (site, each) not in known.tombs}
-        asked = stored | members | pinned | others
+        asked = stored | members | pinned
         unread = self._read_all(volume, asked - ((waiting | found.ended | gone) - pinned), found)
         for session in sorted(stored - waiting - found.ended):
             self._sort(SealKey(site, session, volume_id), found)
@@ -216,6 +213,7 @@ class Judge:
         if pins:
             reasons.append(pins)
         else:
+            # A backup that was brought back may be on no roll at all.
             unknown = self._existing(volume, asked - members - found.live.keys())
             for roll in of_volume:
                 why = self._unaccounted(volume, roll.live | unknown, found, unread)
@@ -225,14 +223,6 @@ class Judge:
                     found.over |= roll.deleted - found.undeleted
         if not waiting <= found.over:
             found.kept = reasons[0] if reasons else _no_roll(volume, min(waiting - found.over))
-        return found
-
-    @cached_property
-    def _described(self) -> dict[Volume, set[BackupId]]:
-        """The sessions of each volume that have a manifest or an index part."""
-        found: dict[Volume, set[BackupId]] = {}
-        for key in self._inventory.parts:
-            found.setdefault((key.site, key.volume_id), set()).add(key.backup_id)
         return found
 
     def _existing(self, volume: Volume, sessions: set[BackupId]) -> set[BackupId]:

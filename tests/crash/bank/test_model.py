@@ -73,10 +73,11 @@ def deletion_is_undone(protocol: Protocol) -> None:
     stage.delete(BASE)
     store.put(Key("seal", BASE), seal)
     store.delete(Key("tomb", BASE))
-    stage.place.deleted.discard(BASE)
     stage.collect()
     stage.delete(NEW)
     stage.collect()
+    if not (stage.is_backup(BASE) and stage.place.whole(BASE)):
+        raise Violation(f"backup {BASE} was brought back, and a collection has deleted it")
 
 
 def tomb_is_lost_while_its_chunks_go(protocol: Protocol) -> None:
