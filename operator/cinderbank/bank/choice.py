@@ -28,7 +28,7 @@ from cinderbank.ports import BackupDescription, Unreadable
 
 PASSED_OVER = "NewerBackupPassedOver"
 FOLLOWED = "RestoredVolumeFollowed"
-SUPERSEDED = "VolumeSuperseded"
+VOLUME_SUPERSEDED = "VolumeSuperseded"
 NOT_ALL_SEARCHED = "NotAllSearched"
 
 LOCKED = frozenset({"BankKeyMissing", "BankKeyWrong", "BankKeyRetired"})
@@ -265,7 +265,9 @@ def _successors(holder: Holder, strangers: Iterable[Sequence[Point]]) -> Iterato
 
 
 def _superseded(holder: Holder, by: Point) -> Warned:
-    return Warned(SUPERSEDED, f"volume {holder.id} seems to have been replaced by a restored volume, which has {by}")
+    return Warned(
+        VOLUME_SUPERSEDED, f"volume {holder.id} seems to have been replaced by a restored volume, which has {by}"
+    )
 
 
 def superseded(points: Iterable[Point]) -> dict[Volume, Warned]:

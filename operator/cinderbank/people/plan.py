@@ -107,7 +107,11 @@ def _are_answered(runs: Sequence[Raw]) -> bool:
     seen = [bool(at(raw, "status.observedGeneration")) for raw in runs]
     if any(seen) and not all(seen):  # the operator runs, and has many to do
         return False
-    return all(is_ready(raw) or any(not each.passes for each in problems(raw)) for raw in runs)
+    return all(is_ready(raw) or any(map(_is_answer, problems(raw))) for raw in runs)
+
+
+def _is_answer(problem: Problem) -> bool:
+    return not problem.passes or problem.reason == "BackupNotCompleted"  # a backup may take hours
 
 
 def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:

@@ -50,6 +50,8 @@ class ServerSet:
     missing: tuple[AttachedVolume, ...]
     of_choice: tuple[Warned, ...] = ()
     """What was passed over when this set was chosen."""
+    lineage: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """The metadata of each volume that has a backup in this set, even a damaged one."""
 
     @property
     def gap(self) -> str:
@@ -129,11 +131,11 @@ def choose(
 
 
 def _holder(own: Sequence[ServerSet]) -> succession.Holder:
-    """The server of these sets, which are the newest first. The oldest with a member shows what it was created from."""
-    first = next((each for each in reversed(own) if each.members), own[-1])
-    volumes = {each.volume_id: each.metadata for each in first.members}
-    found = succession.holder_of(first.site, first.server.id, [each.snapshot_at for each in own], volumes)
-    origins = {origin_of(it.volume_id, it.metadata) for each in own for it in each.members}
+    """The server of these sets, which are the newest first. The oldest shows what it was created from."""
+    first = own[-1]
+    found = succession.holder_of(first.site, first.server.id, [each.snapshot_at for each in own], first.lineage)
+    origins = {origin_of(*volume) for each in own for volume in each.lineage.items()}
+    origins |= {volume.volume_id for each in own for volume in each.missing}
     return replace(found, origins=frozenset(origins))
 
 
@@ -141,7 +143,7 @@ def _successors(holder: succession.Holder, others: Iterable[Sequence[ServerSet]]
     for own in others:
         if succession.succeeds(_holder(own), holder):
             yield Warned(
-                choice.SUPERSEDED,
+                choice.VOLUME_SUPERSEDED,
                 f"server {own[0].server.name!r} ({own[0].server.id} at {own[0].site}) has volumes that were restored"
                 f" from this one, and a set of {own[0].snapshot_at:%Y-%m-%d %H:%M:%S}Z",
             )
@@ -197,7 +199,9 @@ def _sets(members: Iterable[Member]) -> Iterator[ServerSet]:
             good = {each.volume_id: each for each in present if not each.damaged}
             missing = tuple(each for each in server.volumes if each.volume_id not in good and not each.excluded)
             if present:
-                yield ServerSet(site, server, max(each.snapshot_at for each in present), tuple(good.values()), missing)
+                taken_at = max(each.snapshot_at for each in present)
+                lineage = {each.volume_id: each.metadata for each in present}
+                yield ServerSet(site, server, taken_at, tuple(good.values()), missing, lineage=lineage)
 
 
 def members_of(listed: Iterable[points.Listed]) -> list[Member]:

@@ -8,9 +8,12 @@ from cinderbank import lineage
 from cinderbank.bank import choice, layout, selection
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.marks import Seal
+from cinderbank.banks.catalogue import present_of
+from cinderbank.banks.recovery_point import PointState, status_of
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector
 from cinderbank.people import points
+from cinderbank.ports import Described
 from tests.fakes.backups import READER, VOLUME, back_up, bank_on, sample
 from tests.fakes.object_store import MemoryStore
 from tests.unit.bank.test_selection import (
@@ -54,7 +57,7 @@ def bank_with(*volumes):
     return store
 
 
-F, P, S = choice.FOLLOWED, choice.PASSED_OVER, choice.SUPERSEDED
+F, P, S = choice.FOLLOWED, choice.PASSED_OVER, choice.VOLUME_SUPERSEDED
 INTO_CLAIM = of(B, [30], CSI | restored(20), "restored-b", tags=TAGS)
 HISTORIES = {
     "claim only in the metadata": (BY_CLAIM, 20, [], of(A, [10], CSI, tags=TAGS), of(A, [20], CSI)),
@@ -187,3 +190,12 @@ def test_only_replaced_volumes_count_as_superseded():
     found = choice.superseded(each.point for each in points.in_bank(bank_on(store, now=lambda: LATER), 9))
     assert list(found) == [("site-a", A)]
     assert backup_id(30) in found["site-a", A].message
+
+
+def test_a_recovery_point_shows_its_claim_and_one_of_a_release_is_read_again():
+    about = bank_on(bank_with(of(A, [10], CSI))).find(backup_id(10))
+    status = status_of(Described(about, False), False, None, 1, LATER)
+    raw = {"metadata": {"name": "p", "uid": "u"}, "status": status}
+    assert (status["claim"], present_of(raw, "", {}).state) == ("shop/data", PointState.READABLE)
+    del status["claim"], status["lineage"]
+    assert present_of(raw, "", {}).state is PointState.UNSEEN

@@ -92,7 +92,7 @@ def test_the_restore_keeps_the_warnings_of_its_plan():
     others = [replace(lost, at=minute(-DAY)), replace(lost, key=PointKey("a", backup_id(6), B), name="web")]
     pinned = with_lost(Planned("db", {"spec": spec, "status": status}), [lost, *others]).body["spec"]
     warnings = VolumeRestoreSpec.read(pinned, "spec").to_request(backup_id(0), "main").warnings
-    memory = run(RestoreSimulation(warnings=warnings)).records.memory
+    memory = run(RestoreSimulation(warnings=warnings)).stored.record.memory
     assert len(warnings) == 2 and memory.resolved.warnings == warnings
     assert "one is gone" in memory.outcome.message and "one is damaged" in memory.outcome.message
     changed = with_fields("VolumeRestore", pinned, [("source.bank.backupID", backup_id(1))])

@@ -120,6 +120,11 @@ def test_a_name_is_followed_to_the_restored_server():
     assert backups == "root-1 data-1" and "no good backup of root2" in warning
 
 
+def test_a_damaged_rest_of_the_old_server_does_not_make_its_name_ambiguous():
+    [rest] = run(1, "data")
+    assert chosen([replace(rest, damaged=True), *restored_run(3, 2)])[0] == "root2-3 data2-3"
+
+
 def test_a_copy_of_a_server_does_not_take_its_name():
     with pytest.raises(InvalidSpec, match="s1 at a, s2 at a"):
         chosen(run(1) + run(3) + restored_run(3, 2))

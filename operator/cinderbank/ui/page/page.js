@@ -18,8 +18,7 @@ const claim = (row) => row.claim && `claim ${row.claim}`;
 const health = (fault, good) => (fault ? badge("bad", fault) : badge("good", good));
 
 /** The plan of the restore has all of them in full. */
-const newer = ([first, ...more]) => first && el("small.newer", badge("warning", "Not the newest"), " ", first,
-  more.length > 0 && ` (and ${more.length} more)`);
+const newer = ([first, ...more]) => first && el("small.newer", first, more.length > 0 && ` (and ${more.length} more)`);
 
 function restoreButton(backup) {
   return el("button", "Restore", {
@@ -71,11 +70,11 @@ const LISTS = {
     title: "Volumes",
     empty: "No volume is known yet. `cinderbank backup VOLUME` makes the first backup.",
     show: table({
-      Volume: (row) => lines(
+      Volume: (row) => [lines(
         link({ view: "backups", search: row.volumeID }, el("b", row.volume || row.volumeID)),
-        joined(claim(row), row.namespace, row.site, row.volumeID.slice(0, 8))),
+        joined(claim(row), row.namespace, row.site, row.volumeID.slice(0, 8))), newer(row.warnings)],
       State: (row) => badge(row.severity, row.state),
-      "Newest backup": (row) => row.newest && [when(row.newest.time), newer(row.warnings)],
+      "Newest backup": (row) => row.newest && [when(row.newest.time), row.warnings.length > 0 && badge("warning", "Not the newest")],
       Backups: (row) => lines(number(row.backups), row.policy && `policy ${row.policy}`),
       Action: (row) => row.newest && restoreButton(row.newest),
     }),
