@@ -3203,7 +3203,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5b2bfd4f577cf9b2
+    cinderbank.io/schema-hash: 1ea93cb75d107608
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4169,7 +4169,7 @@ spec:
                     type: object
                     properties:
                       labels:
-                        description: The labels.
+                        description: The labels of the claim, without those that belong to its cluster.
                         type: object
                         additionalProperties:
                           type: string
@@ -4609,7 +4609,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 725d0679b9a5148f
+    cinderbank.io/schema-hash: f6a954f42b270ea0
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5533,7 +5533,7 @@ spec:
                     type: object
                     properties:
                       labels:
-                        description: The labels.
+                        description: The labels of the claim, without those that belong to its cluster.
                         type: object
                         additionalProperties:
                           type: string

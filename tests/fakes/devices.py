@@ -24,6 +24,8 @@ class FakeDevices:
     """The kinds that exist, and whether each is being deleted."""
     volume_id: str = ""
     attachments: int = 0
+    confirms_detach: bool = True
+    """If not, the attacher keeps the PersistentVolume, whatever Cinder says of its volume."""
 
     @property
     def other_project(self) -> str | None:
@@ -40,7 +42,8 @@ class FakeDevices:
         self.cloud.settle()
         volume = self.cloud.volumes.get(self.volume_id)
         if volume is None or volume.status not in ("in-use", "detaching"):
-            self.objects = {kind: False for kind, is_deleted in self.objects.items() if not is_deleted}
+            kept = () if self.confirms_detach else ("persistentvolume",)
+            self.objects = {kind: deleted for kind, deleted in self.objects.items() if not deleted or kind in kept}
         if not self.objects:
             return None
         is_broken = len(self.objects) < 2 or any(self.objects.values())

@@ -15,7 +15,7 @@ from cinderbank.s3.store import S3Store
 from tests.integration.test_bank_check import LIMIT_SECONDS, a_check, ended, home, intact, store  # noqa: F401
 from tests.stage.cloud import until
 from tests.stage.gate import Gate, Hold
-from tests.stage.namespace import Namespace, Object
+from tests.stage.namespace import Namespace, Object, condition
 from tests.stage.operator_process import OperatorProcess
 from tests.stage.site import OPERATOR_NAMESPACE, Site
 from tests.stage.stand_in_node import StandInNode, node_for_jobs
@@ -167,3 +167,21 @@ def test_an_evicted_pod_is_replaced(
     finally:
         home.delete("bank", "gated")
         gate.close()
+
+
+def test_a_pod_that_a_quota_refuses_is_named(site: Site, home: Namespace, operator: OperatorProcess) -> None:  # noqa: F811
+    """Only an Event of the Job says so."""
+    system = site.namespace(OPERATOR_NAMESPACE)
+
+    def is_named(check: Object) -> bool:
+        ready = condition(check, "Ready")
+        return ready.get("reason") == "PodNotStarted" and "quota: no-pods" in ready["message"]
+
+    system.run("create", "quota", "no-pods", "--hard=pods=0")
+    try:
+        until(lambda: system.run("get", "quota", "no-pods", "-o=jsonpath={.status.hard}"), LIMIT_SECONDS, "the quota")
+        home.apply(a_check("refused", level="Full"))
+        home.wait("bchk", "refused", is_named, seconds=LIMIT_SECONDS)
+    finally:
+        system.run("delete", "quota", "no-pods")
+    assert intact(ended(home, "refused")) == "True"

@@ -41,11 +41,27 @@ RULES = [
     "restore/fidelity",
     "restore/placement",
     "restore/rules",
+    "runs/claim_metadata",
+    "runs/quota",
+    "policy/coverage",
+    "policy/health",
+    "policy/repeats",
+    "policy/together",
     "policy/retention",
     "policy/schedule",
     "policy/selection",
 ]
-HANDED = ["runs/failure", "runs/steps", "runs/tick", "backup/steps", "restore/steps"]
+HANDED = [
+    "runs/failure",
+    "runs/steps",
+    "runs/tick",
+    "backup/steps",
+    "restore/steps",
+    "runs/room",
+    "backup/room",
+    "restore/room",
+    "backup/subject",
+]
 """What carries effects, by the ports that it is handed: as pure in all else."""
 IMPURE = {"logging", "os", "random", "secrets", "socket", "subprocess", "threading", "time", "uuid"}
 

@@ -20,9 +20,8 @@ from cinderbank.backup.sets import Stage
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
 from cinderbank.errors import OverQuota
 from cinderbank.runs import intents
-from cinderbank.runs.quota import Need, Part
+from cinderbank.runs.quota import Need, Part, Standing
 from cinderbank.runs.record import known
-from cinderbank.runs.reservations import Standing
 from cinderbank.runs.room import (
     QUOTA_TOO_SMALL,
     TOO_SMALL_SINCE,

@@ -243,7 +243,7 @@ def backup_conditions(s: Situation, request: BackupRequest) -> tuple[Condition, 
 
 def readiness(s: Situation) -> tuple[Condition, ...]:
     """Ready, Reconciling, Stalled and Banked. What holds up a deletion is shown rather than a loss."""
-    loss, health = s.memory.loss, kstatus(s)
+    loss, health = s.memory.outcome and s.memory.loss, kstatus(s)
     if loss is None:
         return (*health, _banked(s))
     if not s.deleting or health[0].status == "True":

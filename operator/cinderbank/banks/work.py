@@ -329,12 +329,12 @@ def maintain(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status:
     return POLL_SECONDS
 
 
-def not_started(job: JobRunning) -> str:
+def not_started(job: JobRunning[Any]) -> str:
     """Returns why the Pod of a job does not start; empty if nothing is known to prevent it."""
     return job.obstacle and f"the Job has not started yet: {job.obstacle}"[:MAX_MESSAGE_CHARACTERS]
 
 
-def _show_obstacle(context: Context, raw: Raw, status: BackupBankStatus, job: JobRunning) -> None:
+def _show_obstacle(context: Context, raw: Raw, status: BackupBankStatus, job: JobRunning[Any]) -> None:
     before, why = status.maintenance or MaintenanceStatus(), not_started(job)
     if why or (before.refused_reason == NOT_STARTED and not job.waiting):
         after = before.model_copy(

@@ -101,7 +101,7 @@ class _Seen:
     """What this process remembers about one Job."""
 
     uid: str
-    since: float = field(default_factory=time.monotonic)
+    since: float
     events: Events | None = None
     """None until the container was seen running or ended."""
     ended: JobFailed | None = None
@@ -122,8 +122,16 @@ class KubeJobs:
     """
 
     def __init__(
-        self, kind: Kind, api: KubeApi, namespace: str, slots: int, on_end: Callable[[Key], None], spare: int = 1
+        self,
+        kind: Kind,
+        api: KubeApi,
+        namespace: str,
+        slots: int,
+        on_end: Callable[[Key], None],
+        spare: int = 1,
+        clock: Callable[[], float] | None = None,
     ) -> None:
+        self._clock = clock or time.monotonic
         self._kind = kind
         self._api = api
         self._namespace = namespace
@@ -152,7 +160,7 @@ class KubeJobs:
                 return JobAbsent()
             seen = self._seen.get(key)
             if seen is None or seen.uid != job["metadata"]["uid"]:
-                seen = self._seen[key] = _Seen(job["metadata"]["uid"])
+                seen = self._seen[key] = _Seen(job["metadata"]["uid"], self._clock())
             if access is None:  # its log is not read, because the secrets to remove from it are not known
                 return seen.answer
             if isinstance(seen.answer, JobRunning) and not self._look(job, seen, access):
@@ -205,10 +213,10 @@ class KubeJobs:
         if self._api.get(secret_path(self._namespace, volume["secret"]["secretName"])) is None:
             return False
         if job["spec"].get("suspend"):
-            seen.since = time.monotonic()
+            seen.since = self._clock()
             seen.pending = JobRunning(None, waiting=f"Job {self._namespace}/{name} is suspended", is_suspended=True)
             return True
-        age, volume_id = time.monotonic() - seen.since, job["metadata"].get("annotations", {}).get(VOLUME_ID)
+        age, volume_id = self._clock() - seen.since, job["metadata"].get("annotations", {}).get(VOLUME_ID)
         unattached, refusal = self._attachment(pod, volume_id) if volume_id else ("", "")
         problem = refusal or _pod_problem(pod)
         if not problem and (pod is None or age > MOUNT_SECONDS):
@@ -270,7 +278,7 @@ class KubeJobs:
                 _add_device(body, device, writes=isinstance(request, RestoreTransfer))
                 access = replace(access, cloud=None)  # it needs no credentials of the cloud
             job = self._api.create(self._path("jobs"), body)
-            self._seen[key] = _Seen(job["metadata"]["uid"])
+            self._seen[key] = _Seen(job["metadata"]["uid"], self._clock())
             file = Job(request=request, access=access).model_dump_json().encode()
             try:
                 self._api.create(self._path("secrets"), _secret(job, secret, file))

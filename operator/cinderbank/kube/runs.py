@@ -196,7 +196,7 @@ class Reconciler(ABC):
         self._measure(key, memory, result, started_at)
         return next_seconds(result) if has_bank else blocked_seconds(result, self._context.retry_seconds)
 
-    def _resumed(self, key: Key, memory: M, has_bank: bool) -> M:
+    def _resumed(self, key: Key, memory: M, has_bank: bool = True) -> M:
         """Returns the memory without its back-off if cloud and bank could not be opened before. The back-off is meant
         for those that answer with errors. A missing Secret or BackupBank says nothing about them, and neither does a
         restart of the operator, which often is the fix."""

@@ -19,6 +19,8 @@ from enum import StrEnum
 from cinderbank.errors import InvalidSpec, OverQuota
 from cinderbank.facts import ChunksFound, QuotaLeft, VolumeFacts, VolumeTypeFacts
 from cinderbank.facts import Warned as Warned
+from cinderbank.runs.quota import Need, Part, shortage
+from cinderbank.runs.room import too_small
 
 NAMES_SHOWN = 30
 
@@ -164,7 +166,7 @@ def make_plan(
     """`of_choice` are the warnings about the choice of the backup."""
     quota, chunks = survey.quota_left, survey.chunks
     warnings = [*of_choice, *placement.warnings]
-    if error := over_quota(quota, size_gib):
+    if error := over_quota(quota, size_gib, placement.volume_type or ""):
         warnings.append(Warned(error.reason, error.message))
     warnings += damage_of(chunks, salvage=salvage)
     if chunks.looked < chunks.total and not chunks.problem:
@@ -178,19 +180,9 @@ def summary(plan: Plan) -> str:
     return "; ".join([said, *(each.message for each in plan.warnings)])
 
 
-def over_quota(quota: QuotaLeft | None, size_gib: int) -> OverQuota | None:
-    if quota is None:
-        return None
-    short = []
-    if quota.gib is not None and quota.gib < size_gib:
-        short.append(f"{quota.gib} GiB, and {size_gib} are needed")
-    if quota.volumes is not None and quota.volumes < 1:
-        short.append("no volume")
-    if not short:
-        return None
-    left = "; ".join(short)
-    message = f"the project has too little quota left: {left}. Free or raise it; until then a restore waits"
-    return OverQuota(message, reason="QuotaTooSmall")
+def over_quota(quota: QuotaLeft | None, size_gib: int, volume_type: str = "") -> OverQuota | None:
+    found = shortage(quota, [Need(size_gib, volume_type, snapshot=Part.NONE)])
+    return None if found is None else too_small(found, "until then a restore waits")
 
 
 def damage_of(look: ChunksFound, *, salvage: bool) -> list[Warned]:

@@ -7,8 +7,7 @@ from datetime import datetime
 from cinderbank.facts import size_gib
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.runs import intents
-from cinderbank.runs.quota import Need, Part
-from cinderbank.runs.reservations import Standing
+from cinderbank.runs.quota import Need, Part, Standing
 from cinderbank.runs.room import by_project, part_of, standing_of, with_quota, with_quota_of_nodes
 from cinderbank.runs.steps import Step, TickContext
 

@@ -21,14 +21,15 @@ def cleaning_seconds(o: Observed) -> float:
     return 0.0 if outcome is None else (o.now - outcome.at).total_seconds()
 
 
-def if_readable(seen: L, read: Callable[[L], L]) -> L:
-    """`read(seen)`. If that fails in a late clean-up, `seen` with the error in `unread`; else the error is raised."""
+def if_readable(seen: L, read: Callable[[L], L], kind: str = "") -> L:
+    """`read(seen)`. If that fails in a late clean-up, `seen` with the error in `unread`; else the error is raised.
+    `kind` is that of the `Temporary` that it reads."""
     try:
         return read(seen)
     except CinderbankError as error:
         if cleaning_seconds(seen) < IN_ORDER_SECONDS:
             raise
-        return replace(seen, unread=seen.unread or error)
+        return replace(seen, unread=seen.unread or error, unread_kinds=(*seen.unread_kinds, kind))
 
 
 def each_of(o: Observed, *steps: Step | None) -> Step | None:

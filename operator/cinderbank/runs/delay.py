@@ -41,7 +41,8 @@ TRIAL_SECONDS = 120
 """For this long a new attempt still shows why the last one failed, unless it gets further or has a problem of its own."""
 
 WORK = frozenset(
-    {"Snapshotting", "Cloning", "Imaging", "Transferring", "CreatingVolume", "VolumeBusy", "WaitingForSet", "Held"}
+    {"Snapshotting", "Cloning", "Imaging", "Transferring", "CreatingVolume", "VolumeBusy", "Held"}
+    | {"WaitingForSet", "WaitingForHookPods", "Freezing", "Thawing"}
 )
 """Reasons of waits that spec.timeouts or the deadline of a set limits, or that the user has asked for."""
 QUEUES = frozenset({NO_TRANSFER_SLOT, "WaitingForQuota", "JobSuspended", "BackupNotCompleted"})

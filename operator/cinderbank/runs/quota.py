@@ -14,8 +14,9 @@ A run begins only if it fits beside that. So one run can always end, which makes
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from enum import Enum, auto
 
 from cinderbank.facts import QuotaLeft
@@ -62,6 +63,49 @@ class Shortage:
     message: str
     passes: bool
     """True if it ends when the runs that have begun end. Otherwise a person has to act."""
+
+
+@dataclass(frozen=True, slots=True)
+class Standing:
+    """A run in one project, as its memory shows it. A volume that it wants is LATER unless it needs no grant."""
+
+    need: Need
+    has_begun: bool = False
+    has_error: bool = False
+    is_stuck: bool = False
+    """True if nobody should count on its end. Nothing is reserved for it meanwhile."""
+    is_queued: bool = False
+    backup_id: str = ""
+    leads: tuple[str, ...] = ()
+    """The backup ids of the set that has begun with it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """A run asks for what it still needs."""
+
+    project: str
+    standing: Standing
+    now: datetime
+    read: Callable[[], QuotaLeft | None]
+    members: Sequence[Need] = ()
+    """Set if it asks for the set that it `leads`."""
+    may_try: bool = False
+    was_too_small: bool = False
+
+    @property
+    def asked(self) -> Sequence[Need]:
+        return self.members or [replace(self.standing.need, volume=Part.WANTED)]
+
+
+@dataclass(frozen=True, slots=True)
+class Behind(Shortage):
+    """An earlier run waits for the same quota. This one is woken when it is the first."""
+
+
+def ask_alone(question: Question) -> Shortage | None:
+    """The answer for a run that knows of no other."""
+    return shortage(question.read(), question.asked, may_try=question.may_try and not question.standing.has_begun)
 
 
 def limited(quota: QuotaLeft) -> dict[str, int]:

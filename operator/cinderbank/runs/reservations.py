@@ -15,7 +15,7 @@ from datetime import datetime, timedelta
 from typing import Generic, TypeVar
 
 from cinderbank.facts import QuotaLeft
-from cinderbank.runs.quota import UNKNOWN, Need, Part, Shortage, reserved, shortage
+from cinderbank.runs.quota import UNKNOWN, Behind, Need, Part, Question, Shortage, Standing, reserved, shortage
 
 K = TypeVar("K", bound=Hashable)
 
@@ -27,46 +27,14 @@ SHARED_READING = timedelta(seconds=30)
 """For how long one reading of the quota serves all runs that it is too small for."""
 
 
-@dataclass(frozen=True, slots=True)
-class Standing:
-    """A run in one project, as its memory shows it. A volume that it wants is LATER unless it needs no grant."""
-
-    need: Need
-    has_begun: bool = False
-    has_error: bool = False
-    is_stuck: bool = False
-    """True if nobody should count on its end. Nothing is reserved for it meanwhile."""
-    is_queued: bool = False
-    backup_id: str = ""
-    leads: tuple[str, ...] = ()
-    """The backup ids of the set that has begun with it."""
-
-
-@dataclass(frozen=True, slots=True)
-class Question:
-    """A run asks for what it still needs."""
-
-    project: str
-    standing: Standing
-    now: datetime
-    read: Callable[[], QuotaLeft | None]
-    members: Sequence[Need] = ()
-    """Set if it asks for the set that it `leads`."""
-    may_try: bool = False
-    was_too_small: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Behind(Shortage):
-    """An earlier run waits for the same quota. This one is woken when it is the first."""
-
-
 @dataclass(slots=True, eq=False)
 class _Entry:
     standing: Standing
     age: tuple[str, int]
     is_granted: bool = False
     """True if its volume is reserved."""
+    told: tuple[Need | None, bool] = (None, False)
+    """What it took and whether it waited, after its last tick. Within a tick both may change and change back."""
 
     @property
     def need(self) -> Need:
@@ -141,7 +109,11 @@ class Reservations(Generic[K]):
             for name in [name for name, each in self._projects.items() if key in each.entries and name not in by_name]:
                 self._remove(key, name, now)
             for name, standing in by_name.items():
-                self._store(key, name, standing)
+                project = self._store(key, name, standing)
+                entry = project.entries[key]
+                before, entry.told = entry.told, (entry.need if entry.runs else None, key in project.waiters)
+                if before != entry.told:
+                    self._wake_first(project)
 
     def forget(self, key: K, now: datetime) -> None:
         self.see(key, {}, now)
@@ -150,8 +122,7 @@ class Reservations(Generic[K]):
 
     def ask(self, key: K, question: Question) -> Shortage | None:
         """Returns why the run must not create what it needs. None: that is reserved for it now."""
-        standing, now = question.standing, question.now
-        asked = question.members or [replace(standing.need, volume=Part.WANTED)]
+        standing, now, asked = question.standing, question.now, question.asked
         with self._lock:
             self._ages.setdefault(key, ("", next(self._arrivals)))
             project = self._store(key, _name_of(question.project), replace(standing, leads=()))
@@ -202,15 +173,12 @@ class Reservations(Generic[K]):
     def _store(self, key: K, name: str, standing: Standing) -> _Project[K]:
         project = self._projects.setdefault(name, _Project())
         entry = project.entries.setdefault(key, _Entry(standing, self._ages[key]))
-        before = entry.runs and entry.need, key in project.waiters
         entry.standing = standing
         is_ending = Part.LEAVING in (standing.need.snapshot, standing.need.volume)
         if is_ending or standing.is_stuck or ((standing.has_error or standing.is_queued) and not standing.has_begun):
             entry.is_granted = False
         if is_ending or standing.has_error:
             project.waiters.pop(key, None)
-        if before != (entry.runs and entry.need, key in project.waiters):
-            self._wake_first(project)
         return project
 
     def _remove(self, key: K, name: str, now: datetime) -> None:
@@ -227,11 +195,6 @@ class Reservations(Generic[K]):
         for key, behind in project.line():
             if not behind:
                 self._wake(key)
-
-
-def ask_alone(question: Question) -> Shortage | None:
-    """The answer for a run that knows of no other."""
-    return Reservations[None](lambda key: None).ask(None, question)
 
 
 def _with_grants(project: _Project[K], before: Mapping[K, Need]) -> dict[K, Need]:

@@ -19,9 +19,8 @@ from cinderbank.ports import Cinder
 from cinderbank.runs import intents
 from cinderbank.runs.device import MoveVolume
 from cinderbank.runs.failure import NO_TRANSFER_SLOT
-from cinderbank.runs.quota import Need, Part, Shortage
+from cinderbank.runs.quota import Behind, Need, Part, Question, Shortage, Standing
 from cinderbank.runs.record import Memory, Observed, Transport
-from cinderbank.runs.reservations import Behind, Question, Standing
 from cinderbank.runs.rules import L
 from cinderbank.runs.steps import BackOff, Step, TickContext, Wait
 

@@ -58,7 +58,7 @@ class ClaimMetadata(ApiModel):
     """The labels and annotations of a claim, without those that belong to its cluster."""
 
     labels: Metadata = Field(default_factory=dict)
-    """The labels."""
+    """The labels of the claim, without those that belong to its cluster."""
     annotations: Metadata = Field(default_factory=dict)
     """The annotations."""
     left_out: Annotated[tuple[Annotated[str, Cut(MOST_KEY_CHARACTERS)], ...], Field(max_length=MOST_NAMED)] = ()

@@ -22,7 +22,7 @@ from cinderbank.ports import Bank, Cinder, Clock, Devices, Glance, Identities, K
 from cinderbank.runs import intents
 from cinderbank.runs.claim import Claims
 from cinderbank.runs.failure import concluded, last_error, transfer_ended
-from cinderbank.runs.quota import Shortage
+from cinderbank.runs.quota import Question, Shortage, ask_alone
 from cinderbank.runs.record import (
     LastError,
     M,
@@ -35,7 +35,6 @@ from cinderbank.runs.record import (
     TransportChoice,
     known,
 )
-from cinderbank.runs.reservations import Question, ask_alone
 from cinderbank.runs.transport import IMAGE_FORMAT_REFUSED, fallback, fallen_back, with_choice, with_way_out
 
 

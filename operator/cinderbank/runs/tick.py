@@ -176,7 +176,8 @@ def _report(kind: Kind[L], initial: L, memory: Memory, observed: L | None, waiti
     phase = phase_of(memory, initial.identity.deleting, kind.phases)
     left = _remembered(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
     if observed is not None and observed.unread is not None:
-        left += tuple(each for each in _remembered(memory) if each.id not in {seen.id for seen in left})
+        listed = {each.id for each in left}
+        left += tuple(t for t in _remembered(memory) if t.kind in observed.unread_kinds and t.id not in listed)
     situation = Situation(
         memory=memory,
         deleting=initial.identity.deleting,

@@ -211,3 +211,13 @@ def test_a_check_that_is_at_work_is_not_overtaken() -> None:
     for week in range(3):
         make_check(kube, KEY, ScheduledCheck(), START + timedelta(weeks=week))
     assert len(kube.names(CHECKS)) == 1
+
+
+def test_the_status_says_why_the_pod_of_a_collection_does_not_start() -> None:
+    house = House()
+    house.collections.facts = JobRunning(None, waiting="exceeded quota")
+    house.run()
+    assert house.status["maintenance"]["refusedMessage"] == "the Job has not started yet: exceeded quota"
+    house.collections.facts = JobRunning(None)
+    house.run()
+    assert "refusedReason" not in house.status["maintenance"]

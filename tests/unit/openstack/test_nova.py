@@ -152,4 +152,6 @@ def test_one_of_several_volumes_does_not_get_the_description_of_its_server(cloud
 
 def test_the_only_volume_of_a_server_is_a_complete_set(cloud, nova):
     answer_with(cloud, DETAILS, "/dev/vda")
-    assert Server.from_text(nova.attachment(ID, VOLUME, "one").whole_server) == nova.describe(nova.find_server(ID), "one")
+    assert Server.from_text(nova.attachment(ID, VOLUME, "one").whole_server) == nova.describe(
+        nova.find_server(ID), "one"
+    )

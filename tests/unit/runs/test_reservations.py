@@ -9,8 +9,8 @@ import pytest
 from cinderbank.facts import QuotaLeft, VolumeFacts
 from cinderbank.people.doctor import quota_finding
 from cinderbank.runs.intents import BACKUP_TAG
-from cinderbank.runs.quota import Need, Part
-from cinderbank.runs.reservations import Question, Reservations, Standing
+from cinderbank.runs.quota import Need, Part, Question, Standing
+from cinderbank.runs.reservations import Reservations
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 NEW = Standing(Need(10, volume=Part.LATER))
@@ -79,3 +79,15 @@ TEMPORARY = VolumeFacts("2", "", "available", 100, volume_type="ssd", metadata={
 def test_doctor_calculates_as_a_backup_does(left, volumes, level, text):
     found = quota_finding(left, volumes)
     assert found.level == level and text in found.text
+
+
+def test_a_tick_that_changes_nothing_wakes_nobody():
+    woken = []
+    quota = Reservations(woken.append)
+    unanswered = Standing(Need(10, snapshot=Part.HELD, volume=Part.WANTED), has_begun=True)
+    quota.see("first", {"p": RUNNING}, NOW)
+    for _ in range(2):
+        woken.clear()
+        assert quota.ask("second", Question("p", MEMBER, NOW, lambda: QuotaLeft(0, None))).passes
+        quota.see("second", {"p": unanswered}, NOW)
+    assert woken == []
