@@ -32,6 +32,7 @@ PARTS: dict[str, list[str]] = {
     "people": ["-m", "pytest", "-q", "--timeout=0", "tests/e2e/test_commands.py", "tests/e2e/test_failures.py"],
     "two-sites": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_two_sites.py"],
     "sets": ["-m", "pytest", "-q", "--timeout=0", "tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"],
+    "quota": ["-m", "pytest", "-q", "--timeout=0", "tests/crash/test_quota.py", "tests/e2e/test_quota.py"],
     "hooks": [
         "-m",
         "pytest",
@@ -55,7 +56,7 @@ PARTS: dict[str, list[str]] = {
         "tests/e2e/test_devices.py",
     ],
 }
-NEEDS_RIG = {"ui", "servers", "people", "hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
+NEEDS_RIG = {"quota", "ui", "servers", "people", "hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
 
 
 def main(chosen: list[str]) -> int:

@@ -31,9 +31,8 @@ from cinderbank.errors import ResourceFailed
 from cinderbank.facts import Condition
 from cinderbank.runs import intents
 from cinderbank.runs.failure import poll_seconds
-from cinderbank.runs.quota import Need, Part
+from cinderbank.runs.quota import SHARED_READING, Need, Part
 from cinderbank.runs.record import M, known
-from cinderbank.runs.reservations import SHARED_READING
 from cinderbank.runs.room import TOO_SMALL_SINCE, WAITING_FOR_QUOTA, with_quota, without_quota
 from cinderbank.runs.rules import age_seconds, guarded
 from cinderbank.runs.steps import Step, TickContext, Wait

@@ -12,6 +12,8 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Protocol
 
+from cinderbank.facts import QuotaLeft
+
 MOST_MEMBERS = 64
 """Each member needs three requests or more to Cinder while the application is frozen."""
 MOST_HOOKS = 8
@@ -145,6 +147,10 @@ class SetFacts:
 
     members: Sequence[Member]
     """Sorted by name."""
+    ahead: Sequence[Member] = ()
+    quota: QuotaLeft | None = None
+    at_once: int = 1
+    """These three are a released interface. The rules decide by `Observed.shortage`."""
     run_is_snapshotting: bool = False
 
 

@@ -97,13 +97,13 @@ class Known:
     """The object as that policy sees it: one of its backups or drills."""
     figures: Mapping[str, float | None] = field(default_factory=dict)
     """Only for a VolumeBackupPolicy: the values of its metrics."""
-    version: str = ""
-    """Only for a BackupBank: changes with its spec and its keys."""
     uncopied_since: float | None = None
     """Only for a BackupBank with spec.copyTo: Unix time of the oldest backup without a copy; infinite if every backup
     has one."""
     intact: tuple[str, bool] | None = None
     """Only for a completed BankCheck of a whole bank: the completion time, and whether it found no damage."""
+    version: str = ""
+    """Only for a BackupBank: changes with its spec and its keys."""
     committed: tuple[str, BackupId, str] | None = None
     """Only for a VolumeBackup that was committed and is not being deleted: site, id, and the reason of status.loss."""
 

@@ -276,6 +276,7 @@ class Turns:
         self._wake = wake
         self._lines: dict[Hashable, list[_Place]] = {}
         self._places: dict[Key, _Place] = {}
+        self._sizes_gib: dict[Key, int] = {}
         self._arrivals = itertools.count()
         self._lock = threading.RLock()
 
@@ -283,6 +284,7 @@ class Turns:
         """Puts an object into its line. If it is in the line already, it keeps its position, or its turn."""
         name, status = _line_of(key, raw), raw.get("status") or {}
         with self._lock:
+            self._sizes_gib[key] = (status.get("source") or {}).get("sizeGiB", 0)
             if (old := self._places.get(key)) is not None:
                 has_turn = has_turn or not (old.waits or self.quota.is_waiting(key))
                 if has_turn != old.waits:
@@ -309,10 +311,18 @@ class Turns:
             self.enter(key, raw, has_turn=True)
             return None
 
+    def older(self, key: Key, raw: Raw) -> dict[Key, int]:
+        """The backups in the line of this one that were not created later, with their GiB (0 if not known yet)."""
+        created = raw["metadata"].get("creationTimestamp", "")
+        with self._lock:
+            line = self._lines.get(_line_of(key, raw), ())
+            return {each.key: self._sizes_gib[each.key] for each in line if each.created <= created}
+
     def leave(self, key: Key) -> None:
         """Takes an object out of its line, and wakes the next ones."""
         with self._lock:
             if key in self._places:
+                del self._sizes_gib[key]
                 for each in self._remove(self._places.pop(key))[: self._slots + CURRENT_POSITIONS]:
                     if each.waits:
                         self._wake(each.key)

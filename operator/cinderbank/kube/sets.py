@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -27,10 +27,14 @@ class _Set:
     project: str
     """Namespace and credentials."""
     run: tuple[str, str] | None
+    order: tuple[str, str]
     members: dict[Key, Member] = field(default_factory=dict)
 
     def is_in(self, *stages: Stage | None) -> bool:
         return any(each.stage in stages and each.is_active for each in self.members.values())
+
+    def has_begun(self) -> bool:
+        return any(each.leader for each in self.members.values()) and not self.is_in(Stage.WAITING_FOR_QUOTA)
 
 
 class SetIndex:
@@ -55,7 +59,8 @@ class SetIndex:
             if key in self._seen and version < self._seen[key][1]:
                 return
             self._seen[key] = (project, name), version
-            ours = self._sets.setdefault((project, name), _Set(project, run))
+            new = _Set(project, run, (metadata.get("creationTimestamp", ""), name))
+            ours = self._sets.setdefault((project, name), new)
             before, ours.members[key] = ours.members.get(key), member
             if member != before:
                 self._changed(ours, key, member)
@@ -86,6 +91,15 @@ class SetIndex:
         with self._lock:
             return sorted(self._set_of(key).members.values(), key=lambda each: each.name)
 
+    def ahead(self, key: Key, queued: Mapping[Key, int]) -> Sequence[Member]:
+        """The unfinished backups that are older or have begun. A released interface: `Reservations` orders them now."""
+        with self._lock:
+            ours = self._set_of(key)
+            others = (each for each in self._unfinished if each.project == ours.project and each is not ours)
+            first = (each for each in others if each.order < ours.order or each.has_begun())
+            plain = [Member(each.name, size_gib=gib) for each, gib in queued.items() if each not in self._seen]
+            return plain + [member for each in first for member in each.members.values() if not member.is_finished]
+
     def run_is_snapshotting(self, key: Key) -> bool:
         with self._lock:
             ours = self._set_of(key)
@@ -105,6 +119,11 @@ class SetOf:
 
     index: SetIndex
     key: Key
+    at_once: int = 1
+    queued: Callable[[], Mapping[Key, int]] = dict
+
+    def ahead(self) -> Sequence[Member]:
+        return self.index.ahead(self.key, self.queued())
 
     def members(self) -> Sequence[Member]:
         return self.index.members(self.key)

@@ -16,13 +16,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import Enum, auto
 
 from cinderbank.facts import QuotaLeft
 
 PER_VOLUME = "per_volume_gigabytes"
 UNKNOWN = QuotaLeft(None, None)
+SHARED_READING = timedelta(seconds=30)
+"""For how long one reading of the quota serves all runs that it is too small for."""
 
 Amounts = Counter[str]
 """By Cinder's names of the quotas."""

@@ -15,7 +15,18 @@ from datetime import datetime, timedelta
 from typing import Generic, TypeVar
 
 from cinderbank.facts import QuotaLeft
-from cinderbank.runs.quota import UNKNOWN, Behind, Need, Part, Question, Shortage, Standing, reserved, shortage
+from cinderbank.runs.quota import (
+    SHARED_READING,
+    UNKNOWN,
+    Behind,
+    Need,
+    Part,
+    Question,
+    Shortage,
+    Standing,
+    reserved,
+    shortage,
+)
 
 K = TypeVar("K", bound=Hashable)
 
@@ -23,8 +34,6 @@ SILENT_WAITER = timedelta(minutes=15)
 """A run that has not asked for this long keeps nobody waiting."""
 RELEASE_LAG = timedelta(seconds=10)
 """Cinder frees quota a moment after the resource has disappeared."""
-SHARED_READING = timedelta(seconds=30)
-"""For how long one reading of the quota serves all runs that it is too small for."""
 
 
 @dataclass(slots=True, eq=False)
