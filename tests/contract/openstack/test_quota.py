@@ -1,12 +1,27 @@
 """The fake and the real Cinder count, report and enforce quotas alike, and the calculation predicts their answers."""
 
 from contextlib import closing, contextmanager
+from uuid import uuid4
 
 import pytest
 
 from cinderbank.errors import OverQuota
 from cinderbank.runs.quota import Need, Part, limited, shortage
-from tests.contract.openstack.site import FakeSite, connected
+from tests.contract.openstack.site import FakeSite, RealSite, connected
+from tests.rig.openstack.seed import write_clouds
+from tests.stage.required import required_rig
+
+
+@pytest.fixture(scope="module", params=["fake", "real"])
+def site(request, tmp_path_factory):
+    """A project of its own, because other tests run at the same time and need their quota."""
+    if request.param == "fake":
+        yield FakeSite()
+        return
+    clouds = tmp_path_factory.mktemp("quota") / "clouds.yaml"
+    write_clouds(required_rig().sites, clouds, f"quota-{uuid4().hex[:8]}")
+    with closing(RealSite(clouds, "a")) as real:
+        yield real
 
 
 @pytest.fixture
