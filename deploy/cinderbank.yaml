@@ -2084,7 +2084,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 9bd94db266378474
+    cinderbank.io/schema-hash: 43065dc63528cbbb
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2813,6 +2813,11 @@ spec:
                     minimum: 0
                   dryRun:
                     description: Deletes nothing; status.retention.preview shows what would be deleted.
+                    type: boolean
+                  includeReplaced:
+                    description: 'If true, the backups of a volume and of the restored one that has replaced
+                      it are one history, which the rules thin out. Otherwise all backups of the old volume
+                      stay: after a rollback they are the only copy of its later data.'
                     type: boolean
               repeat:
                 description: 'How failed backups are repeated. Unset: three times, after 10, 40 and 160
