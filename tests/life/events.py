@@ -12,6 +12,7 @@ from cinderbank.kube.kinds import claim_path, collection_path, object_path, pers
 from cinderbank.people.cluster import new
 from cinderbank.ports import BackupTransfer
 from tests.fakes.cinder import FakeCinder
+from tests.fakes.quota import CINDER_DEFAULTS
 from tests.life.clock import HOUR, MINUTE
 from tests.life.promises import asking_for
 from tests.life.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, SITE
@@ -42,21 +43,27 @@ def apply_a_policy_anew(life):
     life.kube.put(path, old | {"metadata": {"namespace": "team", "name": app}})
 
 
+def _delete(life, volume, claim_name):
+    del life.cloud.volumes[volume.id]
+    if claim := life.kube.objects.pop(claim_path("team", claim_name), None):
+        del life.kube.objects[persistent_volume_path(claim["spec"]["volumeName"])]
+
+
+def _restore(life, *words):
+    done = life.site.command("restore", *words, "--yes", "--timeout", "30m", "-o", "json")
+    assert done.code == 0, f"green: {done.text}"
+    return [life.cloud.volumes[raw["status"]["volumeID"]] for raw in json.loads(done.out)["items"]]
+
+
 def _lose_and_restore(life, app):
     if not life.is_calm() or not life.promises.is_green(app):
         return False
     wanted = life.promises.newest(app)
     for disk in life.team.of(app):
-        del life.cloud.volumes[disk.volume.id]
-        if app == "db":
-            claim = life.kube.objects.pop(claim_path("team", disk.name))
-            del life.kube.objects[persistent_volume_path(claim["spec"]["volumeName"])]
+        _delete(life, disk.volume, disk.name)
     if app == "web":
         life.cloud.servers.clear()
-    done = life.site.command("restore", *asking_for(app), "--yes", "--timeout", "30m", "-o", "json")
-    assert done.code == 0, f"green: {done.text}"
-    volumes = (life.cloud.volumes[raw["status"]["volumeID"]] for raw in json.loads(done.out)["items"])
-    restored = {each.content: each for each in volumes}
+    restored = {each.content: each for each in _restore(life, *asking_for(app))}
     assert restored.keys() == {each.content for each in wanted}, f"green: the restore gave {[*restored]}"
     for each in wanted:
         life.team.use(each.disk, restored[each.content])
@@ -167,7 +174,7 @@ def fail_a_resource(life):
 
 def change_the_quota(life):
     """To the least in which the set with the hook fits: two snapshots and a volume. That is no trouble."""
-    if life.promises.unfinished():
+    if life.promises.unfinished() or a_copy_lives_beside_its_original in life.troubles:
         return False
     sizes = sorted(each.volume.size_gib for each in life.team.disks.values())
     name = life.rng.choice(("gigabytes", "volumes", "snapshots"))
@@ -200,6 +207,20 @@ def a_volume_leaves_its_selector(life):
     label("other")
     yield
     label(disk.app)
+
+
+def a_copy_lives_beside_its_original(life):
+    """It has the labels or the metadata of the original, so the policy backs it up, too."""
+    disk = life.rng.choice([*life.team.of("db"), *life.team.of("nightly")])
+    if len(life.troubles) > 1 or life.promises.unfinished() or not life.promises.is_green(disk.app):
+        yield
+        return
+    life.cloud.quotas[""] = dict(CINDER_DEFAULTS)
+    words = (f"--claim={disk.name}", "--to-claim=copy") if disk.app == "db" else (disk.name, "--name=copy")
+    [volume] = _restore(life, *words)
+    life.team.owners[volume.id] = None
+    yield
+    _delete(life, volume, "copy")
 
 
 def a_replica_cannot_be_reached(life):
@@ -264,6 +285,7 @@ ACTS = (
 TROUBLES = (
     one_volume_fails,
     a_volume_leaves_its_selector,
+    a_copy_lives_beside_its_original,
     a_replica_cannot_be_reached,
     no_pod_starts,
     cinder_refuses,

@@ -159,6 +159,7 @@ class Team:
         self._apply("bank", "spare", "main", {"site": "site-b", "accessMode": "ReadOnly"})
         self._apply("policy", "team", "nightly", {"retention": {"dryRun": None}})
         rules = dict.fromkeys(("dryRun", "keepDaily", "keepWeekly", "keepMonthly"))
+        rules["includeReplaced"] = self.rng.choice((None, True))
         short = {"drill": None, "jitter": None, "retention": rules | {"keepLast": self.rng.choice((1, 2))}}
         hook = {"name": "db", "podSelector": {"matchLabels": {"app": "db"}}, "before": "lock", "after": "unlock"}
         hooks = {"template": {"spec": {"hooks": [hook | {"onError": self.rng.choice(("Fail", "Continue"))}]}}}

@@ -331,6 +331,9 @@ class Retention(ApiModel):
     Unset: twice the number of volumes with backups, at least 10."""
     dry_run: bool = False
     """Deletes nothing; status.retention.preview shows what would be deleted."""
+    include_replaced: bool | None = None
+    """If true, the backups of a volume and of the restored one that has replaced it are one history, which the rules
+    thin out. Otherwise all backups of the old volume stay: after a rollback they are the only copy of its later data."""
 
     def to_domain(self) -> rules_of_retention.Retention:
         """Raises InvalidSpec (RetentionKeepsNothing) if all keep rules are 0."""

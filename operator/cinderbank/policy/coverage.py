@@ -46,6 +46,8 @@ def judge_coverage(
     claims: Mapping[VolumeId, str],
     listed: Collection[VolumeId],
     released: Collection[VolumeId],
+    *,
+    include_replaced: bool = False,
 ) -> Coverage:
     """`listed` are the volumes that the status names as selected or lost; they may have no backup."""
     usable, selected = protectable(volumes), {each.id for each in selection.volumes}
@@ -72,7 +74,7 @@ def judge_coverage(
         is_idle = volume_id not in present or present[volume_id].status == "available"
         at, heir = last_run.get(volume_id), heirs[0] if len(heirs) == 1 and (is_idle or holder in heirs) else None
         # If both were backed up side by side, a backup of the old volume could displace one of the new.
-        if heir is not None and at is not None and (heir not in first_run or first_run[heir] > at):
+        if include_replaced and heir and at is not None and (heir not in first_run or first_run[heir] > at):
             lines[volume_id] = heir
         later = {each.id for each in copies if at is None or each.created_at is None or each.created_at >= at}
         is_replaced = heir is not None or holder not in (None, volume_id) or (is_idle and bool(later & selected))

@@ -190,7 +190,15 @@ class PolicyReconciler:
                 claims = self.objects.claimed(tick.key.namespace, {})
         listed = {VolumeId(each.volume_id) for each in (*before.volumes, *(before.lost_volumes or ()))}
         released = frozenset(map(VolumeId, before.released_volume_ids or ()))
-        found = judge_coverage(volumes, selection, tick.children, claims.names, listed, released)
+        found = judge_coverage(
+            volumes,
+            selection,
+            tick.children,
+            claims.names,
+            listed,
+            released,
+            include_replaced=bool(tick.spec.retention.include_replaced),
+        )
         if before.observed_selector == tick.spec.selector.digest():
             return found
         let_go = {each.id for each in found.lost}
@@ -322,8 +330,7 @@ class PolicyReconciler:
     def _apply_retention(
         self, tick: Tick, rules: RunRules, outcome: Outcome, children: Sequence[Child]
     ) -> tuple[Tick, Outcome]:
-        """Applies retention to `children`, the backups of the selected volumes and of those that they have replaced. Only
-        called when no run is active."""
+        """Applies retention to `children`, the backups of `Coverage.lines`. Only called when no run is active."""
         try:
             retention = tick.spec.retention.to_domain()
         except CinderbankError as error:

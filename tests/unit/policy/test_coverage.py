@@ -83,8 +83,9 @@ def test_a_restored_claim_that_the_selector_misses_is_lost(selector, is_retained
 
 
 @pytest.mark.parametrize("is_retained", [False, True])
-def test_a_claim_has_one_history_across_restores(is_retained):
+def test_on_request_a_claim_has_one_history_across_restores(is_retained):
     house = with_claims()
+    house.change(retention={"includeReplaced": True})
     for number in (4, 5):
         if not is_retained:
             house.clouds.found = [volume(2)]
@@ -96,9 +97,19 @@ def test_a_claim_has_one_history_across_restores(is_retained):
     assert house.condition("RetentionApplied") == ("True", "Applied")
 
 
+def test_a_rollback_costs_no_backup_of_the_old_volume():
+    house = with_claims()
+    house.clouds.found = [volume(2)]
+    restore(house, 4)
+    claim(house, "data", volume_id(4), labels=LABELS)
+    nights(house, 3)
+    assert (lost(house), kept(house, 1), kept(house, 4)) == ([], [1, 2], [4, 5])
+    assert house.condition("RetentionApplied") == ("False", "VolumesNotSelected")
+
+
 @pytest.mark.parametrize(("name", "is_restored", "left"), [("v1", True, []), ("v1-b", True, [1]), ("v1", False, [1])])
 def test_only_its_restored_namesake_replaces_the_backups_of_a_deleted_volume(name, is_restored, left):
-    house = House(retention={"keepLast": 1})
+    house = House(retention={"keepLast": 1, "includeReplaced": True})
     nights(house, 1)
     house.clouds.found = [] if is_restored else [volume(4, name)]
     if is_restored:
@@ -108,7 +119,7 @@ def test_only_its_restored_namesake_replaces_the_backups_of_a_deleted_volume(nam
 
 
 def test_an_old_volume_that_was_still_backed_up_displaces_nothing_of_the_restored_one():
-    house = House(retention={"keepLast": 1})
+    house = House(retention={"keepLast": 1, "includeReplaced": True})
     restore(house, 0, "v1", {})
     nights(house, 1)
     house.clouds.found = house.clouds.found[-1:]
