@@ -3,7 +3,7 @@
 | the volume | is |
 |---|---|
 | was deleted | no loss |
-| matches `exclude`, or was not selected when the selector was last edited | released |
+| matches `exclude`, or was dropped by an edit of the selector | released |
 | was replaced: its claim has a selected volume now, or a selected one was restored in its place | released |
 | still exists | lost |
 
@@ -79,7 +79,8 @@ def judge_coverage(
         later = {each.id for each in copies if at is None or each.created_at is None or each.created_at >= at}
         is_replaced = heir is not None or holder not in (None, volume_id) or (is_idle and bool(later & selected))
         if not is_replaced and volume_id not in released:
-            wanted |= {volume_id} if volume_id in present else later
+            namesakes = {each for each in later if identity.is_called(_identity(present[each], claims))}
+            wanted |= {volume_id} if volume_id in present else namesakes
 
     outside = (wanted | known.keys()) - selected
     lost = (wanted & outside & usable).difference(released, selection.excluded)

@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.policy.selection import Child, ChildState, newest_good
-from cinderbank.policy.together import BOUND, Group, Kind, Lines, complete_groups, histories
+from cinderbank.policy.together import BOUND, Kind, Lines, complete_groups, histories, server_histories
 
 # Retention: decides which backups are kept or deleted, and why. Pure functions.
 #
@@ -127,20 +127,19 @@ def needed_together(retention: Retention, children: Iterable[Child], zone: ZoneI
     After a run in which one volume failed, the rules for single volumes would keep backups of different runs.
     """
     groups = complete_groups(children, lines)
-    kept: set[Group] = set()
-    for (kind, _), history in histories(groups, lines).items():
-        kept.add(history[0])
-        if kind in BOUND and any(len(each.members) > 1 for each in history):
-            reasons = _keep_reasons(retention, [each.head for each in history], zone)
-            kept.update(each for each in history if reasons[each.head.name])
-    # Nothing replaces the last set of a deleted server, even if one of its volumes lives on.
-    last = {each.head.server_id: each for each in reversed(groups) if each.kind is Kind.SERVER and each.head.server_id}
-    kept.update(each for each in last.values() if any(member.volume_id not in lines for member in each.members))
+    of_volumes = histories(groups, lines)
+    bound = [of for (kind, _), of in of_volumes.items() if kind in BOUND and any(len(it.members) > 1 for it in of)]
+    kept = {history[0] for history in of_volumes.values()}
+    for history in (*bound, *server_histories(groups, lines)):
+        reasons = _keep_reasons(retention, [each.head for each in history], zone)
+        kept.update(each for each in history if reasons[each.head.name])
     return {
         member.name: OF_KIND.get(group.kind, Why.WHOLE_SET)
         for group in sorted(kept, key=lambda each: each.kind, reverse=True)
         for member in group.members
-        if len(group.members) > 1 or (group.kind is Kind.CONSISTENT and member.is_consistent)
+        if len(group.members) > 1
+        or (group.kind is Kind.SERVER and member.server_id)
+        or (group.kind is Kind.CONSISTENT and member.is_consistent)
     }
 
 
@@ -215,7 +214,17 @@ def _keep_reasons(retention: Retention, good: list[Child], zone: ZoneInfo) -> di
             if bucket not in seen:
                 seen.add(bucket)
                 reasons[child.name].append(period)
+    _keep_consistent_attempts(good, reasons)
     return reasons
+
+
+def _keep_consistent_attempts(good: list[Child], reasons: dict[str, list[Why]]) -> None:
+    """A repeat whose hooks failed does not displace the attempt of the same run in which they held."""
+    consistent = {(each.volume_id, each.first_run_at): each for each in reversed(good) if each.is_consistent}
+    for child in good:
+        best = consistent.get((child.volume_id, child.first_run_at))
+        if best and reasons[child.name] and not reasons[best.name]:
+            reasons[best.name].append(Why.CONSISTENT)
 
 
 # RPO: checks whether the newest good backup of every selected volume is recent enough.

@@ -113,6 +113,18 @@ def histories(groups: Iterable[Group], lines: Lines) -> dict[tuple[Kind, VolumeI
     return found
 
 
+def server_histories(groups: Iterable[Group], lines: Lines) -> list[list[Group]]:
+    """Returns the sets of each server, in the given order. Another server does not replace them, even if it has their
+    volumes; only restored volumes in their lines do."""
+    found: dict[str, dict[datetime, Group]] = defaultdict(dict)
+    for group in groups:
+        is_replaced = all(lines.get(each.volume_id, each.volume_id) != each.volume_id for each in group.members)
+        if group.kind is Kind.SERVER and not is_replaced:
+            for server_id in {each.server_id for each in group.members} - {""}:
+                found[server_id].setdefault(group.head.run_at, group)
+    return [list(runs.values()) for runs in found.values()]
+
+
 def relied_on(children: Iterable[Child], lines: Lines, volumes: Collection[VolumeId]) -> list[Child]:
     """Returns the members of the newest groups of `volumes`: what replaces their older groups."""
     wanted = {lines.get(each) for each in volumes}

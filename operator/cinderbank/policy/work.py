@@ -201,7 +201,8 @@ class PolicyReconciler:
         )
         if before.observed_selector == tick.spec.selector.digest():
             return found
-        let_go = {each.id for each in found.lost}
+        # An edit releases what it drops. What was lost before needs `exclude`.
+        let_go = {each.id for each in found.lost} - {each.volume_id for each in before.lost_volumes or ()}
         if before.observed_selector is None:  # the status is of an earlier release, or lost
             generation = tick.raw["metadata"].get("generation")
             if generation == before.observed_generation:

@@ -37,14 +37,31 @@ def restore(house, number, name="", metadata=DATA):
     house.clouds.found.append(volume(number, name, metadata=metadata | marks, created_at=house.clock.now()))
 
 
-@pytest.mark.parametrize("edit", [{"exclude": {"volumeIDs": [volume_id(1)]}}, {"volumeNames": ["v?"]}])
-def test_a_renamed_volume_is_lost_until_it_is_released(edit):
+def test_a_volume_that_an_edit_drops_is_not_lost():
+    house = House()
+    nights(house, 1)
+    house.change(selector={"volumeNames": ["v[23]"]})
+    assert lost(house) == lost(house) == []
+
+
+@pytest.mark.parametrize(("name", "expected"), [("v1", [4]), ("audit", [])])
+def test_only_a_namesake_takes_the_place_of_a_deleted_volume(name, expected):
+    house = House(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
+    nights(house, 1)
+    del house.clouds.found[0]
+    restore(house, 4, name, {})
+    assert lost(house) == expected
+
+
+def test_a_renamed_volume_is_lost_until_it_is_excluded():
     house = House(rpo="26h")
     nights(house, 1)
     house.clouds.found[0] = volume(1, "other")
     nights(house, 2)
     assert (lost(house), house.condition("RPOMet")) == ([1], ("False", "TooOld"))
-    house.change(selector=edit)
+    house.change(selector={"volumeNames": ["v?"]})
+    assert lost(house) == [1]
+    house.change(selector={"exclude": {"volumeIDs": [volume_id(1)]}})
     assert lost(house) == []
     house.change(selector={"exclude": None})
     house.clouds.found[1] = volume(2, "other")

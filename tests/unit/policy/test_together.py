@@ -1,5 +1,7 @@
 """Backups that are restored together are kept together, and count together."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.unit.policy.children import volume, volume_id
@@ -60,12 +62,12 @@ def test_a_run_of_the_old_selection_stays_until_one_of_the_new_is_complete():
     assert house.condition("RetentionApplied") == ("False", "VolumesNotSelected")
 
 
-def test_a_deleted_server_keeps_its_last_set():
+def test_a_deleted_server_keeps_its_last_sets():
     house = with_servers(selector=OF_DB | {"volumeNames": ["v1"]}, retention={"keepLast": 2})
     nights(house, 2)
     del house.clouds.nova.cloud.servers[DB.id], house.clouds.found[1]
     nights(house, 3)
-    assert kept(house) == [2, 4, 5]
+    assert kept(house) == [1, 2, 4, 5]
 
 
 def test_a_run_that_skips_a_volume_is_partial_and_replaces_no_complete_one():
@@ -96,3 +98,23 @@ def test_young_backups_of_different_runs_do_not_meet_the_rpo_of_a_server():
     for failing in ((), {1}, {2}):
         nights(house, 1, failing)
     assert house.condition("RPOMet") == ("False", "TooOld")
+
+
+@pytest.mark.parametrize("numbers", [(4, 2), (4, 1, 2)])
+def test_a_new_server_with_the_old_volumes_does_not_displace_the_sets_of_the_old_one(numbers):
+    house = with_servers(selector={"servers": {"names": [DB.name]}}, retention={"keepLast": 3})
+    nights(house, 3)
+    new = replace(DB, id=volume_id(99), volume_ids=tuple(map(volume_id, numbers)))
+    house.clouds.nova.cloud.servers, house.clouds.found = {new.id: new}, list(map(volume, numbers))
+    nights(house, 4)
+    assert (kept(house, 1)[:3], kept(house, 2)) == ([1, 2, 3], [1, 2, 3, 5, 6, 7])
+
+
+def test_a_repeat_whose_hook_failed_does_not_displace_the_consistent_attempt():
+    house = House(template=HOOKED, retention={"keepLast": 7})
+    nights(house, 1, {2})
+    later(house)
+    finish(house, {2}, held=False)
+    later(house, 23 * HOUR)
+    finish(house)
+    assert kept(house) == [1, 1, 2]
