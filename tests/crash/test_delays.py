@@ -238,10 +238,30 @@ def unbound():
     return run(site, until=lambda it: "CreateClaim" in it.steps)
 
 
-def test_a_claim_that_never_binds():
+def test_a_claim_that_never_binds_costs_the_image_and_not_the_restored_volume():
     site = unbound()
-    assert_stalled_then_given_up(site, "PersistentVolumeClaim data")
-    assert not held(site) and not site.claims.claims
+    live(site, 1)
+    assert {stalled for _, stalled in live(site, 30, poll_seconds=1800)} == {"True"}
+    assert "PersistentVolumeClaim data" in told(site, "Ready").message
+    assert (outcome(site), held(site)) == (None, {"volume"})
+
+
+@pytest.mark.parametrize("verb", ["volumes_tagged", "create_claim"])
+def test_a_finished_volume_outlasts_a_long_outage(verb):
+    site = begun("restore", "CreateVolume", claim=ClaimRequest("data"))
+    site.faults.fail_next(verb, Unavailable("503"), times=60)
+    site.faults.fail_next("set_bootable", Unavailable("503"))
+    live(site, 12)
+    assert (outcome(site).reason, held(site)) == ("Restored", {"volume"})
+
+
+def test_a_job_with_a_device_outlasts_an_outage_of_cinders_api():
+    site = begun("backup", devices={})
+    site.transfers.seconds = 10 * 3600
+    live(run(site, until=lambda it: "StartTransfer" in it.steps), 0.05)
+    site.faults.fail_next("snapshots_tagged", Unavailable("503"), times=105)
+    live(site, 13)
+    assert outcome(site).reason == "Committed"
 
 
 @pytest.mark.parametrize("is_seen", [True, False])

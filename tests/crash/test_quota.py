@@ -335,3 +335,17 @@ def test_a_volume_whose_answer_was_lost_in_a_restart_is_not_taken_for_a_stranger
     project = Project(1, 1).leave(volumes=1)
     project.cloud.faults.crashes = {(effects.index("create_volume_from_snapshot"), "after")}
     project.all_complete()
+
+
+@pytest.mark.parametrize(("members", "slow"), [(3, "delete"), (3, "upload"), (6, "transfer")])
+def test_those_behind_a_slow_backup_complete(members, slow):
+    project = Project()
+    for key in project.set(*[10] * members):
+        project.jobs[key].seconds = 6 * 3600 if slow == "transfer" else 5
+    project.cloud.delete_seconds = 3600 if slow == "delete" else 1
+    project.cloud.faults.fail_next("upload_to_image", Unavailable("503"), times=16 * (slow == "upload"))
+    project.leave(volumes=1)
+    while not project.has_ended() and (age := project.clock.now() - project.began_at) < timedelta(days=3):
+        if not project.tick():
+            project.clock.advance(600 if age > timedelta(seconds=20) else 1)
+    assert project.reasons() == ["Committed"] * members

@@ -5,7 +5,10 @@ from __future__ import annotations
 from cinderbank.restore.device import unfinished
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
+from cinderbank.runs.delay import PATIENCE_SECONDS
 from cinderbank.runs.device import ATTACHED
+from cinderbank.runs.rules import USELESS_VOLUME, delete_images
+from cinderbank.runs.steps import DeleteImage, Step
 
 
 def has_left_bank(memory: RestoreMemory) -> bool:
@@ -17,12 +20,25 @@ def has_left_bank(memory: RestoreMemory) -> bool:
 
 
 def may_be_in_use(o: RestoreObserved) -> bool:
-    """True if giving the restore up might delete a volume that a server or a Pod has begun to use."""
+    """True if giving the restore up might delete a volume that has its data. It is not known who has used it meanwhile."""
     memory = o.memory
     if o.request.drill:
         return False
     if o.is_offline:
         from_image = memory.image_proven is not None and intents.find(memory, intents.VOLUME) is not None
         return from_image or intents.is_done(memory, intents.WRITTEN)
+    if has_left_bank(memory) and any(each.status not in USELESS_VOLUME for each in o.volumes):
+        return True
     is_bound = o.claim is not None and o.claim.phase == "Bound" and not o.claim.deleting
     return is_bound or any(each.status in ATTACHED and each not in unfinished(o) for each in o.volumes)
+
+
+def give_image_back(o: RestoreObserved) -> Step | None:
+    """Deletes the image of a finished volume whose hand-over takes hours. The volume itself is never given up."""
+    delay = o.memory.delay
+    if delay is None or delay.held_seconds < PATIENCE_SECONDS:
+        return None
+    step = delete_images(o, o.images)
+    # A few tries only, and no wait: Glance keeps an image that has a clone, which must not hold up the hand-over.
+    is_allowed = intents.tries(o.memory, DeleteImage.intent) <= o.request.retry_limit
+    return step if isinstance(step, DeleteImage) and is_allowed else None

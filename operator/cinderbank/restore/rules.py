@@ -81,6 +81,7 @@ from cinderbank.restore.encryption import (
     wrong_image,
 )
 from cinderbank.restore.fidelity import differences, put_back
+from cinderbank.restore.handover import give_image_back
 from cinderbank.restore.placement import Offered, damage_of, make_plan, place, summary
 from cinderbank.restore.steps import (
     BEING_MADE,
@@ -472,7 +473,7 @@ def _hand_over(o: RestoreObserved, volume: VolumeFacts) -> Step:
     if o.request.drill:
         return read_back(o, volume)
     if step := put_back(o, volume) or claim_stage(o, volume):
-        return step
+        return give_image_back(o) or step
     restored = f"volume {volume.id} ({volume.name}) is restored"
     message = ", but ".join([restored, *(words for _, words in differences(o, volume))])
     lost, warned = o.memory.lost, "".join(f"; {each.message}" for each in o.warnings)

@@ -22,7 +22,7 @@ from cinderbank.facts import JobRunning
 from cinderbank.runs import intents
 from cinderbank.runs.failure import NO_TRANSFER_SLOT
 from cinderbank.runs.record import Delay, DelayState, M, Memory, Observed, Outcome, Phase
-from cinderbank.runs.steps import Conclude, Effect, Finish, ForgetTransfer, Step, Wait
+from cinderbank.runs.steps import Conclude, DeleteImage, Effect, Finish, ForgetTransfer, Step, Wait
 
 STALLED_SECONDS = 900
 PATIENCE_SECONDS = 3 * 3600
@@ -84,6 +84,8 @@ def overdue(memory: Memory, now: datetime) -> Outcome | None:
     if delay is None or memory.outcome is not None or not intents.has_created(memory):
         return None
     seconds, limit = delay.held_seconds, patience_seconds(memory, now)
+    if delay.state is DelayState.UNOBSERVED and memory.furthest_bytes:
+        limit = LONGEST_PATIENCE_SECONDS  # its job may be working well
     if delay.state is DelayState.QUEUED:
         seconds, limit = seconds + delay.paused_seconds, LONGEST_PATIENCE_SECONDS
     if delay.state is DelayState.WORKING or seconds < limit:
@@ -118,6 +120,8 @@ def with_delay(memory: M, o: Observed, step: Step | None, error: CinderbankError
 def _is_new(before: Memory, step: Step | None) -> bool:
     """True if the success of this step brings the run further."""
     if step is None or isinstance(step, Wait) or (isinstance(step, Effect) and not step.intent):
+        return False
+    if isinstance(step, DeleteImage) and before.outcome is None:
         return False
     return not step.intent.startswith(REPEATED) or intents.find(before, step.intent) is None
 

@@ -177,6 +177,8 @@ class Reservations(Generic[K]):
             return None
         project.waiters[key] = _Waiter(wants, frozenset(lacks), question.now)
         message = f"an earlier backup or restore of the project waits for quota {', '.join(sorted(lacks))}"
+        if question.standing.has_begun:  # runs/delay.py sees by the message that the queue moves
+            message += f" ({sum(project.entries[each].order < order for each in project.waiters)} ahead)"
         return Behind(frozenset(lacks), message, passes=True)
 
     def _store(self, key: K, name: str, standing: Standing) -> _Project[K]:

@@ -32,9 +32,8 @@ TOO_SMALL_SINCE = "quota-too-small"
 FIRST_SECONDS = 20.0
 """How often the first run in the line reads the quota. Nothing wakes it when a stranger frees some."""
 BEHIND_SECONDS = 300.0
-STUCK_FAILURES = 8
-"""About a quarter of an hour of retries."""
-STUCK_CLEAN_UP = timedelta(minutes=30)
+STUCK_CLEAN_UP = timedelta(hours=6)
+"""Some back ends overwrite a volume when they delete it. Any other delay of a run is limited by runs/delay.py."""
 
 
 def part_of(memory: Memory, step: str, missing: Part) -> Part:
@@ -53,10 +52,8 @@ def standing_of(need: Need, memory: Memory, now: datetime) -> Standing:
     error = memory.last_error if memory.failures else None
     is_queued = error is not None and error.reason == NO_TRANSFER_SLOT
     has_error = memory.outcome is not None or (error is not None and not is_queued)
-    is_stuck = (
-        (error is not None and needs_human(error.reason, retryable=error.retryable))
-        or memory.failures >= STUCK_FAILURES
-        or (memory.outcome is not None and now - memory.outcome.at > STUCK_CLEAN_UP)
+    is_stuck = (error is not None and needs_human(error.reason, retryable=error.retryable)) or (
+        memory.outcome is not None and now - memory.outcome.at > STUCK_CLEAN_UP
     )
     return Standing(need, intents.has_created(memory), has_error, is_stuck, is_queued)
 
