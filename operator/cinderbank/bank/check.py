@@ -14,7 +14,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import StrEnum
 from functools import partial
@@ -57,7 +57,7 @@ class Outcome(StrEnum):
     DAMAGED = "damaged"
     UNCHECKED = "unchecked"
     """No damage was found, but the backup was not shown to be whole: it is of a newer version, in an archive, or
-    encrypted with a key that is missing here; or a restore drill doubts it."""
+    encrypted with a key that is missing here."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -298,6 +298,7 @@ class Checker:
         self._store = self.bank.store
         self._reported_at = self.bank.now()
         self._backups_total = 0
+        self._doubted: list[BackupId] = []
         self.ledger = Ledger()
         self.tally = CheckProgress()
         self.reports_kept: list[str] = []
@@ -305,9 +306,10 @@ class Checker:
 
     @property
     def problems(self) -> list[str]:
-        """Messages about damage reports: those that cannot be read, and those that cannot be deleted."""
+        """Messages about damage reports: those that cannot be read or deleted, and those that this level cannot judge."""
         kept = "reports damage that was repaired, but the store refused to delete it"
-        return [*self.ledger.unreadable.values(), *(f"{key} {kept}" for key in self.reports_kept)]
+        doubts = (f"backup {each}: {DOUBTED}" for each in self._doubted)
+        return [*self.ledger.unreadable.values(), *doubts, *(f"{key} {kept}" for key in self.reports_kept)]
 
     def run(self) -> CheckProgress:
         """Check everything that the plan selects. Writes damage reports unless the bank is ReadOnly.
@@ -390,7 +392,7 @@ class Checker:
             elif verdict.outcome is Outcome.OK:
                 self.ledger.is_whole(key, was_read=self.plan.level is Level.FULL)
                 if self.ledger.is_doubted(key, self.bank.site):
-                    verdict = replace(verdict, outcome=Outcome.UNCHECKED, problem=DOUBTED)
+                    self._doubted.append(key.backup_id)
             self._tell(verdict)
         self.ledger.found(broken)
         is_due = self.ledger.is_full or self.bank.now() - self._reported_at > REPORT_AFTER

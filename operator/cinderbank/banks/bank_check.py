@@ -95,8 +95,8 @@ class CheckedProgress(ApiModel):
     damaged: Count
     """Number of damaged backups."""
     unchecked: Count
-    """Number of backups that could not be checked, because a key is missing, the store has archived them, a newer
-    version of cinderbank wrote them, or a restore drill doubts them and the level is not Full."""
+    """Number of backups that could not be checked, because a key is missing, the store has archived them, or a
+    newer version of cinderbank wrote them."""
     chunks: Count
     """Number of chunks whose existence was checked; each counts once."""
     chunks_read: Count

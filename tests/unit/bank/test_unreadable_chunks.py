@@ -146,11 +146,11 @@ def test_a_resumed_backup_stores_again_what_became_unreadable(harm):
     assert volume.read(0) == CONTENT
 
 
-def test_only_a_full_check_calls_ok_what_a_drill_found_different(whole):
+def test_a_check_names_what_a_drill_found_different_until_it_has_read_all_of_it(whole):
     whole.bank(PARIS).report_difference(PARIS, SECOND, DISK, READER)
-    assert outcomes(whole.bank(PARIS)) == ["ok", "unchecked"]
+    assert f"backup {SECOND}: a restore drill" in intact(whole.bank(PARIS)).message
     assert outcomes(whole.bank(PARIS), Level.FULL) == ["ok", "ok"]
-    assert intact(whole.bank(PARIS)).status == "True"
+    assert "drill" not in intact(whole.bank(PARIS)).message
 
 
 def test_a_bank_is_not_intact_while_a_damage_report_cannot_be_read(whole):
