@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 286172df623195d3
+    cinderbank.io/schema-hash: ce3a615f08a8ae02
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -267,8 +267,7 @@ spec:
                     minimum: 0
                   unchecked:
                     description: Number of backups that could not be checked, because a key is missing,
-                      the store has archived them, a newer version of cinderbank wrote them, or a restore
-                      drill doubts them and the level is not Full.
+                      the store has archived them, or a newer version of cinderbank wrote them.
                     type: integer
                     format: int64
                     minimum: 0

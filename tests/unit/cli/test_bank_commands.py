@@ -164,7 +164,8 @@ def test_a_read_only_bank_file_writes_nothing(bank: ShellBank, tmp_path: Path) -
 
 def test_a_difference_is_taken_back_by_a_full_check(bank: ShellBank, capsys: pytest.CaptureFixture[str]) -> None:
     bank_on(bank.store).report_difference(SITE, BACKUP, VOLUME, VOLUME)
-    assert bank_command("check", BACKUP) == 2  # that all chunks exist does not show that the backup is good
+    assert bank_command("check", BACKUP) == 0
+    assert f"backup {BACKUP}: a restore drill got other bytes" in "".join(capsys.readouterr())
     assert bank_on(bank.store).damaged_backups() == {(SITE, BACKUP)}
     assert bank_command("check", BACKUP, "--level", "full") == 0
     assert bank_on(bank.store).damaged_backups() == frozenset()
