@@ -18,7 +18,7 @@ from cinderbank.facts import (
     VolumeFacts,
     VolumeId,
 )
-from cinderbank.ports import BackupDescription
+from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.placement import Placement, Why
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.runs.record import Identity, Intent, Record, Transport

@@ -14,17 +14,25 @@ from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from cinderbank.banks.copies import CopyReconciler
-from cinderbank.banks.work import BankReconciler, CheckReconciler
 from cinderbank.config import Settings, installed_version
+from cinderbank.controllers.bank import BankReconciler, CheckReconciler
+from cinderbank.controllers.bank_copies import CopyReconciler
+from cinderbank.controllers.context import Banks, Clouds, Context, DeviceSettings
+from cinderbank.controllers.devices import delete_device
+from cinderbank.controllers.failing import FailingTicks
+from cinderbank.controllers.left import LeftInCloud
+from cinderbank.controllers.policy import PolicyReconciler
+from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, is_in_set
+from cinderbank.controllers.sets import SetIndex
 from cinderbank.errors import CinderbankError, Forbidden
 from cinderbank.jobs.job import CHECK, COLLECTION, TRANSFER, Kind
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.client import KubeApi, KubeSecrets, connect, is_in_pod, own_namespace
-from cinderbank.kube.context import Banks, Clouds, Context, DeviceSettings
-from cinderbank.kube.devices import delete_device
-from cinderbank.kube.failing import FailingTicks
-from cinderbank.kube.inventory import (
+from cinderbank.kube.inventory import Inventory
+from cinderbank.kube.jobs import KubeJobs, Runner
+from cinderbank.kube.lease import REQUEST_SECONDS, Lease
+from cinderbank.kube.namespaces import NAMESPACE, Namespaces
+from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
     CONFIG_MAP,
@@ -32,25 +40,18 @@ from cinderbank.kube.inventory import (
     VOLUME_BACKUP,
     VOLUME_BACKUP_POLICY,
     VOLUME_RESTORE,
-    Inventory,
     Key,
     Raw,
     key_of,
 )
-from cinderbank.kube.jobs import KubeJobs, Runner
-from cinderbank.kube.lease import REQUEST_SECONDS, Lease
-from cinderbank.kube.left import LeftInCloud
-from cinderbank.kube.namespaces import NAMESPACE, Namespaces
 from cinderbank.kube.queue import Turns, Work, Workers, WorkQueue, reconcile
 from cinderbank.kube.records import KubeEvents, StatusWriter
-from cinderbank.kube.runs import BackupReconciler, RestoreReconciler, is_in_set
-from cinderbank.kube.sets import SetIndex
 from cinderbank.kube.watch import Informer, Resync
+from cinderbank.logs import configure_logs, redact
 from cinderbank.metrics import Gauges, Metrics
 from cinderbank.network import LOOPBACK, deny
 from cinderbank.openstack.budget import Budget
-from cinderbank.policy.work import PolicyReconciler
-from cinderbank.process import SystemClock, UlidMint, configure_logs, private_folder, redact
+from cinderbank.process import SystemClock, UlidMint, private_folder
 
 log = logging.getLogger(__name__)
 

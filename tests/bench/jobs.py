@@ -12,10 +12,10 @@ import threading
 from contextlib import ExitStack
 from pathlib import Path
 
-from cinderbank.banks.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
-from cinderbank.kube.context import CLOUDS_YAML
-from cinderbank.kube.inventory import BACKUP_BANK, VOLUME_BACKUP
-from cinderbank.kube.kinds import collection_path
+from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
+from cinderbank.controllers.context import CLOUDS_YAML
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP
+from cinderbank.kube.paths import collection_path
 from tests.bench.backups import spec, watch
 from tests.bench.bench import Bench, Done
 from tests.bench.ground import SITE

@@ -16,7 +16,7 @@ from cinderbank.bank.crypto import parse_kek
 from cinderbank.facts import ImageFacts, ImageId, VolumeFacts, VolumeId
 from cinderbank.jobs.job import Job, JobAccess, JobBank, JobCloud
 from cinderbank.jobs.processes import MALLOC
-from cinderbank.ports import BackupTransfer
+from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.process import SystemClock, UlidMint
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store

@@ -20,8 +20,8 @@ from datetime import UTC, datetime
 from typing import Any
 
 from cinderbank.kube.client import KubeApi, connect
-from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_BACKUP_POLICY
-from cinderbank.kube.kinds import collection_path, object_path
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY
+from cinderbank.kube.paths import collection_path, object_path
 from tests.bench import policy_scale
 from tests.bench.bench import Bench, Done
 from tests.bench.cost import Watch

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from cinderbank.kube.inventory import key_of
+from cinderbank.kube.objects import key_of
 from tests.fakes.kube import Object
 from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.test_work import BACKUPS, House

@@ -10,7 +10,7 @@ import pytest
 from cinderbank.backup.steps import EncryptedVolumes
 from cinderbank.errors import Forbidden, InvalidSpec, OutcomeUnknown, Unavailable
 from cinderbank.facts import GIB, ImageId
-from cinderbank.ports import Secret
+from cinderbank.ports.cloud import Secret
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import image_name

@@ -13,12 +13,12 @@ import pytest
 from cinderbank.app import TRANSFERS_AT_ONCE
 from cinderbank.backup.room import backup_standings
 from cinderbank.backup.tick import BACKUP as BACKUPS
+from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, is_in_set
+from cinderbank.controllers.sets import SetIndex
 from cinderbank.errors import Unavailable
-from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE, key_of
-from cinderbank.kube.kinds import object_path
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, key_of
+from cinderbank.kube.paths import object_path
 from cinderbank.kube.queue import Turns, WorkQueue
-from cinderbank.kube.runs import BackupReconciler, RestoreReconciler, is_in_set
-from cinderbank.kube.sets import SetIndex
 from cinderbank.runs.record import Phase, Transport
 from cinderbank.runs.reservations import Reservations
 from cinderbank.runs.tick import tick

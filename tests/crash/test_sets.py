@@ -14,13 +14,13 @@ from typing import Any
 import pytest
 
 from cinderbank.backup.sets import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
+from cinderbank.controllers.runs import is_in_set
+from cinderbank.controllers.sets import SetIndex
 from cinderbank.errors import OutcomeUnknown, OverQuota, Unavailable
 from cinderbank.facts import QuotaLeft
-from cinderbank.kube.inventory import VOLUME_BACKUP, Key, Raw, key_of
-from cinderbank.kube.kinds import object_path
+from cinderbank.kube.objects import VOLUME_BACKUP, Key, Raw, key_of
+from cinderbank.kube.paths import object_path
 from cinderbank.kube.queue import Turns, WorkQueue, reconcile
-from cinderbank.kube.runs import is_in_set
-from cinderbank.kube.sets import SetIndex
 from cinderbank.policy.selection import RUN_LABEL
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.faults import Crash

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.errors import CinderbankError, OutcomeUnknown, Unavailable
-from cinderbank.runs.model import seconds_left
+from cinderbank.model import seconds_left
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, Simulation, run
 from tests.fakes.clock import START
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cinderbank.people.cluster import CLOUD_ANNOTATION
+from cinderbank.client.cluster import CLOUD_ANNOTATION
 from tests.e2e.conftest import Running
 from tests.e2e.test_claims import bound, claim
 from tests.stage.cloud import Content, until

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from cinderbank.banks.recovery_point import point_name
+from cinderbank.api.recovery_point import point_name
 from cinderbank.facts import PointKey, VolumeId
 from tests.e2e.conftest import Running, Scene, make_scene
 from tests.stage.cloud import GIB, Content, until

@@ -15,7 +15,8 @@ from pathlib import Path
 import pytest
 from selenium.webdriver.common.keys import Keys
 
-from cinderbank.kube.kinds import PLURALS, object_path
+from cinderbank.api.kinds import PLURALS
+from cinderbank.kube.paths import object_path
 from tests.e2e.conftest import Running
 from tests.rig import apt, kubernetes, loopback
 from tests.rig.cluster import Cluster

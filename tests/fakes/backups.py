@@ -21,7 +21,8 @@ from cinderbank.bank.manifest import SourceHash, object_digest
 from cinderbank.bank.store import ObjectStore
 from cinderbank.bank.writer import BackupWriter, encode_chunk
 from cinderbank.facts import BackupId, ImageFacts, ImageId, VolumeFacts, VolumeId
-from cinderbank.ports import BackupDescription, BackupTransfer
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.jobs import BackupTransfer
 from tests.fakes.object_store import MemoryStore
 
 SITE = "site-a"

@@ -17,7 +17,8 @@ from cinderbank.facts import (
     VolumeFacts,
     VolumeId,
 )
-from cinderbank.ports import BackupDescription, Secret
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.cloud import Secret
 from tests.fakes.clock import START
 from tests.fakes.contents import content_format
 from tests.fakes.faults import Faults

@@ -7,8 +7,8 @@ from typing import Any
 
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import JobAbsent, JobRunning
-from cinderbank.kube.inventory import Key, Raw
-from cinderbank.ports import CheckFacts, CheckRequest
+from cinderbank.kube.objects import Key, Raw
+from cinderbank.ports.jobs import CheckFacts, CheckRequest
 from tests.fakes.context import FakeContext
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import fields
 from typing import Any
 
-from cinderbank.kube.context import Context, DeviceSettings
-from cinderbank.kube.inventory import Inventory, Raw
+from cinderbank.controllers.context import Context, DeviceSettings
+from cinderbank.kube.inventory import Inventory
+from cinderbank.kube.objects import Raw
 from cinderbank.kube.queue import Turns
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube

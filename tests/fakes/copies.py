@@ -11,7 +11,7 @@ from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.manifest import Manifest
 from cinderbank.bank.reader import BackupReader
 from cinderbank.facts import BackupId, TransferProgress
-from cinderbank.ports import CopyTransfer
+from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.pipeline import Limits, ProgressMeter
 from tests.fakes.backups import BACKUP, SITE, bank_on

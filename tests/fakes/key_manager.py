@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cinderbank.errors import SourceGone
-from cinderbank.ports import Secret
+from cinderbank.ports.cloud import Secret
 from tests.fakes.cloud import FakeCloud
 
 

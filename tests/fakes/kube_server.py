@@ -13,9 +13,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
+from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError, SourceGone
-from cinderbank.kube.kinds import GROUP_VERSION_PATH, RESOURCES
-from cinderbank.runs.model import API_VERSION, GROUP, VERSION
+from cinderbank.kube.paths import GROUP_VERSION_PATH
+from cinderbank.model import API_VERSION, GROUP, VERSION
 from tests.fakes.kube import FakeKube, Object
 
 PLURALS = {each.plural for each in RESOURCES}

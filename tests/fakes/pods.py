@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 
 from cinderbank.errors import Unavailable
 from cinderbank.kube.hooks import ANNOTATION
-from cinderbank.kube.kinds import namespace_path
+from cinderbank.kube.paths import namespace_path
 from tests.fakes.clock import FakeClock
 from tests.fakes.faults import Faults
 from tests.fakes.kube import FakeKube, Object

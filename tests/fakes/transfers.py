@@ -18,7 +18,8 @@ from cinderbank.facts import (
     TransferProgress,
     TransferSucceeded,
 )
-from cinderbank.ports import BackupTransfer, CompareTransfer, Secret, Transfer, device_in
+from cinderbank.ports.cloud import Secret
+from cinderbank.ports.jobs import BackupTransfer, CompareTransfer, Transfer, device_in
 from cinderbank.runs.transport import max_qcow2_length_bytes
 from tests.fakes.bank import FakeBank, sha512_of
 from tests.fakes.cloud import FakeCloud, Image

@@ -20,7 +20,7 @@ from cinderbank.bank.store import MAX_CONTROL_BYTES
 from cinderbank.cli.bank_file import BankFile
 from cinderbank.errors import CinderbankError
 from cinderbank.jobs import job
-from cinderbank.ports import CopyTransfer
+from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.transfer.image import decode_vdi
 from tests.fakes.backups import BACKUP, CHUNK, NOW, READER, SITE, VOLUME, back_up, backup_transfer, sample

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from cinderbank.kube.kinds import RESOURCES
-from cinderbank.runs.model import API_VERSION
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.model import API_VERSION
 from tests.gitops.kstatus import IN_PROGRESS
 
 DELETED_AT = "2026-11-22T20:00:00Z"

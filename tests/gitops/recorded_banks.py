@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from cinderbank.api.backup_bank import BackupBankSpec, BankFound, EncryptionStatus
 from cinderbank.bank.health import OtherWriters
-from cinderbank.banks.backup_bank import BackupBankSpec, BankFound, EncryptionStatus
-from cinderbank.banks.work import BankReconciler
+from cinderbank.controllers.bank import BankReconciler
 from cinderbank.errors import AuthRefused, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import StoreCapabilities
-from cinderbank.kube.inventory import BACKUP_BANK, Key, Raw
+from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import FakeContext
 from tests.gitops.kstatus import CURRENT, FAILED, IN_PROGRESS, TERMINATING

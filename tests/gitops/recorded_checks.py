@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from cinderbank.banks.work import CheckReconciler
+from cinderbank.controllers.bank import CheckReconciler
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import JobFailed, JobRunning
-from cinderbank.kube.inventory import BANK_CHECK, Key, Raw
-from cinderbank.ports import CheckEnded, CheckFacts, CheckProgress
+from cinderbank.kube.objects import BANK_CHECK, Key, Raw
+from cinderbank.ports.jobs import CheckEnded, CheckFacts, CheckProgress
 from tests.fakes.checks import FakeCheckContext
 from tests.gitops.kstatus import CURRENT, FAILED, IN_PROGRESS, TERMINATING
 from tests.gitops.recorded import Recorded, an_object, unseen

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cinderbank.banks.recovery_point import status_of
-from cinderbank.ports import Described, Unreadable
+from cinderbank.api.recovery_point import status_of
+from cinderbank.ports.bank import Described, Unreadable
 from tests.fakes.backups import NOW, describe
 from tests.gitops.kstatus import CURRENT, FAILED
 from tests.gitops.recorded import Recorded, an_object, unseen

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from cinderbank.controllers.policy import BATCH
 from cinderbank.errors import Unavailable
 from cinderbank.facts import VolumeId
-from cinderbank.kube.inventory import VOLUME_BACKUP_POLICY
-from cinderbank.policy.work import BATCH
+from cinderbank.kube.objects import VOLUME_BACKUP_POLICY
 from tests.gitops.kstatus import CURRENT, FAILED, IN_PROGRESS, TERMINATING
 from tests.gitops.recorded import DELETED_AT, Recorded, unseen
 from tests.unit.policy.children import volume

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from cinderbank.api.kinds import RESOURCES
 from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
-from cinderbank.kube.kinds import RESOURCES
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.record import Phase
 from cinderbank.runs.tick import TickResult

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 
 from cinderbank.bank import layout, scrub
-from cinderbank.banks.work import KEPT_CHECKS
+from cinderbank.controllers.bank import KEPT_CHECKS
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, sample

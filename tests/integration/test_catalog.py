@@ -8,10 +8,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from cinderbank.api.recovery_point import point_name
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.marks import Tomb
-from cinderbank.banks.recovery_point import point_name
 from cinderbank.facts import PointKey
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store

@@ -13,7 +13,9 @@ from typing import Any
 import pytest
 import yaml
 
-from cinderbank.backup.api import VolumeBackupStatus
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.volume_backup import VolumeBackupStatus
+from cinderbank.api.volume_restore import VolumeRestoreStatus
 from cinderbank.backup.steps import BackupMemory
 from cinderbank.facts import (
     BackupId,
@@ -26,8 +28,6 @@ from cinderbank.facts import (
     VolumeFacts,
     VolumeId,
 )
-from cinderbank.kube.kinds import RESOURCES
-from cinderbank.restore.api import VolumeRestoreStatus
 from cinderbank.restore.placement import Placement, Plan, Warned, Why
 from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.record import Intent, LastError, Memory, Outcome, Phase, Report, Temporary, Transport

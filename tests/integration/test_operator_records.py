@@ -13,12 +13,12 @@ from typing import TypeVar
 import pytest
 from kubernetes.client import ApiClient, Configuration
 
-from cinderbank.backup.api import VolumeBackupStatus
+from cinderbank.api.volume_backup import VolumeBackupStatus
+from cinderbank.controllers.left import LeftInCloud
 from cinderbank.errors import Conflict, SourceGone, Unavailable
 from cinderbank.facts import BackupId, Condition
 from cinderbank.kube.client import KubeApi, KubeSecrets
-from cinderbank.kube.kinds import collection_path, object_path
-from cinderbank.kube.left import LeftInCloud
+from cinderbank.kube.paths import collection_path, object_path
 from cinderbank.kube.records import KubeEvents, KubeRecords, StatusWriter
 from cinderbank.runs.intents import LATE_SECONDS, MADE_IN_CLOUD
 from cinderbank.runs.record import Memory, Phase, Report

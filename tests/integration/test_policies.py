@@ -12,16 +12,16 @@ from typing import Any
 import pytest
 import yaml
 
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
+from cinderbank.controllers.policy import PolicyReconciler
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BankFacts, VolumeId
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
-from cinderbank.kube.kinds import collection_path, object_path
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
+from cinderbank.kube.paths import collection_path, object_path
 from cinderbank.kube.records import KubeEvents, StatusWriter
-from cinderbank.policy.api import VolumeBackupPolicySpec
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.selection import RUN_LABEL, VOLUME_LABEL, read_run_label
-from cinderbank.policy.work import PolicyReconciler
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import FakeContext
 from tests.stage.namespace import GROUP, Namespace, Object, Refused, condition

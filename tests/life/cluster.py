@@ -8,8 +8,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 from uuid import UUID
 
+from cinderbank.api.crds import structural_schema
+from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError, SourceGone
-from cinderbank.kube.kinds import GROUP_VERSION_PATH, RESOURCES, claim_path, structural_schema
+from cinderbank.kube.paths import GROUP_VERSION_PATH, claim_path
 from tests.fakes.kube import FakeKube, _selects
 from tests.fakes.kube_server import PLURALS
 

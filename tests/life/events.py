@@ -6,11 +6,11 @@ from functools import partial
 from cinderbank.bank import layout
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.keyring import add_kek, remove_kek
+from cinderbank.client.cluster import new
 from cinderbank.errors import Conflict, Forbidden, OutcomeUnknown, Retryable, Unavailable
 from cinderbank.facts import JobFailed
-from cinderbank.kube.kinds import claim_path, collection_path, object_path, persistent_volume_path, secret_path
-from cinderbank.people.cluster import new
-from cinderbank.ports import BackupTransfer
+from cinderbank.kube.paths import claim_path, collection_path, object_path, persistent_volume_path, secret_path
+from cinderbank.ports.jobs import BackupTransfer
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.quota import CINDER_DEFAULTS
 from tests.life.clock import HOUR, MINUTE

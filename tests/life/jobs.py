@@ -13,7 +13,7 @@ from cinderbank.cli.bank_write import run_collection
 from cinderbank.errors import CinderbankError, Retryable, SourceGone
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning, LostRanges, TransferSucceeded
 from cinderbank.jobs.job import ObjectJobs
-from cinderbank.ports import BackupTransfer, CheckRequest, CollectionRequest, CompareTransfer, CopyTransfer
+from cinderbank.ports.jobs import BackupTransfer, CheckRequest, CollectionRequest, CompareTransfer, CopyTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.pipeline import ProgressMeter

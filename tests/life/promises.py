@@ -4,8 +4,8 @@ import json
 from collections import Counter
 from datetime import datetime, timedelta
 
-from cinderbank.kube.kinds import object_path
-from cinderbank.people.cluster import condition, title
+from cinderbank.client.cluster import condition, title
+from cinderbank.kube.paths import object_path
 from tests.life.jobs import read
 from tests.life.site import RUNS
 from tests.life.team import DISKS, SITE

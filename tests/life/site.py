@@ -11,12 +11,13 @@ from types import SimpleNamespace
 from uuid import UUID
 
 from cinderbank import cli
+from cinderbank.api.kinds import RESOURCES
 from cinderbank.app import Operator
 from cinderbank.config import load_settings
+from cinderbank.controllers.context import Banks, need_secret
 from cinderbank.errors import CinderbankError
-from cinderbank.kube.context import Banks, need_secret
-from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE
-from cinderbank.kube.kinds import RESOURCES, collection_path, crd_path, object_path
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE
+from cinderbank.kube.paths import collection_path, crd_path, object_path
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Crash, Faults

@@ -18,9 +18,9 @@ import yaml
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
+from cinderbank.client.specs import merged
 from cinderbank.facts import ServerFacts
-from cinderbank.kube.kinds import claim_path, namespace_path, object_path, persistent_volume_path, secret_path
-from cinderbank.people.specs import merged
+from cinderbank.kube.paths import claim_path, namespace_path, object_path, persistent_volume_path, secret_path
 from tests.fakes.pods import add_pod
 from tests.fakes.quota import CINDER_DEFAULTS
 

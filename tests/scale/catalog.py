@@ -18,14 +18,14 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+from cinderbank.api.backup_bank import BackupBankSpec, BackupBankStatus
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.marks import Tomb
 from cinderbank.bank.store import Listed
-from cinderbank.banks.backup_bank import BackupBankSpec, BackupBankStatus
-from cinderbank.banks.catalogue import Catalogue
+from cinderbank.controllers.recovery_points import Catalogue
 from cinderbank.kube.client import KubeApi, connect
-from cinderbank.kube.inventory import BACKUP_BANK, Key
+from cinderbank.kube.objects import BACKUP_BANK, Key
 from cinderbank.process import SystemClock
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store

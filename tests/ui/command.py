@@ -11,7 +11,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from cinderbank.kube.kinds import collection_path
+from cinderbank.kube.paths import collection_path
 from tests.rig import loopback
 from tests.rig.cluster import Cluster
 from tests.stage.namespace import Namespace, Object

@@ -17,15 +17,15 @@ from typing import Any
 
 import pytest
 
+from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
 from cinderbank.app import Operator
 from cinderbank.bank.bank import StoredBank
-from cinderbank.banks.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
 from cinderbank.config import Settings
+from cinderbank.controllers.context import CLOUDS_YAML
 from cinderbank.jobs.job import TRANSFER
 from cinderbank.jobs.processes import JobProcesses
-from cinderbank.kube.context import CLOUDS_YAML
-from cinderbank.kube.inventory import BACKUP_BANK, VOLUME_BACKUP
-from cinderbank.kube.kinds import object_path, secret_path
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP
+from cinderbank.kube.paths import object_path, secret_path
 from tests.fakes.kube import FakeKube, Object
 from tests.fakes.s3_server import BUCKET, CREDENTIALS, S3Server, serving
 from tests.fakes.small_cloud import SmallCloud
@@ -33,7 +33,7 @@ from tests.traced import traced
 
 RULES_AND_EFFECTS = ("backup/", "runs/")
 """The folders of the modules that decide on the steps of a backup and do them."""
-FIELDS = {"backup/api.py", "runs/model.py"}
+FIELDS = {"api/volume_backup.py", "model.py"}
 """They are in these folders and declare the fields of the custom resource: neither rules nor effects."""
 NOT_TRACED = {"kube/watch.py", "kube/client.py", "kube/lease.py"}
 """They bring the event, send requests to the API server, and allow each write: the stand-in for the API server takes

@@ -12,7 +12,7 @@ from typing import Annotated, Self
 from pydantic import AfterValidator, Field, ValidationError
 
 from cinderbank.facts import Attachment
-from cinderbank.runs.model import ApiModel, CloudID, Cut
+from cinderbank.model import ApiModel, CloudID, Cut
 
 MOST_VOLUMES = 128
 MOST_PORTS = 32

@@ -22,7 +22,8 @@ from cinderbank.facts import (
     VolumeFacts,
     VolumeId,
 )
-from cinderbank.ports import BackupDescription, BackupTransfer
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
 from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
 from cinderbank.runs.record import Memory, Observed, Request, known

@@ -35,7 +35,8 @@ from cinderbank.bank.state import observe, site_of
 from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, TimedStore, is_empty
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunksFound, PointKey, Selection, VolumeId
-from cinderbank.ports import BackupDescription, Choice, Described, Newest, Secret, Unreadable
+from cinderbank.ports.bank import BackupDescription, Choice, Described, Newest, Unreadable
+from cinderbank.ports.cloud import Secret
 
 log = logging.getLogger(__name__)
 

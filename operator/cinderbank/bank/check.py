@@ -36,7 +36,7 @@ from cinderbank.bank.scrub import Damage, Ledger, Ranges
 from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, side_by_side
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId
-from cinderbank.ports import CheckProgress
+from cinderbank.ports.jobs import CheckProgress
 
 
 class Level(StrEnum):

@@ -24,7 +24,7 @@ from cinderbank.bank.succession import (
 )
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector, PointKey, Warned
-from cinderbank.ports import BackupDescription, Unreadable
+from cinderbank.ports.bank import BackupDescription, Unreadable
 
 PASSED_OVER = "NewerBackupPassedOver"
 FOLLOWED = "RestoredVolumeFollowed"

@@ -42,7 +42,7 @@ from cinderbank.bank.store import ObjectStore
 from cinderbank.bank.writer import StoredChunk
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, VolumeId
-from cinderbank.ports import BackupDescription
+from cinderbank.ports.bank import BackupDescription
 
 log = logging.getLogger(__name__)
 

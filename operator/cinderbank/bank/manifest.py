@@ -21,7 +21,8 @@ from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.marks import VOLUME_ENCRYPTION, Fields, to_json
 from cinderbank.errors import BrokenInvariant, DataCorrupt
 from cinderbank.facts import VolumeEncryption
-from cinderbank.ports import MAX_PAYLOAD_BYTES, BackupDescription, Secret
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret
 
 MAX_BASE64_CHARS = -(-MAX_PAYLOAD_BYTES // 3) * 4
 MAX_BITS = 1 << 20

@@ -20,7 +20,7 @@ from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, ObjectS
 from cinderbank.bank.writer import read_part_body
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Permanent, SourceGone
 from cinderbank.facts import BackupId, ChunksFound, VolumeId
-from cinderbank.ports import Secret
+from cinderbank.ports.cloud import Secret
 
 __all__ = ["MAX_LOOKED", "OPEN_LISTINGS", "BackupReader", "ChunkListing", "find_chunks"]
 

@@ -28,7 +28,7 @@ from cinderbank.bank.scrub import Damage
 from cinderbank.bank.store import ObjectStore, OutOfTime
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupSelector, Chosen, ChunksFound, NoneChosen, PointKey, Selection, Warned
-from cinderbank.ports import BackupDescription, Unreadable
+from cinderbank.ports.bank import BackupDescription, Unreadable
 
 MAX_KEYS = 20_000
 """Some 300 bytes each."""

@@ -44,7 +44,7 @@ from cinderbank.bank.marks import Fields, canonical, to_json
 from cinderbank.bank.store import BATCH_KEYS, Body, Buffer, ObjectStore, body_bytes
 from cinderbank.errors import BrokenInvariant, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId
-from cinderbank.ports import BackupDescription
+from cinderbank.ports.bank import BackupDescription
 
 Noted = Callable[[Entry], None]
 """Called with the entry of every chunk that this attempt has stored."""

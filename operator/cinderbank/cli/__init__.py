@@ -155,9 +155,9 @@ def _operator(argv: Sequence[str]) -> int:
 
 def _crds(argv: Sequence[str]) -> int:
     """Exit code: 0, or 1 when --check finds an outdated file."""
+    from cinderbank.api.crds import HEADER, render_all, render_reference
     from cinderbank.cli.reference import commands_reference
     from cinderbank.config import settings_reference
-    from cinderbank.kube.kinds import HEADER, render_all, render_reference
     from cinderbank.metrics import metrics_reference
 
     parser = argparse.ArgumentParser(

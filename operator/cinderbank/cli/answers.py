@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from itertools import islice
 from typing import Any
 
-from cinderbank.runs.status import shown_bytes
+from cinderbank.api.run_status import shown_bytes
 
 JSON_VERSION = 1
 """The `version` in every JSON output. Within one version, fields are added and never changed."""

@@ -19,6 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.marks import BaseRef
@@ -31,8 +32,7 @@ from cinderbank.cli.bank import BACKUP, DAMAGED, OK, SITE, WORKERS, Option, opti
 from cinderbank.cli.bank_file import open_backup, open_bank, way_out_of_damage
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec
 from cinderbank.facts import VolumeId
-from cinderbank.ports import BackupDescription
-from cinderbank.runs.status import shown_bytes
+from cinderbank.ports.bank import BackupDescription
 
 MAX_TOLD_RANGES = 1000
 MAX_PROBLEMS = 20

@@ -15,6 +15,7 @@ from datetime import datetime
 from itertools import islice
 from typing import Any
 
+from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank import catalog, scrub
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import CatalogEntry, Filter
@@ -41,8 +42,7 @@ from cinderbank.cli.bank import (
     options,
 )
 from cinderbank.cli.bank_file import open_backup, open_bank
-from cinderbank.ports import CheckEnded, CheckProgress, CheckRequest, DamagedBackup
-from cinderbank.runs.status import shown_bytes
+from cinderbank.ports.jobs import CheckEnded, CheckProgress, CheckRequest, DamagedBackup
 
 MAX_LISTED = 100
 

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.bank import StoredBank, rebuild_header
 from cinderbank.bank.collect import CollectReport, CollectRules, KeptVolume, collect
 from cinderbank.bank.health import require_fit
@@ -26,9 +27,9 @@ from cinderbank.cli.bank_read import flaw_document
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, JobFailed, TransferProgress
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS
-from cinderbank.ports import BackupDescription, CollectionEnded, CollectionRequest, CopyTransfer
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.jobs import CollectionEnded, CollectionRequest, CopyTransfer
 from cinderbank.process import SystemClock, UlidMint
-from cinderbank.runs.status import shown_bytes
 from cinderbank.transfer.copy import refuse_wrong_pair, run_copy
 from cinderbank.transfer.pipeline import ProgressMeter
 

@@ -12,9 +12,9 @@ from typing import TextIO
 
 from cinderbank.cli.answers import clean
 from cinderbank.cli.bank import Option
+from cinderbank.client.advice import Problem
+from cinderbank.client.cluster import Cluster, credentials_named
 from cinderbank.kube.client import connect_as_user
-from cinderbank.people.advice import Problem
-from cinderbank.people.cluster import Cluster, credentials_named
 
 FAILED = 1
 """Exit code: a backup, a restore or a check has failed, or waits for the user."""

@@ -14,8 +14,8 @@ from functools import partial
 from cinderbank.cli.answers import print_json
 from cinderbank.cli.bank import OK, OUTPUT, Option, options
 from cinderbank.cli.cluster import BANK_NAME, CLUSTER, CREDENTIALS, FAILED, cluster_of, print_labeled, say
-from cinderbank.people.bundle import collect
-from cinderbank.people.doctor import Finding, examine
+from cinderbank.client.bundle import collect
+from cinderbank.client.doctor import Finding, examine
 
 
 @options(BANK_NAME, CREDENTIALS, *CLUSTER, OUTPUT)

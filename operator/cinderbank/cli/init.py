@@ -13,25 +13,25 @@ from pathlib import Path
 
 import yaml
 
+from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, BackupBankSpec
 from cinderbank.bank.bank import find_header
 from cinderbank.bank.crypto import encoded_kek
 from cinderbank.bank.keyring import read_key_file
-from cinderbank.banks.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, BackupBankSpec
 from cinderbank.cli.bank import OK, OUTPUT, SITE_NAME, Option, options
 from cinderbank.cli.cluster import BANK_NAME, CLUSTER, CREDENTIALS, FAILED, SET, cluster_of, command, say
 from cinderbank.cli.doctor import print_findings
+from cinderbank.client.advice import is_ready, problems
+from cinderbank.client.clouds import connected, read_cloud
+from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, at, condition, credentials_text, title
+from cinderbank.client.doctor import examine_cloud, examine_objects, is_out_of_reach
+from cinderbank.client.specs import merged, with_fields
+from cinderbank.controllers.context import CACERT, CLOUDS_YAML, location_of
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec
-from cinderbank.kube.context import CACERT, CLOUDS_YAML, location_of
-from cinderbank.kube.inventory import BACKUP_BANK, Raw
-from cinderbank.kube.kinds import namespace_path, secret_path
+from cinderbank.kube.objects import BACKUP_BANK, Raw
+from cinderbank.kube.paths import namespace_path, secret_path
+from cinderbank.model import API_VERSION
 from cinderbank.openstack.session import load_clouds
-from cinderbank.people.advice import is_ready, problems
-from cinderbank.people.clouds import connected, read_cloud
-from cinderbank.people.cluster import CLOUD_ANNOTATION, Cluster, at, condition, credentials_text, title
-from cinderbank.people.doctor import examine_cloud, examine_objects, is_out_of_reach
-from cinderbank.people.specs import merged, with_fields
 from cinderbank.process import secret_files
-from cinderbank.runs.model import API_VERSION
 from cinderbank.s3.http import S3Credentials
 from cinderbank.s3.store import S3Store
 

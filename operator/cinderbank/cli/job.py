@@ -28,14 +28,13 @@ from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, naming
 from cinderbank.facts import JobFailed, TransferSucceeded
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, JobBank, Result, load, tell, termination_message
 from cinderbank.network import deny
-from cinderbank.ports import (
+from cinderbank.ports.cloud import ImageData, KeyManager
+from cinderbank.ports.jobs import (
     BackupTransfer,
     CheckRequest,
     CollectionRequest,
     CompareTransfer,
     CopyTransfer,
-    ImageData,
-    KeyManager,
     RestoreTransfer,
     device_in,
 )

@@ -28,17 +28,17 @@ from cinderbank.cli.cluster import say
 from cinderbank.cli.progress import Progress, report
 from cinderbank.cli.runs import agreed, backup_specs, restore_spec, restore_specs, selected, with_superseded
 from cinderbank.cli.servers import ServerRestore
+from cinderbank.client import points
+from cinderbank.client.clouds import connected, read_cloud
+from cinderbank.client.cluster import new, title
+from cinderbank.client.plan import Planned
+from cinderbank.client.servers import MOST_MANIFESTS, members_of
 from cinderbank.errors import InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import PointKey
 from cinderbank.jobs.job import JobAccess
-from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.local.loop import Site, work
 from cinderbank.local.records import FileRecords, RunFolder
-from cinderbank.local.runs import Site, work
-from cinderbank.people import points
-from cinderbank.people.clouds import connected, read_cloud
-from cinderbank.people.cluster import new, title
-from cinderbank.people.plan import Planned
-from cinderbank.people.servers import MOST_MANIFESTS, members_of
 from cinderbank.process import private_folder
 
 # A spec must name a BackupBank and a Secret. Nothing looks these up.

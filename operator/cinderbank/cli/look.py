@@ -9,18 +9,19 @@ from contextlib import suppress
 from dataclasses import asdict
 from datetime import UTC, datetime
 
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.run_status import shown_bytes, shown_seconds
 from cinderbank.cli.answers import print_json, print_table
 from cinderbank.cli.bank import OK, OUTPUT, Option, options
 from cinderbank.cli.cluster import CLUSTER, OBJECTS, cluster_of, command, print_labeled, problem_lines, say
+from cinderbank.client.advice import activity, explained, has_failed, is_ready, problems
+from cinderbank.client.cluster import KINDS, WORDS, Cluster, at, condition, kind_and_name, kind_named, title
+from cinderbank.client.operators import absence, has_worked_lately
+from cinderbank.client.points import claim_in
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
-from cinderbank.kube.inventory import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
-from cinderbank.kube.kinds import RESOURCES, events_path
-from cinderbank.people.advice import activity, explained, has_failed, is_ready, problems
-from cinderbank.people.cluster import KINDS, WORDS, Cluster, at, condition, kind_and_name, kind_named, title
-from cinderbank.people.operators import absence, has_worked_lately
-from cinderbank.people.points import claim_in
-from cinderbank.runs.model import MESSAGE, REASON, Column
-from cinderbank.runs.status import shown_bytes, shown_seconds
+from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
+from cinderbank.kube.paths import events_path
+from cinderbank.model import MESSAGE, REASON, Column
 
 COLUMNS = {each.kind: each.columns for each in RESOURCES}
 NEWEST = 10

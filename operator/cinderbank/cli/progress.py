@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from cinderbank.cli.answers import clean, print_json, print_table
 from cinderbank.cli.bank import OK
 from cinderbank.cli.cluster import FAILED, print_labeled, problem_lines, say
-from cinderbank.kube.inventory import VOLUME_RESTORE, Raw, time_of
-from cinderbank.people.advice import activity, is_ready, problems
-from cinderbank.people.cluster import at, title
+from cinderbank.client.advice import activity, is_ready, problems
+from cinderbank.client.cluster import at, title
+from cinderbank.kube.objects import VOLUME_RESTORE, Raw, time_of
 
 BAR_CHARACTERS = 20
 

@@ -77,7 +77,7 @@ def _candidates(before: list[str], last: str) -> Iterable[str]:
 def _names(option: str, before: list[str]) -> Iterable[str]:
     """Returns the values of an option that the cluster knows."""
     from cinderbank.cli.cluster import CLUSTER, cluster_of  # slow to import, and most completions do not need it
-    from cinderbank.people.cluster import KINDS, WORDS, at, title
+    from cinderbank.client.cluster import KINDS, WORDS, at, title
 
     if option == "kind":
         return WORDS.values()

@@ -32,15 +32,15 @@ from cinderbank.cli.cluster import (
 )
 from cinderbank.cli.look import catalogue_state, named_objects, next_step
 from cinderbank.cli.progress import Progress, report
+from cinderbank.client import points
+from cinderbank.client.advice import has_failed, is_ready, is_stalled
+from cinderbank.client.cluster import Cluster, at, kind_and_name, new, title
+from cinderbank.client.plan import Planned, plan, quota_warning, volumes_in, with_lost
+from cinderbank.client.specs import TIME_EXAMPLES, merged, past_time, with_fields
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec
-from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.people import points
-from cinderbank.people.advice import has_failed, is_ready, is_stalled
-from cinderbank.people.cluster import Cluster, at, kind_and_name, new, title
-from cinderbank.people.plan import Planned, plan, quota_warning, volumes_in, with_lost
-from cinderbank.people.specs import TIME_EXAMPLES, merged, past_time, with_fields
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.model import parse_duration
 from cinderbank.runs import claim
-from cinderbank.runs.model import parse_duration
 
 
 def _as_of(given: str) -> datetime:
@@ -257,7 +257,7 @@ def _check_server_options(arguments: argparse.Namespace) -> None:
 
 def _restore_servers(cluster: Cluster, bank: Raw, credentials: Raw, arguments: argparse.Namespace) -> int:
     from cinderbank.cli.servers import ServerRestore  # its SDK takes a second to load
-    from cinderbank.people.servers import Member, members_of
+    from cinderbank.client.servers import Member, members_of
 
     def plan_newest(member: Member) -> Planned:
         source = selected(arguments, name, {"site": member.site, "volumeID": member.volume_id})

@@ -15,17 +15,17 @@ from cinderbank.backup.sets import MOST_MEMBERS
 from cinderbank.bank.choice import LOCKED, PASSED_OVER, Point
 from cinderbank.cli.bank import OK
 from cinderbank.cli.cluster import FAILED, print_labeled, say
+from cinderbank.client.advice import is_ready
+from cinderbank.client.clouds import connected
+from cinderbank.client.cluster import POLL_SECONDS, at, title
+from cinderbank.client.plan import Planned
+from cinderbank.client.servers import Member, ServerSet, choose
 from cinderbank.errors import CinderbankError, InvalidSpec, OutcomeUnknown, SourceGone, Unavailable
 from cinderbank.facts import BackupSelector, ServerFacts, Warned
 from cinderbank.jobs.job import JobCloud
-from cinderbank.kube.inventory import Raw, time_of
+from cinderbank.kube.objects import Raw, time_of
 from cinderbank.openstack.new_server import NewServer, ServerCreator
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.people.advice import is_ready
-from cinderbank.people.clouds import connected
-from cinderbank.people.cluster import POLL_SECONDS, at, title
-from cinderbank.people.plan import Planned
-from cinderbank.people.servers import Member, ServerSet, choose
 from cinderbank.policy.selection import run_label
 
 BUILD_SECONDS = 1800.0

@@ -35,7 +35,7 @@ from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobFailed, JobRunning, TransferProgress, TransferSucceeded
-from cinderbank.ports import (
+from cinderbank.ports.jobs import (
     BackupTransfer,
     CheckEnded,
     CheckProgress,

@@ -36,7 +36,7 @@ from cinderbank.jobs.job import (
     refuse_start,
 )
 from cinderbank.openstack.calls import tidy
-from cinderbank.ports import Jobs
+from cinderbank.ports.jobs import Jobs
 from cinderbank.process import write_secret_files
 
 K = TypeVar("K", bound=Hashable)

@@ -1,1 +1,1 @@
-"""Access to the Kubernetes API, and what all reconcilers share: watches, queue, inventory, clients."""
+"""Access to the Kubernetes API: client, watches, work queue, the inventory of our objects, Jobs, claims and hooks."""

@@ -16,11 +16,11 @@ from typing import Any
 
 from kubernetes.utils.quantity import parse_quantity
 
+from cinderbank.cache import Cache
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
 from cinderbank.facts import VolumeId
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.kinds import claim_path, persistent_volume_path
-from cinderbank.process import Cache
+from cinderbank.kube.paths import claim_path, persistent_volume_path
 from cinderbank.runs.claim import (
     CSI_DRIVER,
     ClaimedVolume,

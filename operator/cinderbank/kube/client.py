@@ -27,6 +27,7 @@ from kubernetes import config as kube_config
 from kubernetes.client import ApiClient, ApiException, Configuration
 from kubernetes.stream.ws_client import websocket_proxycare
 
+from cinderbank.api.kinds import PLURALS
 from cinderbank.errors import (
     AuthRefused,
     BrokenInvariant,
@@ -37,7 +38,7 @@ from cinderbank.errors import (
     SourceGone,
     Unavailable,
 )
-from cinderbank.kube.kinds import GROUP_VERSION_PATH, PLURALS, crd_path, namespace_path, secret_path
+from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, namespace_path, secret_path
 
 JSON = "application/json"
 APPLY_PATCH = "application/apply-patch+yaml"

@@ -19,8 +19,8 @@ from cinderbank.backup.freeze import BUSY
 from cinderbank.backup.sets import MOST_PODS, Answer, Hook, Problem, Target
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.inventory import Raw
-from cinderbank.kube.kinds import namespace_path
+from cinderbank.kube.objects import Raw
+from cinderbank.kube.paths import namespace_path
 
 ANNOTATION = "cinderbank.io/hook-containers"
 FOLDER = "/dev/shm"  # noqa: S108

@@ -16,11 +16,26 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from cinderbank import moved
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, VolumeId
+from cinderbank.kube.objects import (
+    BACKUP_BANK,
+    BANK_CHECK,
+    RECOVERY_POINT,
+    SECRET,
+    VOLUME_BACKUP,
+    VOLUME_BACKUP_POLICY,
+    VOLUME_RESTORE,
+    Key,
+    Name,
+    key_of,
+    time_of,
+)
 from cinderbank.metrics import Gauges
+from cinderbank.model import parse_duration
 from cinderbank.policy.selection import (
     POLICY_LABEL,
     REPEAT_LABEL,
@@ -36,38 +51,10 @@ from cinderbank.policy.selection import (
     read_run_label,
 )
 from cinderbank.runs.intents import LOST
-from cinderbank.runs.model import parse_duration
 from cinderbank.runs.record import Phase
-
-VOLUME_BACKUP = "VolumeBackup"
-VOLUME_RESTORE = "VolumeRestore"
-VOLUME_BACKUP_POLICY = "VolumeBackupPolicy"
-BACKUP_BANK = "BackupBank"
-BANK_CHECK = "BankCheck"
-RECOVERY_POINT = "RecoveryPoint"
-SECRET = "Secret"  # noqa: S105 - a kind
-CONFIG_MAP = "ConfigMap"
 
 RPO = "policy_rpo_seconds"
 OLDEST_POINT = "policy_oldest_recovery_point_timestamp_seconds"
-
-Raw = dict[str, Any]
-"""An object as the API server returns it."""
-Name = tuple[str, str]
-"""Namespace and name."""
-
-
-@dataclass(frozen=True, slots=True)
-class Key:
-    """Identifies one object. The uid distinguishes it from an earlier object of the same name."""
-
-    kind: str
-    namespace: str
-    name: str
-    uid: str
-
-    def __str__(self) -> str:
-        return f"{self.kind} {self.namespace}/{self.name} ({self.uid})"
 
 
 @dataclass(frozen=True, slots=True)
@@ -346,11 +333,6 @@ class Inventory:
             return [((key.namespace, key.name), known) for key, known in self._objects.items() if key.kind == kind]
 
 
-def key_of(raw: Mapping[str, Any]) -> Key:
-    metadata = raw["metadata"]
-    return Key(raw["kind"], metadata["namespace"], metadata["name"], metadata["uid"])
-
-
 # Reads custom resources. Anybody may have written their fields, so an unexpected value is ignored and never an error.
 
 
@@ -588,15 +570,9 @@ def _condition(status: Mapping[str, Any], type_: str) -> Mapping[str, Any]:
     return {}
 
 
-def time_of(value: object) -> datetime | None:
-    if not isinstance(value, str):
-        return None
-    try:
-        found = datetime.fromisoformat(value)
-    except ValueError:
-        return None
-    return found.astimezone(UTC) if found.tzinfo is not None else None
-
-
 def _mapping(value: object) -> Mapping[str, Any]:
     return value if isinstance(value, Mapping) else {}
+
+
+if not TYPE_CHECKING:
+    __getattr__ = moved.names_of(__name__)

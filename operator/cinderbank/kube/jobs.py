@@ -39,11 +39,11 @@ from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning
 from cinderbank.jobs.job import Events, Job, JobAccess, Kind, ObjectJobs, Request, Running, Slots, refuse_start
 from cinderbank.jobs.processes import KEPT_LINES, TERM_SECONDS, TUNING, describe_end
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.inventory import Key, Raw
-from cinderbank.kube.kinds import namespace_path, secret_path
-from cinderbank.ports import Jobs, RestoreTransfer, device_in
+from cinderbank.kube.objects import Key, Raw
+from cinderbank.kube.paths import namespace_path, secret_path
+from cinderbank.model import GROUP
+from cinderbank.ports.jobs import Jobs, RestoreTransfer, device_in
 from cinderbank.runs.claim import CSI_DRIVER
-from cinderbank.runs.model import GROUP
 
 log = logging.getLogger(__name__)
 

@@ -22,7 +22,7 @@ from typing import Any
 
 from cinderbank.errors import CinderbankError, Conflict
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.inventory import Raw
+from cinderbank.kube.objects import Raw
 
 log = logging.getLogger(__name__)
 

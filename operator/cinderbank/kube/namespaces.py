@@ -11,11 +11,12 @@ import logging
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime, timedelta
 
+from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.inventory import Raw
-from cinderbank.kube.kinds import RESOURCES, collection_path
-from cinderbank.ports import Clock
+from cinderbank.kube.objects import Raw
+from cinderbank.kube.paths import collection_path
+from cinderbank.ports.clock import Clock
 
 log = logging.getLogger(__name__)
 

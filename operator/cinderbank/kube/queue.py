@@ -22,9 +22,9 @@ from typing import Generic, NamedTuple, TypeGuard, TypeVar
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, SourceGone, Unavailable
 from cinderbank.jobs.job import TRANSFER, no_slot
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.inventory import Key, Raw
-from cinderbank.kube.kinds import object_path
-from cinderbank.process import logging_about
+from cinderbank.kube.objects import Key, Raw
+from cinderbank.kube.paths import object_path
+from cinderbank.logs import logging_about
 from cinderbank.runs.reservations import Reservations
 
 log = logging.getLogger(__name__)

@@ -20,14 +20,14 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import Any
 
+from cinderbank.api.run_status import RunStatus
 from cinderbank.errors import CinderbankError, SourceGone, Unavailable
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.kinds import events_path, object_path
+from cinderbank.kube.paths import events_path, object_path
 from cinderbank.kube.queue import may_take
+from cinderbank.model import API_VERSION, FINALIZER, GROUP
 from cinderbank.runs.failure import Curve
-from cinderbank.runs.model import API_VERSION, FINALIZER, GROUP
 from cinderbank.runs.record import Memory, Report
-from cinderbank.runs.status import RunStatus
 
 log = logging.getLogger(__name__)
 

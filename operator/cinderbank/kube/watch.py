@@ -14,10 +14,11 @@ from typing import Any
 import kopf
 from kopf._cogs.clients import errors, watching
 
+from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError
-from cinderbank.kube.inventory import Inventory, Key, Raw, key_of
-from cinderbank.kube.kinds import RESOURCES
-from cinderbank.runs.model import GROUP, VERSION
+from cinderbank.kube.inventory import Inventory
+from cinderbank.kube.objects import Key, Raw, key_of
+from cinderbank.model import GROUP, VERSION
 
 log = logging.getLogger(__name__)
 

@@ -18,14 +18,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from cinderbank.backup.api import VOLUME_BACKUP, VolumeBackupSpec, VolumeBackupStatus
+from cinderbank.api.run_status import RunStatus
+from cinderbank.api.volume_backup import VOLUME_BACKUP, VolumeBackupSpec, VolumeBackupStatus
+from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId
-from cinderbank.restore.api import VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.model import FINALIZER
 from cinderbank.runs import intents
-from cinderbank.runs.model import FINALIZER
 from cinderbank.runs.record import Identity, Memory, Phase, Record, Report, Request
-from cinderbank.runs.status import RunStatus
 
 Raw = dict[str, Any]
 

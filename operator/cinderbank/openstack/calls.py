@@ -32,7 +32,7 @@ from cinderbank.errors import (
     Unsupported,
 )
 from cinderbank.facts import ImageFacts, SnapshotFacts, VolumeFacts
-from cinderbank.process import redact
+from cinderbank.logs import redact
 from cinderbank.runs.transport import IMAGE_FORMAT_REFUSED
 
 # The text of an HTTP answer: limited in length, without mark-up and secrets.

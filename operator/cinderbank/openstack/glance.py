@@ -25,7 +25,7 @@ from cinderbank.facts import ImageFacts, ImageId
 from cinderbank.openstack import calls
 from cinderbank.openstack.budget import ProjectLists
 from cinderbank.openstack.calls import Call, made, mapped, oldest_first, pages, read, refusal, unexpected, uuid, write
-from cinderbank.ports import Body
+from cinderbank.ports.cloud import Body
 
 BLOCK_BYTES = 1 << 20
 CONNECT_SECONDS = 10.0

@@ -25,7 +25,7 @@ from cinderbank.openstack.calls import (
     unexpected,
     write,
 )
-from cinderbank.ports import MAX_PAYLOAD_BYTES, Secret
+from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret
 
 SERVICE = "key-manager"
 READABLE_TYPES = frozenset({"symmetric", "passphrase", "opaque"})

@@ -40,11 +40,11 @@ from openstack.connection import Connection as Connection
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 from requests.exceptions import ContentDecodingError
 
+from cinderbank.cache import Cache
 from cinderbank.errors import AuthRefused, InvalidSpec, naming
 from cinderbank.facts import MIB
 from cinderbank.network import AddressDenied, checked
 from cinderbank.openstack.calls import Call, mapped, translated
-from cinderbank.process import Cache
 from cinderbank.runs.failure import Curve
 
 FILE_LIMIT_BYTES = 64 << 10

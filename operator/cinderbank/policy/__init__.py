@@ -1,1 +1,1 @@
-"""The custom resource VolumeBackupPolicy: schedule, selection of volumes, retention and drills."""
+"""The rules of a VolumeBackupPolicy: schedule, selection of volumes, retention and drills. Pure functions."""

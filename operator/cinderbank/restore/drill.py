@@ -24,7 +24,7 @@ from cinderbank.facts import (
     VolumeFacts,
     size_gib,
 )
-from cinderbank.ports import CompareTransfer
+from cinderbank.ports.jobs import CompareTransfer
 from cinderbank.restore.encryption import not_read_back
 from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, id_of
 from cinderbank.runs import intents

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 
 from cinderbank.errors import Forbidden, InvalidSpec, Retryable, Unsupported
 from cinderbank.facts import VolumeFacts, VolumeId
-from cinderbank.ports import Cinder
+from cinderbank.ports.cloud import Cinder
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.intents import without_tags

@@ -56,7 +56,7 @@ from cinderbank.facts import (
     VolumeFacts,
     size_gib,
 )
-from cinderbank.ports import BackupDescription
+from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.claim import (
     claim_cleanup,
     claim_kept,

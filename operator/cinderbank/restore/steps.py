@@ -24,7 +24,8 @@ from cinderbank.facts import (
     Warned,
     size_gib,
 )
-from cinderbank.ports import BackupDescription, RestoreTransfer
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
 from cinderbank.runs import intents
 from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, ReclaimPolicy, VolumeMode

@@ -38,7 +38,7 @@ from cinderbank.errors import (
     Unsupported,
 )
 from cinderbank.facts import SnapshotFacts, UserMessage, VolumeFacts
-from cinderbank.ports import Cinder
+from cinderbank.ports.cloud import Cinder
 from cinderbank.runs import intents
 from cinderbank.runs.record import LastError, M, Memory, Observed, Outcome, Phase
 

@@ -1,6 +1,6 @@
 """The data of one tick: the request, what status remembers, what was observed, and the report.
 
-kube/runs.py creates a record from a custom resource, and writes memory and report into its status. The report is never
+controllers/runs.py creates a record from a custom resource, and writes memory and report into its status. The report is never
 read back.
 """
 

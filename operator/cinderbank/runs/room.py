@@ -15,7 +15,7 @@ from functools import partial
 
 from cinderbank.errors import CinderbankError, OverQuota, needs_human
 from cinderbank.facts import QuotaLeft
-from cinderbank.ports import Cinder
+from cinderbank.ports.cloud import Cinder
 from cinderbank.runs import intents
 from cinderbank.runs.device import MoveVolume
 from cinderbank.runs.failure import NO_TRANSFER_SLOT

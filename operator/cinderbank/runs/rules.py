@@ -40,7 +40,7 @@ The finalizer and `kubectl delete`:
 
 None of this needs the source volume to exist. The cloud and the bank must be reachable while resources of this object
 may exist there. Until then the finalizer stays, and a condition names what cannot be reached. Only an object whose
-namespace is being deleted is released earlier (kube/left.py).
+namespace is being deleted is released earlier (controllers/left.py).
 """
 
 from __future__ import annotations

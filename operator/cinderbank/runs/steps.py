@@ -18,7 +18,10 @@ from typing import Any, ClassVar, Protocol
 
 from cinderbank.errors import CinderbankError, Conflict, Unsupported
 from cinderbank.facts import ImageId, SnapshotId, VolumeId
-from cinderbank.ports import Bank, Cinder, Clock, Devices, Glance, Identities, KeyManager, Nova, Transfers
+from cinderbank.ports.bank import Bank
+from cinderbank.ports.clock import Clock, Identities
+from cinderbank.ports.cloud import Cinder, Devices, Glance, KeyManager, Nova
+from cinderbank.ports.jobs import Transfers
 from cinderbank.runs import intents
 from cinderbank.runs.claim import Claims
 from cinderbank.runs.failure import concluded, last_error, transfer_ended

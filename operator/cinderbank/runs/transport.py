@@ -25,7 +25,7 @@ from dataclasses import replace
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import GIB
-from cinderbank.ports import BackupDescription
+from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs import intents
 from cinderbank.runs.record import M, Transport, TransportChoice
 

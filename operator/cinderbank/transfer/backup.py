@@ -15,7 +15,9 @@ from cinderbank.bank.manifest import EscrowedKey, Manifest, SourceHash
 from cinderbank.bank.writer import existing_manifest, sweep_journal
 from cinderbank.errors import BrokenInvariant, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import Device, ImageFacts, VolumeEncryption
-from cinderbank.ports import BackupDescription, BackupTransfer, ImageData, KeyManager
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.cloud import ImageData, KeyManager
+from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.device import device_limits, open_device
 from cinderbank.transfer.image import Extent, ImageSource, cut

@@ -32,7 +32,7 @@ from cinderbank.bank.store import ObjectStore
 from cinderbank.bank.writer import existing_manifest, sweep_journal
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import VolumeId
-from cinderbank.ports import CopyTransfer
+from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.image import Holes
 from cinderbank.transfer.pipeline import Attempt, Limits, ProgressMeter, Unread, UploadSlots

@@ -21,7 +21,7 @@ from cinderbank.bank.manifest import SourceHash
 from cinderbank.bank.store import Buffer
 from cinderbank.errors import DataCorrupt, Forbidden, SourceGone, Unavailable, Unsupported
 from cinderbank.facts import ImageFacts
-from cinderbank.ports import ImageData
+from cinderbank.ports.cloud import ImageData
 
 # Extents: the pieces of a volume that the image readers produce.
 

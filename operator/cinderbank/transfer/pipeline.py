@@ -35,7 +35,7 @@ from cinderbank.bank.writer import (
     encode_chunk,
 )
 from cinderbank.facts import TransferProgress
-from cinderbank.ports import BackupDescription
+from cinderbank.ports.bank import BackupDescription
 from cinderbank.transfer.image import Chunk, Holes
 
 log = logging.getLogger(__name__)

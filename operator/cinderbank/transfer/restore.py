@@ -19,7 +19,8 @@ from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import Buffer
 from cinderbank.errors import Conflict, DataCorrupt, SourceGone, Unsupported
 from cinderbank.facts import BackupId, Device, ImageFacts, ImageId, LostRanges
-from cinderbank.ports import CompareTransfer, ImageData, RestoreTransfer
+from cinderbank.ports.cloud import ImageData
+from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
 from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.body import Qcow2Body, RangeCollector, RawBody
 from cinderbank.transfer.device import compare_backup, write_backup

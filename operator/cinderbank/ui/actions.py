@@ -11,12 +11,12 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
+from cinderbank.api.kinds import PLURALS
+from cinderbank.client.cluster import Cluster, credentials_named, credentials_of, credentials_text
+from cinderbank.client.plan import plan
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
-from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.kube.kinds import PLURALS
-from cinderbank.people.cluster import Cluster, credentials_named, credentials_of, credentials_text
-from cinderbank.people.plan import plan
-from cinderbank.runs.model import GROUP, ApiModel, ObjectName
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.model import GROUP, ApiModel, ObjectName
 from cinderbank.ui.lists import Lists, lists_of
 from cinderbank.ui.mirror import Mirror
 

@@ -11,9 +11,11 @@ from datetime import UTC, datetime
 from typing import Any
 
 from cinderbank.bank.choice import Point, bounded, passed_over, superseded
+from cinderbank.client.advice import activity, problems
+from cinderbank.client.cluster import WORDS, at
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import Warned
-from cinderbank.kube.inventory import (
+from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
     RECOVERY_POINT,
@@ -22,9 +24,7 @@ from cinderbank.kube.inventory import (
     VOLUME_RESTORE,
     Name,
 )
-from cinderbank.people.advice import activity, problems
-from cinderbank.people.cluster import WORDS, at
-from cinderbank.runs.model import parse_duration
+from cinderbank.model import parse_duration
 from cinderbank.runs.record import TERMINAL_PHASES
 from cinderbank.ui.mirror import Item, unix_time
 

@@ -11,13 +11,15 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
+from cinderbank.api.kinds import PLURALS
 from cinderbank.bank.choice import Point, lean
+from cinderbank.client.advice import is_ready, problems
+from cinderbank.client.cluster import NOT_INSTALLED, Cluster, at, condition
+from cinderbank.client.points import claim_in, point_of
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
-from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, Raw, child_of, time_of
-from cinderbank.kube.kinds import PLURALS, collection_path
-from cinderbank.people.advice import is_ready, problems
-from cinderbank.people.cluster import NOT_INSTALLED, Cluster, at, condition
-from cinderbank.people.points import claim_in, point_of
+from cinderbank.kube.inventory import child_of
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw, time_of
+from cinderbank.kube.paths import collection_path
 from cinderbank.policy.selection import POLICY_LABEL
 
 WATCH_SECONDS = 10

@@ -23,7 +23,7 @@ from importlib.resources import files
 from socketserver import ThreadingTCPServer
 from typing import Any
 
-from cinderbank.banks.recovery_point import shown_text
+from cinderbank.api.recovery_point import shown_text
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable
 
 FILES = {

@@ -16,7 +16,7 @@ from cinderbank.bank.store import ObjectStore, ask_clock
 from cinderbank.facts import JobFailed
 from cinderbank.jobs.job import COLLECTION, JobAccess, JobBank
 from cinderbank.jobs.processes import JobProcesses
-from cinderbank.ports import CollectionEnded, CollectionFacts, CollectionRequest
+from cinderbank.ports.jobs import CollectionEnded, CollectionFacts, CollectionRequest
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample

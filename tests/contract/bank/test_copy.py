@@ -15,7 +15,7 @@ from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.facts import BackupId, JobFailed, JobRunning, TransferFacts, TransferSucceeded
 from cinderbank.jobs.job import TRANSFER, JobAccess, JobBank
 from cinderbank.jobs.processes import JobProcesses
-from cinderbank.ports import CopyTransfer
+from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, ready

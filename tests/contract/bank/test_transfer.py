@@ -16,7 +16,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.facts import ImageId, JobFailed, JobRunning, TransferFacts, TransferSucceeded
 from cinderbank.jobs.job import TRANSFER, JobAccess, JobBank, JobCloud
 from cinderbank.jobs.processes import JobProcesses
-from cinderbank.ports import RestoreTransfer, Transfer
+from cinderbank.ports.jobs import RestoreTransfer, Transfer
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
 from tests.contract.bank.conftest import RIG_ENV, ready, rig_environment

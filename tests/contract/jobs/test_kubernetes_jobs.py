@@ -19,9 +19,9 @@ from cinderbank.facts import JobAbsent, JobFailed, JobRunning, TransferProgress
 from cinderbank.jobs import job as of_jobs
 from cinderbank.jobs.job import JobAccess, Request
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.inventory import Key
 from cinderbank.kube.jobs import JOB_FOLDER, TEMPLATE, KubeJobs
-from cinderbank.ports import CheckEnded
+from cinderbank.kube.objects import Key
+from cinderbank.ports.jobs import CheckEnded
 from tests.stage.cloud import until
 from tests.stage.operator_process import ROOT
 from tests.stage.required import required_rig

@@ -7,11 +7,11 @@ from uuid import uuid4
 
 import pytest
 
+from cinderbank.controllers.context import DeviceSettings
+from cinderbank.controllers.devices import KubeDevices
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.client import connect
-from cinderbank.kube.context import DeviceSettings
-from cinderbank.kube.devices import KubeDevices
-from cinderbank.kube.inventory import Key
+from cinderbank.kube.objects import Key
 from cinderbank.runs.claim import CSI_DRIVER
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud

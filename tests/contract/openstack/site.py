@@ -14,7 +14,7 @@ from cinderbank.facts import GIB, ImageFacts, ImageId, VolumeFacts, VolumeId
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.session import connect, parse_cloud
-from cinderbank.ports import Cinder, Glance
+from cinderbank.ports.cloud import Cinder, Glance
 from tests.contract.openstack.contents import real_bytes, wrapped
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.clock import FakeClock

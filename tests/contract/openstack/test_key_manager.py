@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.errors import SourceGone
 from cinderbank.openstack.key_manager import OpenStackKeyManager
-from cinderbank.ports import KeyManager, Secret
+from cinderbank.ports.cloud import KeyManager, Secret
 from tests.contract.openstack.site import RealSite
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud

@@ -17,7 +17,7 @@ from cinderbank.bank.layout import AttemptRef
 from cinderbank.bank.marks import Cause, Tomb
 from cinderbank.errors import SourceGone, Unavailable
 from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen
-from cinderbank.ports import CheckProgress
+from cinderbank.ports.jobs import CheckProgress
 from tests.fakes.backups import BACKUP, CHUNK, NOW, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, reseal, sample
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, Volume

@@ -5,15 +5,15 @@ from dataclasses import replace
 import pytest
 
 from cinderbank import lineage
+from cinderbank.api.recovery_point import PointState, status_of
 from cinderbank.bank import choice, layout, selection
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.marks import Seal
-from cinderbank.banks.catalogue import present_of
-from cinderbank.banks.recovery_point import PointState, status_of
+from cinderbank.client import points
+from cinderbank.controllers.recovery_points import present_of
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector
-from cinderbank.people import points
-from cinderbank.ports import Described
+from cinderbank.ports.bank import Described
 from tests.fakes.backups import READER, VOLUME, back_up, bank_on, sample
 from tests.fakes.object_store import MemoryStore
 from tests.unit.bank.test_selection import (

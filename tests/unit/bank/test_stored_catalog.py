@@ -19,7 +19,7 @@ from cinderbank.bank.scrub import Damage, Report
 from cinderbank.bank.state import MAX_CATALOG_MANIFEST_BYTES
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import PointKey, VolumeId
-from cinderbank.ports import Choice, Described, Unreadable
+from cinderbank.ports.bank import Choice, Described, Unreadable
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.clock import FakeClock
 from tests.fakes.many_backups import BANK_ID, numbered, numbered_id, seal_body, seal_one

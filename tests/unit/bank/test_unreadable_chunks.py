@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from cinderbank.api.bank_check import ended_conditions
 from cinderbank.bank import layout, scrub
 from cinderbank.bank.check import Checker, Level, Plan
 from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
-from cinderbank.banks.bank_check import ended_conditions
 from cinderbank.cli.bank_read import run_check
-from cinderbank.ports import CheckRequest
+from cinderbank.ports.jobs import CheckRequest
 from tests.crash.bank.whole_bank import DISK, PARIS, READER, WholeBank, chunks, numbered
 from tests.fakes.backups import bank_on
 from tests.fakes.s3_server import serving

@@ -8,11 +8,11 @@ from dataclasses import replace
 
 import pytest
 
+from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.bank.choice import Point
+from cinderbank.client.plan import Planned, with_lost
+from cinderbank.client.specs import with_fields
 from cinderbank.facts import PointKey
-from cinderbank.people.plan import Planned, with_lost
-from cinderbank.people.specs import with_fields
-from cinderbank.restore.api import VolumeRestoreSpec
 from tests.crash.simulation import RestoreSimulation, run
 from tests.fakes.backups import NOW, back_up, sample
 from tests.fakes.s3_server import serving

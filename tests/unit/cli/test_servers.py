@@ -15,11 +15,11 @@ from cinderbank.backup.server import AttachedVolume, Flavor, Port, Server
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.choice import Point
 from cinderbank.cli.servers import ServerRestore
+from cinderbank.client.plan import Planned
+from cinderbank.client.servers import Member, choose
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, PointKey
-from cinderbank.people.plan import Planned
-from cinderbank.people.servers import Member, choose
-from cinderbank.ports import Unreadable
+from cinderbank.ports.bank import Unreadable
 from tests.fakes.clock import START
 
 ROOT, DATA = AttachedVolume(volume_id="root", boot=True), AttachedVolume(volume_id="data", device="/dev/vdb")

@@ -14,8 +14,8 @@ import kubernetes.client
 import pytest
 import yaml
 
+from cinderbank.api.kinds import RESOURCES
 from cinderbank.config import load_settings
-from cinderbank.kube.kinds import RESOURCES
 from cinderbank.kube.lease import NAME
 from tests.rig import helm
 

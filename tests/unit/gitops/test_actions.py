@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from cinderbank.banks.backup_bank import BackupBankSpec
-from cinderbank.banks.bank_check import BankCheckSpec
+from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.bank_check import BankCheckSpec
 from tests.gitops import argocd
 from tests.gitops.every_kind import recorded
 from tests.gitops.recorded import an_object

@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 import yaml
 
-from cinderbank.kube.kinds import KEPT, RESOURCES
-from cinderbank.runs.model import API_VERSION
+from cinderbank.api.crds import KEPT
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.model import API_VERSION
 from tests.gitops import argocd, flux
 
 ROOT = Path(__file__).resolve().parents[3]

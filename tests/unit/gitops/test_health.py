@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
-from cinderbank.kube.kinds import RESOURCES, crd
-from cinderbank.runs.model import API_VERSION, Resource
+from cinderbank.api.crds import crd
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.model import API_VERSION, Resource
 from tests.gitops import argocd, flux, kstatus
 from tests.gitops.every_kind import NEVER, RECORDERS, recorded
 from tests.gitops.kstatus import CURRENT, FAILED, IN_PROGRESS, TERMINATING

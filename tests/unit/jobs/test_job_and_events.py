@@ -29,7 +29,7 @@ from cinderbank.jobs.job import (
     tell,
     termination_message,
 )
-from cinderbank.ports import (
+from cinderbank.ports.jobs import (
     CheckEnded,
     CheckProgress,
     CheckRequest,

@@ -21,7 +21,14 @@ from cinderbank.facts import JobAbsent, JobFailed, JobRunning, LostRanges, Trans
 from cinderbank.jobs import job as of_jobs
 from cinderbank.jobs.job import JobAccess, JobBank, JobCloud, Request
 from cinderbank.jobs.processes import JobProcesses, job_command
-from cinderbank.ports import CheckEnded, CheckProgress, CheckRequest, CollectionEnded, CollectionRequest, DamagedBackup
+from cinderbank.ports.jobs import (
+    CheckEnded,
+    CheckProgress,
+    CheckRequest,
+    CollectionEnded,
+    CollectionRequest,
+    DamagedBackup,
+)
 from cinderbank.s3.http import S3Credentials, S3Location
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer
 

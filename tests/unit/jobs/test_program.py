@@ -21,7 +21,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferSucceeded
 from cinderbank.jobs.job import Job, JobAccess, JobBank, Request
 from cinderbank.jobs.processes import environment, job_command
-from cinderbank.ports import CheckEnded, CheckRequest, CollectionEnded, CollectionRequest, CopyTransfer
+from cinderbank.ports.jobs import CheckEnded, CheckRequest, CollectionEnded, CollectionRequest, CopyTransfer
 from cinderbank.s3.http import S3Credentials, S3Location
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, backup_transfer, bank_on, sample
 from tests.fakes.copies import read_all

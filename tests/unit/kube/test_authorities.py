@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from cinderbank.controllers.context import AUTHORITIES_BYTES, AUTHORITY_BYTES, authority_file
 from cinderbank.errors import InvalidSpec
-from cinderbank.kube.context import AUTHORITIES_BYTES, AUTHORITY_BYTES, authority_file
 
 
 def content(number: int) -> bytes:

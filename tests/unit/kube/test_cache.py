@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cinderbank.process import Cache
+from cinderbank.cache import Cache
 
 
 def test_the_heaviest_go_first() -> None:

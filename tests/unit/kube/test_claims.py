@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from cinderbank.controllers.context import Cloud, claims_refusal
 from cinderbank.errors import Forbidden
 from cinderbank.facts import VolumeId
 from cinderbank.kube.claims import (
@@ -19,7 +20,6 @@ from cinderbank.kube.claims import (
     quantity_bytes,
 )
 from cinderbank.kube.client import KubeApi, Secret
-from cinderbank.kube.context import Cloud, claims_refusal
 from cinderbank.runs.claim import (
     CSI_DRIVER,
     ClaimedVolume,

@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from cinderbank.banks.copies import CopyReconciler
+from cinderbank.api.volume_restore import VolumeRestoreSpec
+from cinderbank.controllers.bank_copies import CopyReconciler
+from cinderbank.controllers.policy_objects import holds_backup
+from cinderbank.controllers.runs import RestoreReconciler
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, BankFacts, Named, VolumeId
-from cinderbank.kube.inventory import Key
-from cinderbank.kube.runs import RestoreReconciler
-from cinderbank.policy.objects import holds_backup
-from cinderbank.restore.api import VolumeRestoreSpec
+from cinderbank.kube.objects import Key
 from cinderbank.restore.steps import RestoreMemory
 from tests.fakes.context import FakeContext
 

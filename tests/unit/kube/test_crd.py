@@ -9,9 +9,10 @@ from typing import Any
 
 import pytest
 
-from cinderbank.backup.api import VOLUME_BACKUP
+from cinderbank.api.crds import crd, render_all, render_reference, schema_hash
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.volume_backup import VOLUME_BACKUP
 from cinderbank.cli import main
-from cinderbank.kube.kinds import RESOURCES, crd, render_all, render_reference, schema_hash
 
 ROOT = Path(__file__).resolve().parents[3]
 Schema = dict[str, Any]

@@ -5,12 +5,12 @@ from datetime import timedelta
 
 import pytest
 
+from cinderbank.controllers.runs import RestoreReconciler
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.jobs.job import TRANSFER
 from cinderbank.kube import jobs
-from cinderbank.kube.inventory import VOLUME_RESTORE, key_of
-from cinderbank.kube.kinds import object_path
-from cinderbank.kube.runs import RestoreReconciler
+from cinderbank.kube.objects import VOLUME_RESTORE, key_of
+from cinderbank.kube.paths import object_path
 from tests.stage.namespace import condition
 from tests.unit.jobs.test_processes import ACCESS
 from tests.unit.kube.test_jobs import JOB, KEY, PODS, REQUEST, Cluster

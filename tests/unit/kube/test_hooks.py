@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.backup.api import Hook
+from cinderbank.api.volume_backup import Hook
 from cinderbank.backup.sets import Answer, Problem, Target
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.hooks import FOLDER, PodHooks

@@ -19,8 +19,8 @@ from cinderbank.jobs.job import TRANSFER, termination_message
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube import client
 from cinderbank.kube import jobs as runner
-from cinderbank.kube.inventory import Key
 from cinderbank.kube.jobs import KubeJobs
+from cinderbank.kube.objects import Key
 from tests.fakes.kube import FakeKube
 from tests.unit.jobs.test_processes import ACCESS, DONE, FAILED, SECRET
 from tests.unit.jobs.test_processes import TRANSFER as REQUEST

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from cinderbank.banks.backup_bank import Limits
+from cinderbank.api.backup_bank import Limits
+from cinderbank.controllers.left import PATIENCE, LeftInCloud
+from cinderbank.controllers.runs import BackupReconciler
 from cinderbank.errors import Forbidden, InvalidSpec
-from cinderbank.kube.inventory import VOLUME_BACKUP, Raw, key_of
-from cinderbank.kube.kinds import namespace_path, object_path
-from cinderbank.kube.left import PATIENCE, LeftInCloud
+from cinderbank.kube.objects import VOLUME_BACKUP, Raw, key_of
+from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.kube.records import KubeEvents, StatusWriter
-from cinderbank.kube.runs import BackupReconciler
 from cinderbank.metrics import Metrics
 from cinderbank.runs.intents import BACKUP_TAG
 from tests.fakes.bank import FakeBank

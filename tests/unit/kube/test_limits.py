@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.banks.backup_bank import BackupBankSpec, Limits
+from cinderbank.api.backup_bank import BackupBankSpec, Limits
+from cinderbank.controllers.context import bandwidth_share, require_enough
 from cinderbank.errors import InvalidSpec
-from cinderbank.kube.context import bandwidth_share, require_enough
 
 MIB = 1 << 20
 

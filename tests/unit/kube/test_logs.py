@@ -7,7 +7,7 @@ import logging
 
 import pytest
 
-from cinderbank.process import JsonFormatter, TextFormatter, logging_about, redact
+from cinderbank.logs import JsonFormatter, TextFormatter, logging_about, redact
 
 SECRET = "s3cr3t-Value+/=42"
 

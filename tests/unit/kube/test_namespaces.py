@@ -9,14 +9,14 @@ from contextlib import contextmanager
 import pytest
 
 from cinderbank.app import Operator
+from cinderbank.client.advice import problems
 from cinderbank.config import Settings
+from cinderbank.controllers.failing import FailingTicks
 from cinderbank.errors import Forbidden
 from cinderbank.kube.client import connect
-from cinderbank.kube.failing import FailingTicks
-from cinderbank.kube.inventory import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, key_of
-from cinderbank.kube.kinds import object_path
 from cinderbank.kube.namespaces import PATIENCE
-from cinderbank.people.advice import problems
+from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, key_of
+from cinderbank.kube.paths import object_path
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.stage.cloud import until
 from tests.stage.namespace import condition

@@ -13,7 +13,7 @@ import pytest
 import yaml
 from kubernetes.client import ApiClient, Configuration
 
-from cinderbank.backup.api import VolumeBackupStatus
+from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.errors import SourceGone, Unavailable
 from cinderbank.facts import TransferProgress
 from cinderbank.kube.client import KubeApi, error_of

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
+from cinderbank.api.volume_restore import VolumeRestoreSpec
+from cinderbank.controllers.runs import RestoreReconciler, of_recovery_point, of_volume_backup
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import Named
-from cinderbank.kube.inventory import key_of
-from cinderbank.kube.runs import RestoreReconciler, of_recovery_point, of_volume_backup
+from cinderbank.kube.objects import key_of
 from cinderbank.metrics import Metrics
-from cinderbank.restore.api import VolumeRestoreSpec
 from tests.crash.simulation import RestoreSimulation
 from tests.fakes.backups import BACKUP, VOLUME
 from tests.fakes.context import FakeContext

@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from cinderbank.backup.api import VolumeBackupStatus
+from cinderbank.api.volume_backup import VolumeBackupStatus
+from cinderbank.api.volume_restore import VolumeRestoreStatus
 from cinderbank.backup.steps import BackupMemory
+from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, blocked_seconds, next_seconds
 from cinderbank.errors import BrokenInvariant, Conflict, Forbidden, Unavailable
 from cinderbank.facts import BackupId, Condition, Resolved
-from cinderbank.kube.inventory import Key, Raw, key_of
+from cinderbank.kube.objects import Key, Raw, key_of
 from cinderbank.kube.queue import LONGEST_RETRY_SECONDS, Work, reconcile
-from cinderbank.kube.runs import BackupReconciler, RestoreReconciler, blocked_seconds, next_seconds
 from cinderbank.metrics import Metrics
-from cinderbank.restore.api import VolumeRestoreStatus
 from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.record import Memory, Outcome, Phase, Report
 from cinderbank.runs.tick import TickResult

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from cinderbank import lineage
+from cinderbank.controllers.runs import RestoreReconciler
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
 from cinderbank.facts import ServerFacts
-from cinderbank.kube.inventory import VOLUME_RESTORE, key_of
-from cinderbank.kube.kinds import claim_path, object_path, persistent_volume_path
-from cinderbank.kube.runs import RestoreReconciler
+from cinderbank.kube.objects import VOLUME_RESTORE, key_of
+from cinderbank.kube.paths import claim_path, object_path, persistent_volume_path
 from cinderbank.runs.claim import CSI_DRIVER, TAG
 from tests.fakes.nova import FakeNova
 from tests.unit.kube.test_left import BACKUP, PATH, VOLUME, House

@@ -15,8 +15,8 @@ import pytest
 
 from cinderbank.app import Operator
 from cinderbank.config import Settings
-from cinderbank.kube.inventory import VOLUME_BACKUP, VOLUME_BACKUP_POLICY
-from cinderbank.kube.kinds import collection_path, secret_path
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY
+from cinderbank.kube.paths import collection_path, secret_path
 from cinderbank.metrics import GAUGES
 from tests.fakes.kube import FakeKube, Object
 from tests.fakes.volumes import VOLUME

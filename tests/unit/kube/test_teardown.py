@@ -12,7 +12,7 @@ import pytest
 
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, Unavailable
 from cinderbank.kube.client import SETTLED_SECONDS, KubeApi, is_torn_down
-from cinderbank.kube.kinds import GROUP_VERSION_PATH, crd_path, namespace_path
+from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, namespace_path
 
 HERE: dict[str, Any] = {"metadata": {"name": "x"}}
 LEAVING: dict[str, Any] = {"metadata": {"name": "x", "deletionTimestamp": "2026-11-22T20:00:00Z"}}

@@ -8,8 +8,8 @@ from queue import SimpleQueue
 
 import pytest
 
-from cinderbank.kube.inventory import VOLUME_BACKUP
-from cinderbank.kube.kinds import object_path
+from cinderbank.kube.objects import VOLUME_BACKUP
+from cinderbank.kube.paths import object_path
 from cinderbank.kube.watch import Informer
 from tests.fakes.kube import Object
 from tests.fakes.kube_server import WatchedKube, serving

@@ -11,7 +11,7 @@ from openstack.connection import Connection
 
 from cinderbank import errors as ours
 from cinderbank.openstack.key_manager import OpenStackKeyManager
-from cinderbank.ports import MAX_PAYLOAD_BYTES, Secret
+from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret
 from tests.unit.openstack.cloud import Answer, Cloud, Reset
 
 ID = "aaaaaaaa-1111-4222-8333-444444444444"

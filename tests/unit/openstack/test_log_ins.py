@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
+from cinderbank.controllers import context
+from cinderbank.controllers.context import Clouds
 from cinderbank.errors import AuthRefused
-from cinderbank.kube import context
 from cinderbank.kube.client import Secret
-from cinderbank.kube.context import Clouds
 from cinderbank.openstack.budget import Budget
 from cinderbank.openstack.session import LogIns
 from tests.unit.openstack.cloud import Answer, Cloud
@@ -121,7 +121,7 @@ def test_a_job_that_was_refused_has_the_operator_ask_once(house: House) -> None:
     house.cloud.login = None
     opened = house.open()
     house.cloud.login = REFUSED
-    opened.connection.session.invalidate()  # as kube/runs.py does
+    opened.connection.session.invalidate()  # as controllers/runs.py does
     before = house.log_ins
     for _ in range(10):
         with pytest.raises(AuthRefused):

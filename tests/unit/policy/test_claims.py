@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
+from cinderbank.controllers.policy_objects import FORGOTTEN_SECONDS, MAX_AGE_SECONDS, PolicyObjects
 from cinderbank.errors import Forbidden, Unavailable
-from cinderbank.kube.inventory import key_of
+from cinderbank.kube.objects import key_of
 from cinderbank.policy import selection
-from cinderbank.policy.objects import FORGOTTEN_SECONDS, MAX_AGE_SECONDS, PolicyObjects
 from cinderbank.runs.claim import CSI_DRIVER
 from tests.unit.policy.children import volume_id
 from tests.unit.policy.test_work import House
@@ -128,7 +128,7 @@ def _away(path: str, labels: str = "") -> Iterator[Any]:
 
 @pytest.mark.parametrize("field", ["selector", "exclude"])
 def test_more_claims_than_are_looked_at_is_told(field: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.policy.objects.MOST_CLAIMS", 2)
+    monkeypatch.setattr("cinderbank.controllers.policy_objects.MOST_CLAIMS", 2)
     claims = {"persistentVolumeClaims": {"matchLabels": LABELS}}
     chosen = claims if field == "selector" else {"volumeNames": ["v*"], "exclude": claims}
     house = House(selector=chosen, trigger="now")

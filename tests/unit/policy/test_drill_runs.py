@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.errors import Forbidden, Unavailable
-from cinderbank.restore.api import VolumeRestoreSpec
 from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.test_work import API, HOUR, House
 

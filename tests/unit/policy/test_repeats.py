@@ -2,8 +2,8 @@
 
 import pytest
 
+from cinderbank.controllers.policy import BATCH, PolicyReconciler
 from cinderbank.errors import Forbidden
-from cinderbank.policy.work import BATCH, PolicyReconciler
 from tests.unit.policy.children import volume
 from tests.unit.policy.nights import HOOKED, finish, kept, later, nights, running
 from tests.unit.policy.test_servers import with_servers

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.errors import InvalidSpec, Unavailable
-from cinderbank.kube.inventory import key_of
+from cinderbank.kube.objects import key_of
 from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.test_work import HOUR, House
 

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from cinderbank.controllers.policy_sets import divide, sets_of
 from cinderbank.facts import VolumeId
-from cinderbank.policy.sets import divide, sets_of
 from tests.fakes.clock import START
 
 VOLUMES = [VolumeId(f"{number:08}-2222-4333-8444-555555555555") for number in range(10_000)]

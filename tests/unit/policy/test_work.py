@@ -8,14 +8,14 @@ from typing import Any
 
 import pytest
 
-from cinderbank.backup.api import VolumeBackupSpec
+from cinderbank.api.volume_backup import VolumeBackupSpec
+from cinderbank.api.volume_backup_policy import OF_EACH_BACKUP, Template
+from cinderbank.controllers.policy import BATCH, PolicyReconciler
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId, BankFacts, VolumeFacts
-from cinderbank.kube.inventory import VOLUME_BACKUP_POLICY, Raw, key_of
+from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw, key_of
 from cinderbank.kube.records import KubeEvents, StatusWriter
-from cinderbank.policy.api import OF_EACH_BACKUP, Template
 from cinderbank.policy.selection import RUN_LABEL, VOLUME_LABEL, child_name, labels_of
-from cinderbank.policy.work import BATCH, PolicyReconciler
 from tests.fakes.clock import START, FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.context import FakeContext

@@ -6,9 +6,9 @@ import json
 
 import pytest
 
+from cinderbank.api import run_status as status
 from cinderbank.bank.marks import MAX_TEXT
 from cinderbank.lineage import CLAIM_METADATA_TAG
-from cinderbank.runs import status
 from cinderbank.runs.claim_metadata import OTHERS, ClaimMetadata, metadata_of, metadata_tags, portable, without_owner
 
 

@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 import pytest
 
+from cinderbank.client.doctor import quota_finding
 from cinderbank.facts import QuotaLeft, VolumeFacts
-from cinderbank.people.doctor import quota_finding
 from cinderbank.runs.intents import BACKUP_TAG
 from cinderbank.runs.quota import Need, Part, Question, Standing
 from cinderbank.runs.reservations import Reservations

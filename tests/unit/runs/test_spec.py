@@ -7,16 +7,16 @@ from typing import Any
 
 import pytest
 
-from cinderbank.backup.api import VolumeBackupSpec
+from cinderbank.api.backup_bank import BACKUP_BANK
+from cinderbank.api.volume_backup import VolumeBackupSpec
+from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.backup.steps import BackupRequest, DeletionPolicy, Incremental
-from cinderbank.banks.backup_bank import BACKUP_BANK
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, BackupSelector, VolumeId
-from cinderbank.restore.api import VolumeRestoreSpec
+from cinderbank.model import camel_case, parse_duration
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import ClaimRequest, OnDelete, RestoreRequest
 from cinderbank.runs.claim import ReclaimPolicy, VolumeMode
-from cinderbank.runs.model import camel_case, parse_duration
 from cinderbank.runs.record import Timeouts, Transport
 
 VOLUME = "0f6c2d7e-6d3e-4a52-9d6c-0a4e5b1f7c11"

@@ -11,7 +11,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.backup.api import VolumeBackupStatus
+from cinderbank.api.run_status import progress_of, shown_bytes, shown_seconds
+from cinderbank.api.volume_backup import VolumeBackupStatus
+from cinderbank.api.volume_restore import VolumeRestoreStatus
 from cinderbank.backup.steps import BackupMemory
 from cinderbank.errors import BrokenInvariant, InvalidSpec
 from cinderbank.facts import (
@@ -26,12 +28,10 @@ from cinderbank.facts import (
     VolumeFacts,
     VolumeId,
 )
-from cinderbank.restore.api import VolumeRestoreStatus
 from cinderbank.restore.placement import Placement, Plan, Warned, Why
 from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.claim import ClaimedVolume, VolumeMode
 from cinderbank.runs.record import Intent, LastError, Outcome, Phase, Report, Temporary, Transport
-from cinderbank.runs.status import progress_of, shown_bytes, shown_seconds
 
 NOW = datetime(2026, 11, 22, 20, 0, 0, 123456, tzinfo=UTC)
 LATER = NOW + timedelta(hours=1)

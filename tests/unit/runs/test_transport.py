@@ -8,7 +8,7 @@ import pytest
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import GIB
-from cinderbank.ports import BackupDescription
+from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs import transport as t
 from cinderbank.runs.record import Transport
 from cinderbank.runs.transport import max_qcow2_length_bytes

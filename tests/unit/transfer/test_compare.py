@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from cinderbank.bank import layout
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import LostRanges
-from cinderbank.ports import CompareTransfer
+from cinderbank.ports.jobs import CompareTransfer
 from cinderbank.transfer.pipeline import ProgressMeter
 from cinderbank.transfer.restore import Restored, run_compare
 from tests.fakes.backups import BACKUP, CHUNK, IMAGE, SITE, VOLUME, back_up, bank_on, content_hash_of, sample

@@ -16,7 +16,7 @@ from cinderbank.bank.crypto import parse_kek
 from cinderbank.bank.index import Geometry
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, Unsupported
 from cinderbank.facts import MIB, Device, LostRanges
-from cinderbank.ports import CompareTransfer, CopyTransfer, RestoreTransfer
+from cinderbank.ports.jobs import CompareTransfer, CopyTransfer, RestoreTransfer
 from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy

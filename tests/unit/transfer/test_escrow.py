@@ -22,7 +22,8 @@ from cinderbank.bank.marks import Fields
 from cinderbank.bank.reader import BackupReader
 from cinderbank.errors import BrokenInvariant, CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import VolumeEncryption
-from cinderbank.ports import MAX_PAYLOAD_BYTES, RestoreTransfer, Secret
+from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret
+from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import ProgressMeter
 from cinderbank.transfer.restore import run_restore

@@ -7,7 +7,7 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.reader import BackupReader
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, OverQuota, SourceGone, Unsupported
-from cinderbank.ports import RestoreTransfer
+from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.body import RawBody
 from cinderbank.transfer.pipeline import ProgressMeter
 from cinderbank.transfer.restore import Restored, run_restore

@@ -12,7 +12,7 @@ import pytest
 from cinderbank.bank import layout, twice
 from cinderbank.bank.collect import CollectRules, collect
 from cinderbank.errors import DataCorrupt, SourceGone
-from cinderbank.ports import RestoreTransfer
+from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.pipeline import ProgressMeter
 from cinderbank.transfer.restore import Restored, run_restore
 from tests.fakes.backups import BACKUP, IMAGE, READER, SITE, VOLUME, back_up, bank_on, content_hash_of, sample

@@ -9,7 +9,7 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.errors import DataCorrupt, SourceGone, Unavailable
 from cinderbank.facts import MAX_LOST_RANGES, LostRanges
-from cinderbank.ports import RestoreTransfer
+from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.body import RangeCollector
 from cinderbank.transfer.pipeline import ProgressMeter
 from cinderbank.transfer.restore import Restored, run_restore

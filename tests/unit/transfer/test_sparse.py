@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.reader import BackupReader
-from cinderbank.ports import RestoreTransfer
+from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.body import Layout
 from cinderbank.transfer.pipeline import ProgressMeter

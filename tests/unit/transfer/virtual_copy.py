@@ -18,7 +18,7 @@ from cinderbank.bank.index import Geometry
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.manifest import SourceHash
 from cinderbank.bank.writer import BackupWriter, encode_chunk
-from cinderbank.ports import CopyTransfer
+from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.pipeline import ProgressMeter
 from tests.fakes.backups import BACKUP, SITE, VOLUME, bank_on, describe

@@ -22,7 +22,7 @@ from cinderbank.bank.crypto import parse_kek
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.store import Body
 from cinderbank.facts import MIB, Device
-from cinderbank.ports import RestoreTransfer
+from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.device import device_limits
 from cinderbank.transfer.pipeline import ProgressMeter

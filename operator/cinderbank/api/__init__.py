@@ -1,0 +1,1 @@
+"""The custom resources: their fields, defaults and rules. The CRDs are generated from them."""

@@ -1,0 +1,600 @@
+"""The custom resource BackupBank: the bucket in which backups are stored, and the site that writes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+from typing import Annotated, Literal
+
+from pydantic import Field
+
+from cinderbank.api.bank_check import SAMPLE_RULE, CheckLevel
+from cinderbank.bank.health import OtherWriters
+from cinderbank.bank.keyring import Opening
+from cinderbank.errors import CinderbankError, InvalidSpec, StoreFull, Unavailable, Unsupported
+from cinderbank.facts import BackupCount, Condition, StoreCapabilities, VolumeId
+from cinderbank.model import (
+    AGE,
+    MESSAGE,
+    REASON,
+    WAITING,
+    ApiModel,
+    BackupULID,
+    CASecretRef,
+    Column,
+    Conditions,
+    Count,
+    Duration,
+    Matching,
+    ObjectName,
+    ObjectRef,
+    Resource,
+    SiteName,
+    Tags,
+    Time,
+    VolumeUUID,
+    immutable,
+    parse_duration,
+    rule,
+)
+from cinderbank.ports.bank import Choice
+from cinderbank.runs.conditions import blocked
+
+MAX_ENTRIES = 10_000
+
+
+class CatalogSelector(ApiModel):
+    """Selects backups that match all fields that are set here."""
+
+    sites: Annotated[tuple[SiteName, ...], Field(max_length=64)] = ()
+    """Only backups of these sites. Empty: of all sites."""
+    volume_ids: Annotated[tuple[VolumeUUID, ...], Field(max_length=256)] = ()
+    """Only backups of these volumes, by their ids in Cinder. Empty: of all volumes."""
+    tags: Annotated[Tags, Field(max_length=16)] = Field(default_factory=dict)
+    """Only backups that have all of these tags (VolumeBackup.spec.tags). Tags are stored in the manifest, so the
+    operator reads each backup once, and again after a restart."""
+    max_age: Duration | None = None
+    """Only backups that started within this time, for example 168h. Older ones are not even listed, which makes the
+    sync of a large bank cheap."""
+
+
+class Catalog(ApiModel):
+    """RecoveryPoints: objects that mirror the newest backups of the bank, of all sites."""
+
+    interval: Duration = "10m"
+    """Time between two syncs with the bank, for example 10m. Completed VolumeBackups are compared with the bank as
+    often, whatever the other fields here say."""
+    max_entries: Annotated[int, Field(ge=0, le=MAX_ENTRIES)] = 1000
+    """Maximum number of RecoveryPoints. The newest backups that match the selector get one. With 0 there are none."""
+    selector: CatalogSelector | None = None
+    """Selects the backups that get a RecoveryPoint. Unset: all backups."""
+    suspend: bool = False
+    """Stops the sync; existing RecoveryPoints stay as they are. To remove them, set maxEntries to 0."""
+
+    @property
+    def tags(self) -> dict[str, str]:
+        """Tags that a backup must have."""
+        return {} if self.selector is None else self.selector.tags
+
+    def to_choice(self, now: datetime) -> Choice:
+        """Raises InvalidSpec."""
+        selector, since = self.selector or CatalogSelector(), None
+        if selector.max_age is not None:
+            since = now - parse_duration(selector.max_age, "spec.catalog.selector.maxAge")
+        return Choice(
+            limit=self.max_entries,
+            sites=frozenset(selector.sites),
+            volume_ids=frozenset(VolumeId(each.lower()) for each in selector.volume_ids),
+            since=since,
+        )
+
+
+class CatalogStatus(ApiModel):
+    """Result of the last sync of the bank's RecoveryPoints."""
+
+    observed_generation: Count | None = None
+    """The metadata.generation whose spec.catalog the last sync used."""
+    last_sync_time: Time | None = None
+    """When a sync was last completed."""
+    last_try_time: Time | None = None
+    """When a sync was last tried, successfully or not."""
+    backups: Count = 0
+    """Number of backups in the bank that match the selector."""
+    recovery_points: Count = 0
+    """Number of these backups that have a RecoveryPoint."""
+    left_out: Count = 0
+    """Number of these backups without a RecoveryPoint because of maxEntries."""
+    pending: Count = 0
+    """Number of RecoveryPoints that are still to be created or deleted; the sync continues."""
+    unreadable: Count = 0
+    """Number of RecoveryPoints whose backup cannot be read here, for example because it is damaged or encrypted with
+    another key. Their condition Ready says why."""
+    names_taken: Count = 0
+    """Number of backups without a RecoveryPoint because another object already has its name."""
+    reason: Annotated[str, Field(max_length=64)] | None = None
+    """Why the last sync failed; unset if it succeeded."""
+    message: Annotated[str, Field(max_length=1024)] | None = None
+    """The same in words, with the way out."""
+
+
+COPIED = "Copied"
+
+
+class Counts(ApiModel):
+    """Contents of the bank at the last validation."""
+
+    backups: Count
+    """Number of backups; 100000 stands for that many or more."""
+    stored_bytes: Count | None = None
+    """Bytes that these backups have added to the bank. Chunks of a deleted backup that later backups still use are not
+    counted. In a bank with many backups it takes several validations until this is known."""
+    stored: Annotated[str, Field(max_length=32)] | None = None
+    """storedBytes in a readable form, for example 1.2 TiB."""
+    newest_backup_id: Annotated[str, Field(max_length=26)] | None = None
+    """Id of the newest backup."""
+    newest_snapshot_time: Time | None = None
+    """Snapshot time of the newest backup."""
+
+
+class Capabilities(ApiModel):
+    """Features of the S3 store, as tested. The test runs at the first validation, after a change of the spec and after
+    an error, unless accessMode is ReadOnly."""
+
+    read_after_write: bool = True
+    """True if an object can be read as soon as it is written. Required."""
+    list_after_write: bool = True
+    """True if an object is listed as soon as it is written. Required."""
+    delete_visible: bool = True
+    """True if an object is gone as soon as it is deleted. Required."""
+    conditional_put: bool
+    """True if the store can refuse to overwrite an object (If-None-Match), also when several clients write at once. The
+    bank is safe without it."""
+
+
+class EncryptionStatus(ApiModel):
+    """Encryption of the bank. Ids of keys are not secret."""
+
+    encrypted: bool
+    """True if new backups are encrypted."""
+    key_ids: Annotated[list[Annotated[str, Field(max_length=16)]], Field(max_length=64)]
+    """Ids of the keys that open the bank; `cinderbank bank key ls` lists them, too."""
+    newest_data_key_id: Annotated[str, Field(max_length=32, pattern="^[0-9a-f]{32}$")] | None = None
+    """Id of the data key that encrypts new backups, as found by the last validation. Older data keys are never used for
+    new backups again, even if objects in the bucket are changed or deleted."""
+    removed_key_ids: Annotated[list[Annotated[str, Field(max_length=16)]], Field(max_length=64)] = Field(
+        default_factory=list
+    )
+    """Ids of keys that were in the Secret when they were removed from the bank. They are never used again, whatever the
+    bucket contains."""
+
+
+class MaintenanceStatus(ApiModel):
+    """Result of the last collection, which frees space in the bank."""
+
+    last_run_time: Time | None = None
+    """When the last collection ended."""
+    freed_objects: Count = 0
+    """Number of objects that it deleted."""
+    freed_bytes: Count = 0
+    """Size of these objects in bytes. The store may free the space later."""
+    refused_deletes: Count = 0
+    """Number of objects that the store refused to delete (because of an object lock or a policy); the next collection
+    tries again."""
+    complete: bool = True
+    """False if there is more to free; the next collection continues."""
+    kept_volumes: Count = 0
+    """Number of volumes for which nothing was freed, because something that may need their chunks is lost or cannot be
+    read. The next collection tries again."""
+    kept_message: Annotated[str, Field(max_length=1024)] | None = None
+    """The reason for the first of these volumes, with the command that helps."""
+    refused_reason: Annotated[str, Field(max_length=64)] | None = None
+    """Why the collection failed and deleted nothing; unset if it ran."""
+    refused_message: Annotated[str, Field(max_length=1024)] | None = None
+    """The same in words, with the way out."""
+
+
+class CopiesStatus(ApiModel):
+    """State of the copies in the bank of spec.copyTo."""
+
+    bank: ObjectName
+    """Name of the BackupBank with the copies."""
+    missing: Count | None = None
+    """Number of backups of spec.site without a copy; unset until both banks have been compared."""
+    oldest_missing_id: BackupULID | None = None
+    """Id of the oldest backup without a copy; unset if every backup has one."""
+    oldest_missing_time: Time | None = None
+    """When that backup was started."""
+    last_success_time: Time | None = None
+    """When a copy was last completed."""
+    reason: Annotated[str, Field(max_length=64)] | None = None
+    """Why the last copy failed or why no copy can be made; unset after a success."""
+    message: Annotated[str, Field(max_length=1024)] | None = None
+    """The same in words, with the way out."""
+
+
+class BackupBankStatus(ApiModel):
+    """What the operator found in the bank; written by the operator only."""
+
+    observed_generation: Count | None = None
+    """The metadata.generation that this status describes."""
+    conditions: Conditions | None = None
+    """Ready is True if the bank can be used as spec.accessMode says. Copied is True if the bank of spec.copyTo has
+    every backup. SiteShared is present only while another operator writes to the bank as spec.site. RolledBack is
+    present for a week after the newest data key was found missing from the bucket."""
+    bank_id: Annotated[str, Field(max_length=64)] | None = None
+    """Id of the bank, which is stored in the bucket. If the bucket suddenly has another id, the operator stops using
+    it, so that two banks are never mixed."""
+    format_version: Count | None = None
+    """Version of the bank's format, for example 1."""
+    counts: Counts | None = None
+    """Contents of the bank, of all sites."""
+    site_counts: Counts | None = None
+    """Contents of the bank that belong to spec.site."""
+    capabilities: Capabilities | None = None
+    """Features of the S3 store, as tested."""
+    encryption: EncryptionStatus | None = None
+    """Encryption of the bank, and the keys that open it."""
+    last_validation_time: Time | None = None
+    """When the bank was last validated."""
+    maintenance: MaintenanceStatus | None = None
+    """Result of the last collection, which frees space in the bank."""
+    next_check_time: Time | None = None
+    """When the next BankCheck of spec.maintenance.check is created."""
+    catalog: CatalogStatus | None = None
+    """Result of the last sync of the bank's RecoveryPoints."""
+    copies: CopiesStatus | None = None
+    """State of the copies in the bank of spec.copyTo; unset without it."""
+
+
+ACCESS_KEY_ID = "access-key-id"
+SECRET_ACCESS_KEY = "secret-access-key"  # noqa: S105  # the key, not the secret
+"""Entries of the Secret that spec.s3.credentialsSecretRef names."""
+
+
+class Addressing(StrEnum):
+    AUTO = "Auto"
+    PATH = "Path"
+    VIRTUAL = "Virtual"
+
+
+class AccessMode(StrEnum):
+    READ_WRITE = "ReadWrite"
+    READ_ONLY = "ReadOnly"
+
+
+_CHARACTER = r"[^/\x00-\x1f\x7f]"
+_FOLDER = rf"([^./\x00-\x1f\x7f]{_CHARACTER}*|\.[^./\x00-\x1f\x7f]{_CHARACTER}*|\.\.{_CHARACTER}+)"
+"""Any name except . and .., as a pattern for RE2, which has no look-ahead."""
+
+FolderName = Annotated[
+    str,
+    Field(max_length=256),
+    Matching(
+        f"^/?{_FOLDER}(/{_FOLDER})*/?$",
+        "must be a path such as backups/team-a, without // and without . or .. as a part",
+    ),
+]
+
+_NEW_BANK = "create a new BackupBank instead: backups are not moved"
+
+
+class S3(ApiModel):
+    """A bucket of an S3 store."""
+
+    rules = (
+        immutable("bucket", _NEW_BANK, required=True),
+        immutable("prefix", _NEW_BANK),
+        rule(
+            "!(has(self.caSecretRef) && has(self.insecureSkipVerify) && self.insecureSkipVerify)",
+            "set caSecretRef or insecureSkipVerify, not both",
+        ),
+    )
+
+    endpoint: Annotated[
+        str,
+        Field(max_length=512),
+        Matching(
+            r"^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9._~-]+)*/?$",
+            "must be the store's URL without the bucket, such as https://s3.example.org:9000",
+        ),
+    ]
+    """URL of the S3 store without the bucket, for example https://s3.example.org:9000."""
+    bucket: Annotated[
+        str,
+        Field(max_length=255),
+        Matching(
+            "^[A-Za-z0-9._:-]+$",
+            "must be the name of an S3 bucket: letters, digits, dots, _ and - (Ceph: tenant:bucket)",
+        ),
+    ]
+    """Name of the bucket, which must exist. Cannot be changed."""
+    prefix: FolderName | None = None
+    """Folder in the bucket for this bank, for example backups/team-a. Cannot be changed."""
+    region: Annotated[str, Field(min_length=1, max_length=64)] | None = None
+    """Region of the bucket, for example eu-west-1. Detected if not set."""
+    credentials_secret_ref: ObjectRef = Field(
+        description=f"Secret with the keys {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}."
+    )
+    ca_secret_ref: CASecretRef | None = None
+    """CA certificates that the store's certificate is checked with, if it is not from a public CA."""
+    insecure_skip_verify: bool = False
+    """Do not verify the store's TLS certificate. For tests only: anyone on the network path can then read and change
+    the data."""
+    addressing: Addressing = Addressing.AUTO
+    """Position of the bucket in URLs: Path (https://store/bucket/key), Virtual (https://bucket.store/key), or Auto,
+    which is right for most stores."""
+
+
+class PlainBackups(StrEnum):
+    REFUSED = "Refused"
+    READABLE = "Readable"
+
+
+class Encryption(ApiModel):
+    """Encryption of new backups. The operator encrypts them before it sends them to the store."""
+
+    key_secret_ref: ObjectRef
+    """Secret with the keys that open the bank. Each entry is one key: 32 random bytes, or their base64 (`cinderbank
+    bank key generate` creates one). Any of the keys opens all backups. Store a copy of one outside of the cluster:
+    without a key the backups are lost."""
+    plain_backups: PlainBackups = PlainBackups.REFUSED
+    """Whether unencrypted backups may be restored. Set Readable for a bank that was first used without a key. Anyone
+    who can write to the bucket could then replace an encrypted backup by an unencrypted one."""
+
+
+class Validation(ApiModel):
+    """Regular validation: tests whether the bank can be used."""
+
+    interval: Duration = "5m"
+    """Time between two validations, for example 5m."""
+
+
+class ScheduledCheck(ApiModel):
+    """Regular BankChecks of the whole bank."""
+
+    rules = (SAMPLE_RULE,)
+
+    interval: Duration = "168h"
+    """Time between two BankChecks, for example 168h."""
+    level: CheckLevel = CheckLevel.EXISTENCE
+    """Level of the BankChecks: Manifest, Existence, Sample or Full. Sample and Full read stored data, which some stores
+    charge for."""
+    sample_percent: Annotated[int, Field(ge=1, le=100)] | None = None
+    """For level Sample: the share of chunks that each BankCheck reads, in percent. Each BankCheck continues where the
+    last one ended, so 100/samplePercent BankChecks read everything."""
+
+
+class Maintenance(ApiModel):
+    """Regular maintenance: collections, which delete chunks of deleted backups and of aborted sessions, and checks."""
+
+    interval: Duration = "24h"
+    """Time between two collections, for example 24h."""
+    max_delete_percent: Annotated[int, Field(ge=1, le=100)] = 50
+    """A collection that would delete a larger share of all chunks, in percent, deletes nothing and reports an error."""
+    check: ScheduledCheck = ScheduledCheck()
+    """BankChecks of the whole bank. The first one is created one interval after the BackupBank. The newest 3 are kept.
+    """
+    suspend: bool = False
+    """Stops collections and checks. If several ReadWrite BackupBanks use the same bank, one of them with maintenance is
+    enough; more do no harm."""
+
+
+class Limits(ApiModel):
+    """Limits for the transfers of this bank."""
+
+    concurrent_transfers: Annotated[int, Field(ge=1, le=1000)] | None = None
+    """Maximum number of transfers of this bank that run at once. The limit of the operator
+    (CINDERBANK_MAX_CONCURRENT_TRANSFERS) holds as well. Unset: only that limit holds."""
+    bandwidth_mib_per_second: Annotated[int, Field(ge=1, le=1 << 20)] | None = None
+    """Maximum bandwidth between this operator and the bank in MiB per second, in each direction, for all transfers
+    together. Each transfer gets an equal share: this value divided by concurrentTransfers, or by the limit of the
+    operator, even while fewer transfers run. A value with which a transfer could never end is rejected (LimitsTooLow).
+    Unset: no limit."""
+
+
+class PlainCopy(StrEnum):
+    REFUSED = "Refused"
+    ALLOWED = "Allowed"
+
+
+class CopyTo(ObjectRef):
+    """Another BackupBank, which gets a copy of every backup."""
+
+    plain_copy: PlainCopy = PlainCopy.REFUSED
+    """Whether encrypted backups may be copied into a bank without encryption. Anyone who can read its bucket can then
+    read them."""
+
+
+class BackupBankSpec(ApiModel):
+    """The bucket, and the site that writes to it with this object."""
+
+    rules = (
+        immutable("site", "create a new BackupBank instead", required=True),
+        rule(
+            "!has(oldSelf.encryption) || has(self.encryption)",
+            "encryption can be added and its keys changed, but not removed; create a new BackupBank"
+            " with another prefix for unencrypted backups",
+            field="encryption",
+        ),
+    )
+
+    s3: S3
+    """The bucket of the bank."""
+    site: SiteName
+    """Name of this site, for example paris-1. It is stored in every backup. Each site that writes to the bank needs its
+    own name. Cannot be changed."""
+    access_mode: AccessMode = AccessMode.READ_WRITE
+    """ReadWrite, or ReadOnly to only restore from the bank of another site; the S3 credentials then need no write
+    permission. Can be changed."""
+    encryption: Encryption | None = None
+    """Encrypts new backups with AES-256-GCM. Can be added later, but not removed. Unset: backups are stored
+    unencrypted."""
+    chunk_size_mib: Annotated[Literal[1, 2, 4, 8, 16], Field(json_schema_extra={"type": "integer"})] = 4
+    """Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or 16). With small chunks more unchanged data
+    is found; large ones need fewer requests. Applies to new backups."""
+    limits: Limits = Limits()
+    """Limits for the transfers of this bank. A change applies to new transfers."""
+    validation: Validation = Validation()
+    """Regular validation: tests whether the bank can be used."""
+    catalog: Catalog = Catalog()
+    """RecoveryPoints: which backups of the bank are mirrored as objects."""
+    maintenance: Maintenance = Maintenance()
+    """Frees space in the bank and checks it. Never runs if accessMode is ReadOnly."""
+    copy_to: CopyTo | None = None
+    """Another BackupBank, which gets a copy of every backup of spec.site. It must have the same site and accessMode
+    ReadWrite. A copy is deleted 7 days after its backup was deleted. Can be changed; existing copies stay."""
+
+
+_NEWEST = ".status.{}.newestSnapshotTime"
+_COPIED = '.status.conditions[?(@.type=="Copied")].status'
+
+BACKUP_BANK = Resource(
+    kind="BackupBank",
+    plural="backupbanks",
+    short_name="bank",
+    description="BackupBank is a place where backups are stored: a bucket of an S3 store, or a folder in"
+    " it. Deleting the object deletes nothing in the bucket.",
+    spec=BackupBankSpec,
+    status=BackupBankStatus,
+    status_default={"conditions": WAITING},
+    columns=(
+        Column("Ready", '.status.conditions[?(@.type=="Ready")].status', "True if the bank can be used"),
+        REASON,
+        Column("Site", ".spec.site", "Site that writes with this object"),
+        Column("Bucket", ".spec.s3.bucket", "Bucket"),
+        Column("Access", ".spec.accessMode", "ReadWrite or ReadOnly"),
+        Column("Backups", ".status.counts.backups", "Backups in the bank", type="integer"),
+        Column("Stored", ".status.counts.stored", "Size of these backups in the bank"),
+        Column("Newest", _NEWEST.format("counts"), "Snapshot time of the newest backup", type="date"),
+        Column("Validated", ".status.lastValidationTime", "Last validation", type="date"),
+        AGE,
+        Column("Endpoint", ".spec.s3.endpoint", "The S3 store", wide=True),
+        Column("Prefix", ".spec.s3.prefix", "Folder in the bucket", wide=True),
+        Column("Own", ".status.siteCounts.backups", "Backups of spec.site", type="integer", wide=True),
+        Column("Own-Newest", _NEWEST.format("siteCounts"), "Newest backup of spec.site", type="date", wide=True),
+        Column("Copied", _COPIED, "True if every backup has a copy", wide=True),
+        Column("Bank-ID", ".status.bankID", "Id of the bank", wide=True),
+        MESSAGE,
+    ),
+)
+
+
+# Derives the conditions of a BackupBank from a validation. Pure functions.
+#
+# A bank that was good and cannot be reached now stays usable, as running transfers handle the outage themselves. A
+# wrong bank is not used any more: nothing may be written to it or deleted from it.
+
+SITE_SHARED = "SiteShared"
+"""Condition, present only while True: another operator writes with the same site name. Backups continue."""
+
+ROLLED_BACK = "RolledBack"
+"""Condition, present only while True: keys that the bucket had are missing. Backups continue with a new data key."""
+
+NONE, UNENCRYPTED, ALONE = BackupCount(), Opening(encrypted=False, kek_ids=()), OtherWriters()
+
+
+@dataclass(frozen=True, slots=True)
+class BankFound:
+    """Result of the validation of a bank that could be read. `capabilities` says whether the store is suitable."""
+
+    bank_id: str
+    counts: BackupCount = NONE
+    """Backups of all sites."""
+    site_counts: BackupCount = NONE
+    capabilities: StoreCapabilities | None = None
+    """Features of the store, as tested now or before; None if they were never tested."""
+    problems: tuple[str, ...] = ()
+    keys: Opening = UNENCRYPTED
+    """How our keys open the bank. Its removed keys include those of earlier validations."""
+    others: OtherWriters = ALONE
+    """Other operators that write with our site name."""
+    full: str | None = None
+    """The error message of a store that is full; None if it accepted our writes."""
+
+
+@dataclass(frozen=True, slots=True)
+class BankVerdict:
+    conditions: tuple[Condition, ...]
+    found: BankFound | None
+    """None: the status keeps the values of the last successful validation."""
+    ready: bool
+
+    @property
+    def is_served(self) -> bool:
+        """True if the bank can be read and deleted from. A full bank counts, as it needs its maintenance most."""
+        return self.ready or (self.found is not None and self.found.full is not None)
+
+
+def judge_bank(found: BankFound | CinderbankError, remembered_id: str | None, was_shared: bool = False) -> BankVerdict:
+    """Returns the conditions of a BackupBank, Ready first. `remembered_id` is the bankID in its status; `was_shared`
+    says whether its condition SiteShared is True."""
+    if isinstance(found, CinderbankError):
+        return BankVerdict(blocked(found), None, False)
+    if remembered_id is not None and found.bank_id != remembered_id:
+        other = InvalidSpec(
+            f"the bucket contains bank {found.bank_id}, but it was {remembered_id} before; correct"
+            " endpoint, bucket and prefix, or create a new BackupBank for it",
+            reason="BankIdMismatch",
+        )
+        return BankVerdict(blocked(other), None, False)
+    if found.capabilities is not None and not found.capabilities.fit:
+        # Stalled and not only retried: new backups would not be safe.
+        unfit = Unsupported("; ".join(found.problems), reason="BankNotConsistent")
+        return BankVerdict(blocked(unfit), found, False)
+    shared = (*_site_shared(found, was_shared), *_rolled_back(found))
+    if found.full is not None:
+        # Not Stalled: backups wait, while restores and deletions continue, and deletions free space.
+        return BankVerdict((*blocked(StoreFull(found.full)), *shared), found, False)
+    message = "; ".join(("The bank can be used", *found.problems, *(each.message for each in shared)))
+    return BankVerdict((Condition("Ready", "True", "Validated", message), *shared), found, True)
+
+
+def _site_shared(found: BankFound, was_shared: bool) -> tuple[Condition, ...]:
+    """Starts when both writers have written in turn, and ends when the other one has written nothing for a day."""
+    others = found.others.lately if was_shared else found.others.beside_us
+    if not others:
+        return ()
+    message = (
+        "another operator writes to this bank with the same site name, so each can delete backups of the other,"
+        f" and the counts of the site include both: {', '.join(others[:5])} (the uid of that cluster's"
+        " namespace kube-system, or of its BackupBank). No data is lost by this alone. Create a new BackupBank"
+        " with another site name for one of them (docs/banks.md); this condition ends a day after the other"
+        " operator last wrote"
+    )
+    return (Condition(SITE_SHARED, "True", "SiteNameShared", message),)
+
+
+def _rolled_back(found: BankFound) -> tuple[Condition, ...]:
+    lost = found.keys.lost_data_key_id
+    if lost is None:
+        return ()
+    message = (
+        f"the bucket was rolled back to an older state, or objects were deleted from it: data key {lost}, which"
+        " encrypted the newest backups, is gone. New backups use a new data key. To read backups with the lost"
+        f" one again, restore the objects below keys/{lost}/ from a copy of the bucket or from their older"
+        " versions. If this was not done on purpose, change the S3 credentials (docs/security.md)"
+    )
+    return (Condition(ROLLED_BACK, "True", "DataKeyLost", message),)
+
+
+def refusal(
+    name: str, *, bank_id: str | None, not_ready: tuple[str, str] | None, stalled: bool, deleting: bool
+) -> CinderbankError | None:
+    """Returns why a backup or restore cannot use this BackupBank now; None if it can.
+
+    `not_ready` is the reason and message of its condition Ready if that is False. They are repeated on the backup, so
+    that users need not look at another object.
+    """
+    if deleting:
+        return InvalidSpec(f"BackupBank {name} is being deleted", reason="BankNotReady")
+    if not_ready is None:
+        if bank_id is not None:
+            return None
+        return Unavailable(f"BackupBank {name} has not been validated yet", reason="BankNotReady")
+    reason, message = not_ready
+    text = f"BackupBank {name}: {message}"
+    if stalled:
+        return InvalidSpec(text, reason=reason)
+    # A bank that was valid before is tried: it may work again before its next validation.
+    return Unavailable(text, reason=reason) if bank_id is None else None

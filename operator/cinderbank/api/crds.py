@@ -1,0 +1,258 @@
+"""Generates the CRDs and their reference page from the models.
+
+Kubernetes requires a structural schema, which differs in some points from the JSON Schema that pydantic writes.
+`make crds` writes the files; a test fails if they differ from what this code generates.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterator
+from functools import partial
+from typing import Any
+
+import yaml
+from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
+from pydantic_core import core_schema
+
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.model import CATEGORY, GROUP, NAME_RULE, RULES, VERSION, ApiModel, Column, Resource
+
+HASH_ANNOTATION = f"{GROUP}/schema-hash"
+"""Annotation of every CRD with a hash of its schema. Compare it with the output of `cinderbank crds` to see which
+schema a cluster has."""
+
+KEPT = {
+    "helm.sh/resource-policy": "keep",
+    "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
+    "kustomize.toolkit.fluxcd.io/prune": "disabled",
+}
+"""With a CRD all its objects go. So Helm, Argo CD and Flux leave it when the operator is uninstalled."""
+
+HEADER = """\
+# Generated from the models in operator/cinderbank by `make crds`.
+# Do not edit: change the models, and run that.
+"""
+
+
+def render_all() -> dict[str, str]:
+    """Returns the YAML text of every CRD by file name."""
+    dump = partial(yaml.dump, Dumper=_Plain, sort_keys=False, width=100, allow_unicode=True, explicit_start=True)
+    return {f"{each.crd_name}.yaml": f"{HEADER}{dump(crd(each))}" for each in RESOURCES}
+
+
+class _Plain(yaml.SafeDumper):
+    """Writes no anchors: equal parts of a schema are repeated, as Kubernetes tools expect."""
+
+    def ignore_aliases(self, data: Any) -> bool:
+        return True
+
+
+def schema_hash(resource: Resource) -> str:
+    """Returns a hash that changes with every visible difference in the schema of this kind."""
+    text = json.dumps(_schema(resource), sort_keys=True)
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def crd(resource: Resource) -> dict[str, Any]:
+    """Returns the CustomResourceDefinition of one kind."""
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {
+            "name": resource.crd_name,
+            "labels": {"app.kubernetes.io/name": "cinderbank"},
+            "annotations": {HASH_ANNOTATION: schema_hash(resource), **KEPT},
+        },
+        "spec": {
+            "group": GROUP,
+            "scope": "Namespaced",
+            "names": {
+                "kind": resource.kind,
+                "listKind": f"{resource.kind}List",
+                "plural": resource.plural,
+                "singular": resource.kind.lower(),
+                "shortNames": [resource.short_name],
+                # Without the category: a thousand RecoveryPoints would hide the rest of `kubectl get cinderbank`.
+                **({"categories": [CATEGORY]} if resource.watched else {}),
+            },
+            "versions": [
+                {
+                    "name": VERSION,
+                    "served": True,
+                    "storage": True,
+                    "subresources": {"status": {}},
+                    "additionalPrinterColumns": [_column(each) for each in resource.columns],
+                    "schema": {"openAPIV3Schema": _schema(resource)},
+                }
+            ],
+        },
+    }
+
+
+def _column(column: Column) -> dict[str, Any]:
+    found: dict[str, Any] = {
+        "name": column.name,
+        "type": column.type,
+        "description": column.description,
+        "jsonPath": column.path,
+    }
+    return {**found, "priority": 1} if column.wide else found
+
+
+def _schema(resource: Resource) -> dict[str, Any]:
+    status = structural_schema(resource.status)
+    if resource.status_default:
+        status["default"] = resource.status_default
+    return {
+        "description": resource.description,
+        "type": "object",
+        "required": ["spec"],
+        "properties": {
+            "apiVersion": {"description": f"{GROUP}/{VERSION}: group and version of this object.", "type": "string"},
+            "kind": {"description": f"{resource.kind}: what this object is.", "type": "string"},
+            "metadata": {"type": "object"},
+            "spec": structural_schema(resource.spec),
+            "status": status,
+        },
+        RULES: [NAME_RULE],
+    }
+
+
+def structural_schema(model: type[ApiModel]) -> dict[str, Any]:
+    """Returns the schema of `model` without $ref, null, title and other keywords that the API server refuses."""
+    whole = model.model_json_schema(by_alias=True, schema_generator=_OpenApi3, mode="validation")
+    definitions = whole.pop("$defs", {})
+    found = _structural(whole, definitions)
+    assert isinstance(found, dict)
+    return found
+
+
+class _OpenApi3(GenerateJsonSchema):
+    def nullable_schema(self, schema: core_schema.NullableSchema) -> JsonSchemaValue:
+        """Kubernetes leaves a field out instead of setting it to null, so the type stays the same."""
+        return self.generate_inner(schema["schema"])
+
+
+def _structural(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, Any]:
+    merged = _inlined(schema, definitions)
+    if isinstance(merged.get("default"), dict):
+        # The API server accepts no null in a default, so keys without a value are left out.
+        merged = {**merged, "default": _without_null(merged["default"])}
+    found = {
+        key: value
+        for key, value in merged.items()
+        # This drops the keyword `title`. A property named title is a key of `properties` and is not affected.
+        if key != "title" and not (key == "default" and value in (None, False, 0, "", [], {}))
+    }
+    if "description" in found:
+        found["description"] = found["description"].replace("\n", " ")
+    # Empty defaults are dropped: they have no effect and cause differences between Git and the cluster.
+    if "const" in found:
+        found["enum"] = [found.pop("const")]
+    if found.get("type") == "integer":
+        found["format"] = "int64"
+    if "properties" in found:
+        found["properties"] = {name: _structural(part, definitions) for name, part in found["properties"].items()}
+    for key in ("items", "additionalProperties"):
+        if isinstance(found.get(key), dict):
+            found[key] = _structural(found[key], definitions)
+    return {key: found[key] for key in sorted(found, key=_rank)}
+
+
+def _inlined(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, Any]:
+    """Returns `schema` with its $ref resolved. Its own keywords, such as a field's description, take precedence."""
+    if "$ref" not in schema:
+        return schema
+    name = schema["$ref"].removeprefix("#/$defs/")
+    own = {key: value for key, value in schema.items() if key != "$ref"}
+    return {**_inlined(definitions[name], definitions), **own}
+
+
+def _without_null(default: dict[str, Any]) -> dict[str, Any]:
+    """Returns `default` without null values, at any depth."""
+    return {
+        key: _without_null(value) if isinstance(value, dict) else value
+        for key, value in default.items()
+        if value is not None
+    }
+
+
+_ORDER = ("description", "type", "format", "default", "enum")
+
+
+def _rank(key: str) -> tuple[int, str]:
+    """Sorts keywords for readers: the description and type first, properties and rules last."""
+    if key in _ORDER:
+        return _ORDER.index(key), ""
+    late = ("required", "properties", RULES)
+    return (len(_ORDER) + 1 + late.index(key), "") if key in late else (len(_ORDER), key)
+
+
+_HEAD = f"""\
+<!-- Generated by `make crds`; do not edit. -->
+# Custom resources
+
+Group and version are `{GROUP}/{VERSION}`. All kinds are namespaced: an object can only use Secrets, banks and
+backups of its own namespace. `kubectl get cinderbank` lists all kinds except RecoveryPoint.
+`kubectl explain vbk.spec` prints the same descriptions. Durations are written as `90s`, `15m` or `1h30m`, times
+in RFC 3339.
+"""
+
+
+def render_reference() -> str:
+    return "\n".join([_HEAD, *(_section(each) for each in RESOURCES)])
+
+
+def _section(resource: Resource) -> str:
+    version = crd(resource)["spec"]["versions"][0]
+    schema = version["schema"]["openAPIV3Schema"]
+    columns = ", ".join(f"{each.name}{' (wide)' if each.wide else ''}" for each in resource.columns)
+    parts = [
+        f"## {resource.kind} (`{resource.short_name}`)\n",
+        f"{resource.description}\n",
+        f"`kubectl get {resource.short_name}` shows: {columns}.\n",
+    ]
+    for part in ("spec", "status"):
+        whole = schema["properties"][part]
+        parts.append(f"### {resource.kind} {part}\n")
+        parts.append(f"{whole['description']}\n")
+        parts.append("| field | type | description |\n|---|---|---|")
+        parts.extend(_rows(part, whole))
+        parts.append("")
+    return "\n".join(parts)
+
+
+def _rows(path: str, schema: dict[str, Any]) -> Iterator[str]:
+    required = schema.get("required", ())
+    for name, part in schema.get("properties", {}).items():
+        here = f"{path}.{name}"
+        notes = [part["description"]]
+        if name in required:
+            notes.append("**Required.**")
+        if "default" in part and not isinstance(part["default"], dict):
+            notes.append(f"Default `{part['default']}`.")
+        notes.extend(f"Rule: {found['message']}." for found in part.get(RULES, ()))
+        yield f"| `{here}` | {_type(part)} | {_cell(' '.join(notes))} |"
+        inner = part.get("items", part)
+        yield from _rows(here + ("[]" if "items" in part else ""), inner)
+
+
+def _type(schema: dict[str, Any]) -> str:
+    if "enum" in schema:
+        return _cell(" \\| ".join(f"`{value}`" for value in schema["enum"]))
+    match schema["type"]:
+        case "array":
+            return f"list of {_type(schema['items'])}"
+        case "object" if "additionalProperties" in schema:
+            return f"map of {_type(schema['additionalProperties'])}"
+        case "string" if schema.get("format") == "date-time":
+            return "time"
+        case name:
+            return str(name)
+
+
+def _cell(text: str) -> str:
+    """Escapes text for a cell of a Markdown table."""
+    return text.replace("\n", " ").replace("\\|", "|").replace("|", "\\|")

@@ -1,0 +1,23 @@
+"""Lists our kinds of custom resources."""
+
+from __future__ import annotations
+
+from cinderbank.api.backup_bank import BACKUP_BANK
+from cinderbank.api.bank_check import BANK_CHECK
+from cinderbank.api.recovery_point import RECOVERY_POINT
+from cinderbank.api.volume_backup import VOLUME_BACKUP
+from cinderbank.api.volume_backup_policy import VOLUME_BACKUP_POLICY
+from cinderbank.api.volume_restore import VOLUME_RESTORE
+from cinderbank.model import Resource
+
+RESOURCES: tuple[Resource, ...] = (
+    BACKUP_BANK,
+    VOLUME_BACKUP,
+    VOLUME_RESTORE,
+    BANK_CHECK,
+    VOLUME_BACKUP_POLICY,
+    RECOVERY_POINT,
+)
+"""All our kinds, in the order of the reference, in which they are also listed: what a policy has created comes before the
+policy."""
+PLURALS = {resource.kind: resource.plural for resource in RESOURCES}

@@ -1,0 +1,410 @@
+"""The custom resource VolumeBackup: one backup of one Cinder volume into a bank."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+from pydantic import AfterValidator, Field
+
+from cinderbank.api.run_status import UNSEEN, RunStatus
+from cinderbank.backup import sets
+from cinderbank.backup.server import Server
+from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy, EncryptedVolumes, Incremental
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import SnapshotId, VolumeId
+from cinderbank.model import (
+    AGE,
+    MESSAGE,
+    REASON,
+    UUID_FORM,
+    ApiModel,
+    BackupULID,
+    CloudCredentialsRef,
+    Column,
+    Count,
+    Duration,
+    Matching,
+    ObjectName,
+    ObjectRef,
+    Resource,
+    Ruled,
+    Tags,
+    Time,
+    VolumeUUID,
+    Word,
+    camel_case,
+    exactly_one,
+    immutable,
+    one_way,
+    parse_duration,
+    rule,
+)
+from cinderbank.runs import record
+
+ShortName = Annotated[
+    str,
+    Field(max_length=63),
+    Matching("^[a-z0-9]([a-z0-9-]*[a-z0-9])?$", "must be a name of lower-case letters, digits and -, such as shop-1"),
+]
+BackupIDs = Annotated[tuple[Annotated[str, Field(max_length=26)], ...], Field(max_length=sets.MOST_MEMBERS)]
+
+
+class HookTarget(ApiModel):
+    """A container in which a hook runs."""
+
+    hook: Word
+    """Name of the hook."""
+    pod: Word
+    """Name of the Pod."""
+    container: Word
+    """Name of the container."""
+
+
+class SetProblem(ApiModel):
+    """Why the snapshot was not taken as requested."""
+
+    reason: Word
+    """One stable CamelCase word, for example HookFailed."""
+    message: Word
+    """What happened, and what to do about it."""
+    fatal: bool = False
+    """True if the backup fails because of it."""
+
+
+class SetStatus(ApiModel):
+    """How far the snapshots of the set are."""
+
+    stage: sets.Stage
+    """The leader goes through Freezing, Snapshotting and Thawing. The other members are Following. All end in Done."""
+    deadline: Time
+    """When the leader stops waiting in this stage."""
+    leader: Annotated[str, Field(max_length=26, pattern="^[0-9A-Z]*$")] = ""
+    """Backup id of the member that runs the hooks and decides for the set."""
+    members: BackupIDs = ()
+    """Only for the leader: the backup ids of the members."""
+    taken: BackupIDs = ()
+    """The members whose snapshots were available before the thaw was requested. Only the leader lists others."""
+    targets: Annotated[tuple[HookTarget, ...], Field(max_length=sets.MOST_HOOKS * sets.MOST_PODS)] = ()
+    """Only for the leader: the containers that may be frozen."""
+    hooks_done: Count = 0
+    """Only for the leader: the number of hooks whose command `before` is done."""
+    together: bool = False
+    """True if all members took their snapshots together."""
+    problem: SetProblem | None = None
+    """Why the snapshot was not taken as requested."""
+    waiting_for: Word = ""
+    """Only for the leader: the hook and the Pod that it waits for, and why."""
+    silent_since: Time | None = Field(alias="silentSinceTime", default=None)
+    """Only for the leader: since when a Pod of a hook cannot take part."""
+
+
+class LossStatus(ApiModel):
+    """Why a backup that was committed cannot be restored from its bank now."""
+
+    reason: Word
+    """BackupGone, BankGone or BackupDamaged."""
+    message: Annotated[str, Field(max_length=1024)]
+    """What was found, and what to do about it."""
+
+
+class VolumeBackupStatus(RunStatus):
+    """The state of the backup. Only the operator writes it."""
+
+    memory = BackupMemory
+
+    manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
+    """Digest of the backup's manifest in the bank, `sha256:<hex>`. It is set once the backup is committed."""
+    base_id: BackupULID | None = Field(alias="baseBackupID", default=None)
+    """Id of the earlier backup of this volume whose unchanged data is shared; progress.bytesReused says how much. That
+    backup can be deleted at any time without affecting this one."""
+    loss: LossStatus | None = None
+    """Set while the backup is missing from the bank, or known to be damaged. Ready and Banked are False then; the phase
+    stays Completed."""
+    set: SetStatus | None = None
+    """How far the snapshots of the set and the hooks are. The conditions Together and Consistent show the result."""
+    source_tags: Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=16)] | None = None
+    """Tags that the backup gets for the server of the volume, for its claim in another namespace, or because the claim
+    that its metadata names does not have it any more."""
+    server_description: Annotated[str, Field(max_length=256 << 10)] | None = None
+    """Like spec.server, as JSON text. Set if the volume turned out to be the only one of a server."""
+
+
+CancelSwitch = Annotated[
+    bool,
+    Field(
+        description="Set to true to stop the run and to clean up; its phase then becomes Canceled. It cannot"
+        " be set back to false, and has no effect once the phase is final."
+    ),
+]
+RetryLimit = Annotated[
+    int,
+    Field(
+        ge=0,
+        le=100,
+        description="How often a failed step is repeated before the phase becomes Failed. Outages do not count.",
+    ),
+]
+
+
+class Timeouts(ApiModel):
+    """How long a step may take before it counts as failed, for example 90s, 15m or 1h30m."""
+
+    snapshot: Duration = "10m"
+    """For Cinder to take the snapshot."""
+    clone: Duration = "1h"
+    """For Cinder to create the temporary volume of a backup."""
+    image: Duration = "6h"
+    """For Cinder to copy the volume into the temporary image, or for a restore out of it."""
+    no_progress: Duration = "15m"
+    """A transfer that makes no progress for this long is started again."""
+    attach: Duration = "5m"
+    """For a Job with a device to start. After that, transport Auto continues through Glance."""
+
+    def to_domain(self) -> record.Timeouts:
+        """Raises InvalidSpec."""
+        return record.Timeouts(
+            **{name: parse_duration(text, f"spec.timeouts.{camel_case(name)}") for name, text in self}
+        )
+
+
+SnapshotUUID = Annotated[
+    str,
+    Field(max_length=36),
+    Matching(UUID_FORM, "must be a snapshot's UUID, as shown by `openstack volume snapshot list`"),
+    AfterValidator(str.lower),
+]
+
+
+class ClaimSource(ApiModel):
+    """The volume that a PersistentVolumeClaim is bound to."""
+
+    name: ObjectName
+    """Name of a PersistentVolumeClaim in this namespace, bound to a volume of cinder.csi.openstack.org. It is looked up
+    once, when the backup begins."""
+
+
+class BackupSource(ApiModel):
+    """The volume to back up. Exactly one field must be set."""
+
+    rules = (exactly_one("volumeID", "volumeName", "persistentVolumeClaim", "snapshotID"),)
+
+    volume_id: VolumeUUID | None = None
+    """Id (UUID) of the volume in Cinder."""
+    volume_name: Annotated[str, Field(min_length=1, max_length=255)] | None = None
+    """Name of the volume in Cinder. If several volumes of the project have this name, the backup fails."""
+    persistent_volume_claim: ClaimSource | None = None
+    """A PersistentVolumeClaim in this namespace whose volume is backed up."""
+    snapshot_id: SnapshotUUID | None = None
+    """Id (UUID) of an existing snapshot in Cinder to back up. No new snapshot is taken, and this one is never deleted.
+    It must be available, and must exist until the phase Imaging has ended."""
+
+
+class BackupSet(ApiModel):
+    """VolumeBackups that take their snapshots together."""
+
+    name: ShortName
+    """Name of the set. Use a new name each time."""
+    size: Annotated[int, Field(ge=1, le=sets.MOST_MEMBERS)]
+    """Number of VolumeBackups in the set. They wait two minutes for one that does not exist."""
+    partial: bool | None = None
+    """True if other volumes belong with these and are not in the set. Together and Consistent are then False."""
+
+
+class PodSelector(ApiModel):
+    """Selects Pods of this namespace."""
+
+    match_labels: Annotated[
+        dict[str, Annotated[str, Field(max_length=63)]],
+        Field(max_length=32),
+        Ruled("self.size() > 0", "set at least one label; an empty map would match all Pods"),
+    ]
+    """Labels that a Pod must have, all of them."""
+
+
+Script = Annotated[str, Field(min_length=1, max_length=2048)]
+
+
+class Hook(ApiModel):
+    """Commands that run in Pods before and after the snapshots."""
+
+    rules = (
+        rule("has(self.before) || has(self.after)", "set before, after or both"),
+        rule("has(self.before) || !has(self.readyLine)", "readyLine needs before, which prints it"),
+    )
+
+    name: ShortName
+    """Name of the hook, for messages."""
+    pod_selector: PodSelector
+    """The hook runs in all running Pods with these labels at once, when all can take part. There must be 1 to 16."""
+    container: ShortName | None = None
+    """The container. The Pod's annotation cinderbank.io/hook-containers must list it. Defaults to the first one there."""
+    before: Script | None = None
+    """Runs with `sh -ec` before the snapshots. Take passwords from the container's environment or files."""
+    ready_line: Annotated[str, Field(max_length=255), Matching("^[ -~]+$", "must be one line of ASCII")] | None = None
+    """For a lock that ends with its session. The snapshots begin when `before` prints this line. It must keep running
+    until its standard input is closed after the snapshots, and then exit with 0."""
+    after: Script | None = None
+    """Runs with `sh -ec` after the snapshots, also if `before` failed. It is tried three times."""
+    timeout: Duration = "30s"
+    """Time limit for each command."""
+    max_freeze: Duration = "2m"
+    """This long after `before` the container thaws by itself, also without the operator. That counts as an error."""
+    on_error: sets.OnError = sets.OnError.FAIL
+    """Fail: the backups of the set fail. Continue: they are made, and their condition Consistent is False."""
+
+    def to_domain(self) -> sets.Hook:
+        """Raises InvalidSpec."""
+        return sets.Hook(
+            name=self.name,
+            labels=self.pod_selector.match_labels,
+            container=self.container or "",
+            before=self.before or "",
+            after=self.after or "",
+            ready_line=self.ready_line or "",
+            timeout=parse_duration(self.timeout, "spec.hooks.timeout"),
+            max_freeze=parse_duration(self.max_freeze, "spec.hooks.maxFreeze"),
+            on_error=self.on_error,
+        )
+
+
+Hooks = Annotated[
+    tuple[Hook, ...],
+    Field(max_length=sets.MOST_HOOKS),
+    Ruled("self.all(a, self.exists_one(b, a.name == b.name))", "each hook needs a name of its own"),
+]
+
+_ANEW = "create a new VolumeBackup instead"
+
+
+class VolumeBackupSpec(ApiModel):
+    """What to back up, and where to. Only deletionPolicy, cancel and hold can be changed later."""
+
+    rules = (
+        immutable("source", _ANEW, required=True),
+        immutable("cloudCredentialsRef", _ANEW, required=True),
+        immutable("bankRef", _ANEW, required=True),
+        *(
+            immutable(each, _ANEW)
+            for each in (
+                "backupName",
+                "description",
+                "timeouts",
+                "retryLimit",
+                "tags",
+                "server",
+                "incremental",
+                "transport",
+                "encryptedVolumes",
+                "set",
+                "hooks",
+            )
+        ),
+        rule(
+            "!has(self.source.snapshotID) || !(has(self.set) || has(self.hooks))",
+            "source.snapshotID takes no snapshot; remove set and hooks",
+        ),
+        one_way("cancel", "cancel cannot be set back to false; " + _ANEW),
+    )
+
+    source: BackupSource
+    """The volume to back up. It may be in use."""
+    cloud_credentials_ref: CloudCredentialsRef
+    """Credentials for the OpenStack project of the volume."""
+    bank_ref: ObjectRef
+    """The BackupBank that stores the backup."""
+    server: Server | None = None
+    """The server that has the volume; it is stored with the backup. A policy with selector.servers sets it, and so does
+    `cinderbank backup --server`."""
+    backup_name: Annotated[str, Field(min_length=1, max_length=255)] | None = None
+    """Name of the backup in the bank. It need not be unique. Defaults to metadata.name."""
+    description: Annotated[str, Field(max_length=1024)] | None = None
+    """Free text that is stored with the backup, for example its purpose."""
+    deletion_policy: DeletionPolicy = DeletionPolicy.RETAIN
+    """What happens to the backup in the bank when this object is deleted: Retain keeps it, Delete deletes it. Can be
+    changed at any time."""
+    cancel: CancelSwitch = False
+    hold: bool = False
+    """While true, the backup in the bank is not deleted. If deletionPolicy is Delete, the deletion of this object
+    waits. Can be changed at any time."""
+    timeouts: Timeouts = Timeouts()
+    """Time limits of the steps."""
+    retry_limit: RetryLimit = 3
+    incremental: Incremental = Incremental.AUTO
+    """Auto stores only what has changed since the newest usable backup of the same volume that this site has in the
+    bank, if there is one. Each backup can still be restored by itself, and any can be deleted. Full stores everything
+    again."""
+    transport: Literal["Auto", "Device", "Glance", "Raw", "Vdi"] = "Auto"
+    """How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi copy it into a Glance image of that
+    format; Vdi has only used data. Glance chooses between these two. Auto uses Device where it can, else Glance;
+    status.noDevice then says why."""
+    encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REENCRYPT
+    """What to do with a volume that Cinder encrypts. Reencrypt reads its plain text from a device, and encrypts it with
+    the bank's key. EscrowKey copies the ciphertext through Glance, and stores the volume's key from the key manager
+    (Barbican) with it, encrypted with the bank's key. Both need a bank with encryption, and anyone who has the bank's
+    key can restore the volume at any site. Refuse fails before anything is created."""
+    tags: Annotated[Tags, Field(max_length=32)] = Field(default_factory=dict)
+    """Labels that are stored with the backup, for example app: db. A restore can select by them."""
+    set: BackupSet | None = None
+    """VolumeBackups with the same set, cloudCredentialsRef and hooks take their snapshots together, before they wait
+    in the queue."""
+    hooks: Hooks | None = None
+    """Commands that run in Pods of this namespace: in this order before the snapshots, and in reverse order after them.
+    They run once for a set. The namespace and the Pods must allow it; see docs/servers.md."""
+
+    def to_request(self, name: str) -> BackupRequest:
+        """Convert to the request that the rules work with. `name` is metadata.name. Raises InvalidSpec."""
+        source, claim = self.source, self.source.persistent_volume_claim
+        ways = (source.volume_id, source.volume_name, claim, source.snapshot_id)
+        if sum(way is not None for way in ways) != 1:
+            raise InvalidSpec(
+                "spec.source: set exactly one of volumeID, volumeName, persistentVolumeClaim and snapshotID"
+            )
+        hooks = tuple(each.to_domain() for each in self.hooks or ())
+        set_name, size = ("", 1) if self.set is None else (self.set.name, self.set.size)
+        return BackupRequest(
+            volume_id=None if source.volume_id is None else VolumeId(source.volume_id),
+            volume_name=source.volume_name,
+            backup_name=self.backup_name or name,
+            description=self.description or "",
+            deletion_policy=self.deletion_policy,
+            cancel=self.cancel,
+            hold=self.hold,
+            timeouts=self.timeouts.to_domain(),
+            retry_limit=self.retry_limit,
+            incremental=self.incremental,
+            transport=record.Transport(self.transport),
+            encrypted_volumes=self.encrypted_volumes,
+            tags=self.tags,
+            server=None if self.server is None else self.server.to_text(),
+            claim_name=None if claim is None else claim.name,
+            snapshot_id=None if source.snapshot_id is None else SnapshotId(source.snapshot_id),
+            set=sets.SetRequest(set_name, size, hooks, bool(self.set and self.set.partial))
+            if set_name or hooks
+            else None,
+        )
+
+
+VOLUME_BACKUP = Resource(
+    kind="VolumeBackup",
+    plural="volumebackups",
+    short_name="vbk",
+    description="VolumeBackup backs up one OpenStack Cinder volume into a BackupBank. It runs"
+    " once. Deleting the object keeps the backup, unless spec.deletionPolicy is Delete.",
+    spec=VolumeBackupSpec,
+    status=VolumeBackupStatus,
+    status_default=UNSEEN,
+    columns=(
+        Column("Phase", ".status.phase", "Phase of the backup"),
+        REASON,
+        Column("Progress", ".status.progress.summary", "Percent, speed and remaining time"),
+        Column("Volume", ".status.source.name", "Name of the volume"),
+        Column("Size-GiB", ".status.source.sizeGiB", "Provisioned size", type="integer"),
+        Column("Bank", ".spec.bankRef.name", "The BackupBank"),
+        Column("Snapshot-Time", ".status.snapshotTime", "Time of the snapshot", type="date"),
+        AGE,
+        Column("Transport", ".status.transport", "Device, Raw or Vdi", wide=True),
+        Column("Volume-ID", ".status.source.volumeID", "The volume in Cinder", wide=True),
+        Column("Backup-ID", ".status.backupID", "Id of the backup, for a restore at any site", wide=True),
+        MESSAGE,
+    ),
+)

@@ -1,0 +1,464 @@
+"""The custom resource VolumeBackupPolicy: scheduled backups of many volumes, and their retention."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import fields
+from datetime import timedelta
+from typing import TYPE_CHECKING, Annotated, Any
+
+from pydantic import AfterValidator, Field, ValidationError, create_model
+
+from cinderbank.api.volume_backup import VolumeBackupSpec
+from cinderbank.errors import InvalidSpec
+from cinderbank.model import (
+    AGE,
+    MESSAGE,
+    REASON,
+    UUID_FORM,
+    WAITING,
+    ApiModel,
+    CloudID,
+    Column,
+    Conditions,
+    Count,
+    Duration,
+    Matching,
+    ObjectName,
+    Resource,
+    Ruled,
+    Time,
+    VolumeUUID,
+    parse_duration,
+    rule,
+)
+from cinderbank.policy import retention as rules_of_retention
+from cinderbank.policy.retention import Why
+from cinderbank.policy.schedule import RunMemory, RunRules, jitter_of, read_timetable
+from cinderbank.policy.selection import is_foreign_label, trigger_digest
+
+MAX_LISTED = 20
+MOST_RELEASED = 10_000
+VolumeName = Annotated[str, Field(max_length=255)]
+
+
+class RunUnderWay(ApiModel):
+    """A run whose backups are still being created."""
+
+    at: Time = Field(alias="time")
+    """The scheduled time of the run; for a trigger the time when it was seen."""
+    trigger: Annotated[str, Field(max_length=256)] | None = None
+    """The spec.trigger that started it; unset for a scheduled run."""
+    repeat: bool | None = None
+    """True if it only repeats failed backups."""
+
+
+class PolicyVolume(ApiModel):
+    """A volume that the policy selects."""
+
+    volume_id: CloudID
+    """Id of the volume in Cinder."""
+    name: VolumeName | None = None
+    """Name of the volume in Cinder."""
+    recovery_point: Time | None = None
+    """Snapshot time of its newest good backup; unset if it has none."""
+    created_time: Time | None = None
+    """When the volume was created; only set if it has no good backup."""
+
+
+class Judgement(ApiModel):
+    """The decision of retention about one backup."""
+
+    name: ObjectName
+    """Name of the VolumeBackup."""
+    recovery_point: Time
+    """When its snapshot was taken."""
+    kept: bool
+    """True if the backup is kept."""
+    why: Annotated[tuple[Annotated[str, Field(max_length=32)], ...], Field(max_length=10)]
+    """Why it is kept or deleted; docs/policies.md explains the values."""
+
+
+class RetentionStatus(ApiModel):
+    """Result of the retention rules."""
+
+    kept: Count
+    """Number of VolumeBackups that are kept."""
+    to_delete: Count = 0
+    """Number of VolumeBackups to delete; with dryRun, that would be deleted."""
+    preview: Annotated[tuple[Judgement, ...], Field(max_length=MAX_LISTED)] = ()
+    """Some of the VolumeBackups: first those to delete, the oldest first, then the newest of those that are kept."""
+
+
+class Unprotected(ApiModel):
+    """Volumes of the project that no policy of this namespace backs up."""
+
+    count: Count
+    """Number of these volumes."""
+    volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] = ()
+    """Some of these volumes, sorted by id."""
+
+
+class VolumeBackupPolicyStatus(ApiModel):
+    """What the operator found and did; written by the operator only."""
+
+    # Fields with an alias have the names of RunMemory, so that `remembering` and `to` need no translation.
+
+    observed_generation: Count | None = None
+    """The metadata.generation that this status describes."""
+    conditions: Conditions | None = None
+    """Ready is True if the policy works as specified. RPOMet is True if the newest good backup of every volume is
+    younger than spec.rpo. RetentionApplied is True if all backups that should be deleted are deleted. BackupsMade is
+    present, and False, only if the last run could not create all its backups. Drilled is True if the last drill of each
+    volume got every byte back. BackupsSucceeded is False if the last backup of a volume failed, is Stalled or is lost.
+    Consistent, only with hooks, is True if the newest good backups of all volumes are of one freeze."""
+    next_run_time: Time | None = None
+    """When the next scheduled run starts."""
+    last_run_at: Time | None = Field(alias="lastRunTime", default=None)
+    """Scheduled time of the last run."""
+    last_success_time: Time | None = None
+    """When the last good backup was completed."""
+    missed: Count = Field(alias="missedRuns", default=0)
+    """Total number of missed runs."""
+    last_missed_at: Time | None = Field(alias="lastMissedTime", default=None)
+    """Scheduled time of the last missed run."""
+    last_trigger: Annotated[str, Field(max_length=256)] | None = None
+    """The last spec.trigger whose run is done."""
+    run: RunUnderWay | None = None
+    """The current run."""
+    judged_until: Time | None = Field(alias="scheduledUntil", default=None)
+    """All scheduled times up to this one were run, missed or suspended."""
+    fingerprint: Annotated[str, Field(max_length=256)] | None = Field(alias="observedSchedule", default=None)
+    """The schedule and time zone for which scheduledUntil holds."""
+    last_repeat_at: Time | None = Field(alias="lastRepeatTime", default=None)
+    """When failed backups of the last run were last repeated."""
+    next_repeat_time: Time | None = None
+    """When failed backups are repeated next."""
+    deleted_in_run: Count = 0
+    """Number of VolumeBackups that retention has deleted since the last run began."""
+    volumes_selected: Count = 0
+    """Number of volumes that the selector matches."""
+    volumes_covered: Count = 0
+    """Number of selected volumes with a good backup."""
+    volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] = ()
+    """Some of the selected volumes, those with the oldest recovery point first."""
+    oldest_recovery_point: Time | None = None
+    """The time from which spec.rpo counts for the worst volume. For one without a backup: when it, or the policy, was
+    created."""
+    lost_volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] | None = None
+    """Some of the volumes that have dropped out of the selection and still exist."""
+    released_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MOST_RELEASED)] | None = None
+    """Volumes that have left the selection on purpose: by exclude, an edit of the selector, or a restore."""
+    observed_selector: Annotated[str, Field(max_length=64)] | None = None
+    """Digest of spec.selector without exclude, to notice an edit."""
+    retention: RetentionStatus | None = None
+    """Result of the retention rules."""
+    unprotected: Unprotected | None = None
+    """Volumes of the project that no policy of this namespace backs up. Only the first policy, by name, of those with
+    the same cloud credentials reports them."""
+
+    @classmethod
+    def readable(cls, raw: Mapping[str, Any] | None) -> VolumeBackupPolicyStatus:
+        """Returns a status without the fields that cannot be read. A policy can go on without any of them."""
+        found = raw or {}
+        try:
+            return cls.model_validate(found)
+        except ValidationError as wrong:
+            unreadable = {each["loc"][0] for each in wrong.errors()}
+            return cls.read({key: value for key, value in found.items() if key not in unreadable}, "status")
+
+    def remembering(self, memory: RunMemory) -> VolumeBackupPolicyStatus:
+        """Returns this status with `memory`, which must survive a restart. `to` reads it again."""
+        run = None if memory.run is None else RunUnderWay.model_validate(memory.run)
+        found = {each.name: getattr(memory, each.name) for each in fields(memory)}
+        return self.model_copy(update={**found, "run": run})
+
+
+Keep = Annotated[int, Field(ge=0, le=10_000)] | None
+CinderName = Annotated[str, Field(min_length=1, max_length=255)]
+Labels = Annotated[dict[str, Annotated[str, Field(max_length=63)]], Field(max_length=32)]
+
+ServerUUID = Annotated[
+    str,
+    Field(max_length=36),
+    Matching(UUID_FORM, "must be a server's UUID as shown by `openstack server list`; for a name use names"),
+    AfterValidator(str.lower),
+]
+
+OF_EACH_BACKUP = ("source", "server", "set", "cancel", "hold")
+"""Fields of a VolumeBackup that a template cannot set, as they concern a single backup."""
+
+
+class ClaimPattern(ApiModel):
+    """Selects PersistentVolumeClaims of this namespace."""
+
+    match_labels: Annotated[
+        Labels, Ruled("self.size() > 0", "set at least one label; an empty map would match no or all claims by mistake")
+    ]
+    """Labels that a claim must have, all of them."""
+
+
+class ServerPattern(ApiModel):
+    """Selects servers of the project. A server matches if any of the fields matches it."""
+
+    rules = (
+        rule("has(self.ids) || has(self.names) || has(self.metadata)", "set at least one of ids, names and metadata"),
+    )
+
+    ids: Annotated[tuple[ServerUUID, ...], Field(max_length=256)] = ()
+    """Ids (UUIDs) of servers in Nova."""
+    names: Annotated[tuple[CinderName, ...], Field(max_length=64)] = ()
+    """Names of servers in Nova, with patterns as in volumeNames."""
+    metadata: Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=32)] = Field(
+        default_factory=dict
+    )
+    """Metadata that a server must have in Nova, all entries."""
+
+
+class VolumePattern(ApiModel):
+    """Selects volumes of the project. A volume matches if any of the fields matches it."""
+
+    rules = (
+        rule(
+            "has(self.volumeIDs) || has(self.volumeNames) || has(self.metadata) || has(self.persistentVolumeClaims)"
+            " || has(self.servers)",
+            "set at least one of volumeIDs, volumeNames, metadata, persistentVolumeClaims and servers",
+        ),
+    )
+
+    volume_ids: Annotated[tuple[VolumeUUID, ...], Field(max_length=256)] = ()
+    """Ids (UUIDs) of volumes in Cinder."""
+    volume_names: Annotated[tuple[Annotated[str, Field(min_length=1, max_length=255)], ...], Field(max_length=64)] = ()
+    """Names of volumes in Cinder. Patterns are allowed: * matches any text, ? one character, and [ab] one of the listed
+    characters. Case-sensitive."""
+    metadata: Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=32)] = Field(
+        default_factory=dict
+    )
+    """Metadata that a volume must have in Cinder, all entries."""
+    persistent_volume_claims: ClaimPattern | None = None
+    """Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org). Only the first 5000
+    matching claims, by name, are used."""
+    servers: ServerPattern | None = None
+    """All volumes that are attached to these servers. See docs/servers.md."""
+
+
+class VolumeSelector(VolumePattern):
+    """Selects volumes of the project, except those that exclude matches."""
+
+    exclude: VolumePattern | None = None
+    """Volumes to leave out, even if other fields match them."""
+
+    def digest(self) -> str:
+        """Without defaults, so that a field of a later release is not taken for an edit."""
+        asked = self.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"exclude"})
+        return trigger_digest(json.dumps(asked, sort_keys=True))
+
+
+class TemplateMetadata(ApiModel):
+    """Metadata of the VolumeBackups of a policy, in addition to the operator's own labels."""
+
+    labels: Annotated[
+        Labels,
+        Ruled(
+            # the cost estimate of startsWith depends on the prefix; that of contains depends on the longest key and
+            # exceeds the budget
+            "self.all(key, key.size() <= 317 && !key.startsWith('argocd.argoproj.io/')"
+            " && !key.startsWith('kustomize.toolkit.fluxcd.io/')"
+            " && !key.startsWith('helm.toolkit.fluxcd.io/') && !key.startsWith('cinderbank.io/')"
+            " && key != 'app.kubernetes.io/instance')",
+            "labels of Argo CD, Flux and cinderbank are not allowed: a GitOps tool would regard the"
+            " backups as its own and prune them",
+        ),
+    ] = Field(default_factory=dict)
+    """Labels for each VolumeBackup."""
+
+
+if TYPE_CHECKING:
+    TemplateSpec = VolumeBackupSpec
+else:
+    TemplateSpec = create_model(
+        "TemplateSpec",
+        __base__=ApiModel,
+        __doc__="The spec of a VolumeBackup, without source, server, set, cancel and hold.",
+        **{
+            name: (field.annotation, field)
+            for name, field in VolumeBackupSpec.model_fields.items()
+            if name not in OF_EACH_BACKUP
+        },
+    )
+
+
+class Template(ApiModel):
+    """Template for the VolumeBackups of a policy."""
+
+    metadata: TemplateMetadata = TemplateMetadata()
+    """Labels for the VolumeBackups."""
+    spec: TemplateSpec
+    """Spec of the VolumeBackups, without source, server, set, cancel and hold. A change applies to new VolumeBackups."""
+
+    def to_labels(self) -> dict[str, str]:
+        """Returns the labels of the template. Drops labels that are not allowed, in case the policy was stored without
+        the rule of the schema."""
+        return {key: v for key, v in self.metadata.labels.items() if not is_foreign_label(key)}
+
+
+class Retention(ApiModel):
+    """Which good backups of each volume are kept. A backup is kept if any keep rule matches it. Without any keep rule
+    all are kept."""
+
+    keep_last: Keep = None
+    """Keeps this many of the newest backups."""
+    keep_hourly: Keep = None
+    """Keeps the newest backup of each hour, for this many hours that have one. Hours, days, weeks, months and years
+    follow spec.timeZone."""
+    keep_daily: Keep = None
+    """Keeps the newest backup of each day, for this many days that have one."""
+    keep_weekly: Keep = None
+    """Keeps the newest backup of each week, for this many weeks that have one. Weeks begin on Monday."""
+    keep_monthly: Keep = None
+    """Keeps the newest backup of each month, for this many months that have one."""
+    keep_yearly: Keep = None
+    """Keeps the newest backup of each year, for this many years that have one."""
+    min_good: Annotated[int, Field(ge=1, le=1000)] = 1
+    """Always keeps this many of the newest good backups, whatever the keep rules say. A backup is good if it is
+    Completed, is present in the bank, and no check has found damage."""
+    failed_last: Annotated[int, Field(ge=0, le=1000)] = 3
+    """Keeps this many of the newest failed VolumeBackups, so that users can read their errors; they have no data in the
+    bank. The newest one is always kept until there is a newer good backup."""
+    max_deletes_per_run: Annotated[int, Field(ge=0, le=10_000)] | None = None
+    """Maximum number of VolumeBackups to delete between two runs. Failed ones are deleted first, then the oldest.
+    Unset: twice the number of volumes with backups, at least 10."""
+    dry_run: bool = False
+    """Deletes nothing; status.retention.preview shows what would be deleted."""
+    include_replaced: bool | None = None
+    """If true, the backups of a volume and of the restored one that has replaced it are one history, which the rules
+    thin out. Otherwise all backups of the old volume stay: after a rollback they are the only copy of its later data."""
+
+    def to_domain(self) -> rules_of_retention.Retention:
+        """Raises InvalidSpec (RetentionKeepsNothing) if all keep rules are 0."""
+        asked = {why: getattr(self, f"keep_{why.lower()}") for why in (Why.LAST, *rules_of_retention.PERIODS)}
+        keep = {why: number for why, number in asked.items() if number is not None}
+        if keep and not any(keep.values()):
+            raise InvalidSpec(
+                "spec.retention: all keep rules are 0, which would delete all backups except"
+                " minGood; nothing is deleted. Set one of them to a higher number, or remove spec.retention"
+                " to keep everything",
+                reason="RetentionKeepsNothing",
+            )
+        return rules_of_retention.Retention(keep, self.min_good, self.failed_last, self.max_deletes_per_run)
+
+
+class PolicyDrill(ApiModel):
+    """Restore drills: backups are restored into a scratch volume, which is compared with the backup and deleted."""
+
+    interval: Duration = "168h"
+    """Least time between the backups of a volume that are drilled. The newest good backup is drilled if the last
+    drilled one is older by this much."""
+    max_concurrent: Annotated[int, Field(ge=1, le=100)] = 1
+    """Maximum number of drills of this policy that run at once. They use the same transfer slots of the operator as
+    backups."""
+    volume_type: CinderName | None = None
+    """Volume type of the scratch volumes; an encrypted one needs devices. Defaults to the type of the volume."""
+    availability_zone: CinderName | None = None
+    """Availability zone of the scratch volumes. Defaults to the zone of the volume."""
+
+
+class PolicyRepeat(ApiModel):
+    """How failed backups are repeated before the next run."""
+
+    limit: Annotated[int, Field(ge=0, le=6)] = 3
+    """Maximum number of repeats after each run; 0 for none. Each runs the hooks again."""
+    delay: Duration = "10m"
+    """Wait between a failure and the first repeat. Each further wait is four times as long."""
+
+
+class VolumeBackupPolicySpec(ApiModel):
+    """When to back up which volumes, how, and which backups to keep. Every field can be changed at any time."""
+
+    schedule: Annotated[str, Field(min_length=1, max_length=128)]
+    """Schedule in the five fields of cron: minute, hour, day of month, month, day of week; or @hourly, @daily, @weekly,
+    @monthly, @yearly. docs/policies.md explains daylight saving time. A run skips a volume whose earlier backup is still
+    running."""
+    time_zone: Annotated[str, Field(min_length=1, max_length=64)] = "Etc/UTC"
+    """Time zone of schedule and retention, for example Europe/Paris."""
+    jitter: Duration | None = None
+    """Delays each run by a time between zero and this duration. The delay differs between policies and is constant for
+    each of them, so that many policies do not start at once."""
+    starting_deadline: Duration | None = None
+    """How late a run may start, for example after an outage of the operator or the cloud. A later run is skipped and
+    counts as missed. Unset: there is no limit."""
+    suspend: bool = False
+    """Stops scheduled runs; they are not made up for later. A trigger still starts a run."""
+    trigger: Annotated[str, Field(max_length=256)] | None = None
+    """Change it to any new text to start a run now. Once the VolumeBackups of that run are created, status.lastTrigger
+    has the same text (condition BackupsMade reports any that were rejected). If no volume is selected, the trigger
+    waits."""
+    selector: VolumeSelector
+    """Selects volumes of the project. A run takes their snapshots close together, before any data moves."""
+    max_volumes: Annotated[int, Field(ge=1, le=10_000)] = 1000
+    """Maximum number of volumes to back up, as a protection against a selector that matches far too many. Volumes that
+    already have backups of this policy come first, then the others by id. Condition Ready says how many are left out.
+    """
+    template: Template
+    """Template for the VolumeBackups of this policy."""
+    retention: Retention = Retention()
+    """Which backups are kept. Unset: all good ones, and the newest 3 failed ones of each volume."""
+    repeat: PolicyRepeat | None = None
+    """How failed backups are repeated. Unset: three times, after 10, 40 and 160 minutes. The volumes of a server, or all
+    if there are hooks, are repeated together."""
+    drill: PolicyDrill | None = None
+    """Restore drills: regularly, a backup of each volume is restored into a scratch volume, compared and deleted there.
+    See docs/verification.md."""
+    rpo: Duration | None = None
+    """Recovery point objective: the maximum age of the newest good backup of each volume, made by this policy.
+    Condition RPOMet says whether it is met, also during an outage of the cloud."""
+
+    def to_rules(self, uid: str) -> RunRules:
+        """Raises InvalidSpec (InvalidSchedule, UnknownTimeZone, ...)."""
+        jitter = _duration(self.jitter, "spec.jitter") or timedelta()
+        return RunRules(
+            read_timetable(self.schedule, self.time_zone),
+            jitter_of(uid, jitter),
+            _duration(self.starting_deadline, "spec.startingDeadline"),
+            self.suspend,
+            self.trigger,
+        )
+
+
+def _duration(text: str | None, field: str) -> timedelta | None:
+    return None if text is None else parse_duration(text, field)
+
+
+VOLUME_BACKUP_POLICY = Resource(
+    kind="VolumeBackupPolicy",
+    plural="volumebackuppolicies",
+    short_name="vbp",
+    description="VolumeBackupPolicy creates VolumeBackups of the selected volumes on a schedule, and"
+    " deletes old ones. Deleting it deletes no backup.",
+    spec=VolumeBackupPolicySpec,
+    status=VolumeBackupPolicyStatus,
+    status_default={"conditions": WAITING},
+    columns=(
+        Column("Ready", '.status.conditions[?(@.type=="Ready")].status', "True if the policy works as specified"),
+        REASON,
+        Column(
+            "RPO-Met", '.status.conditions[?(@.type=="RPOMet")].status', "True if every volume has a recent good backup"
+        ),
+        Column("Schedule", ".spec.schedule", "Schedule"),
+        Column("Suspend", ".spec.suspend", "True if the schedule is suspended", type="boolean"),
+        Column("Volumes", ".status.volumesSelected", "Number of selected volumes", type="integer"),
+        Column("Covered", ".status.volumesCovered", "Selected volumes with a good backup", type="integer"),
+        Column("Last-Success", ".status.lastSuccessTime", "When the last good backup was completed", type="date"),
+        AGE,
+        Column(
+            "Drilled",
+            '.status.conditions[?(@.type=="Drilled")].status',
+            "True if the last drills got every byte back",
+            wide=True,
+        ),
+        Column("Next-Run", ".status.nextRunTime", "Next scheduled run", wide=True),
+        Column("Missed", ".status.missedRuns", "Number of missed runs", type="integer", wide=True),
+        MESSAGE,
+    ),
+)

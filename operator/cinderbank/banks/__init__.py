@@ -1,1 +1,0 @@
-"""The custom resources BackupBank, BankCheck and RecoveryPoint, and their reconcilers."""

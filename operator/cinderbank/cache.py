@@ -1,0 +1,86 @@
+"""A bounded cache of connections and clients, which are costly to open."""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections import OrderedDict
+from collections.abc import Callable, Hashable
+from typing import Generic, TypeVar
+
+log = logging.getLogger(__name__)
+
+K = TypeVar("K", bound=Hashable)
+V = TypeVar("V")
+
+
+class Cache(Generic[K, V]):
+    """Keeps the `size` values that were used last; thread-safe.
+
+    Two threads that request the same key at once get the same value. `close` is called for values that are dropped. A
+    caller may still use such a value, so closing MUST leave it usable (a session drops its idle sockets).
+    """
+
+    def __init__(self, size: int, close: Callable[[V], None] = lambda value: None) -> None:
+        self._size = size
+        self._close = close
+        self._values: OrderedDict[K, V] = OrderedDict()
+        self._opening: dict[K, threading.Lock] = {}
+        self._lock = threading.Lock()
+
+    def get(self, key: K, open_: Callable[[], V]) -> V:
+        """Returns the value of `key`, opened with `open_` if it is not cached. Errors are not cached."""
+        with self._lock:
+            if key in self._values:
+                self._values.move_to_end(key)
+                return self._values[key]
+            opening = self._opening.setdefault(key, threading.Lock())
+        with opening:
+            with self._lock:
+                if key in self._values:
+                    return self._values[key]
+            try:
+                value = open_()
+            finally:
+                with self._lock:
+                    self._opening.pop(key, None)
+            self._keep(key, value)
+            return value
+
+    def values(self) -> list[V]:
+        """Returns all values, the one that was used last at the end."""
+        with self._lock:
+            return [*self._values.values()]
+
+    def shrink(self, weight: Callable[[V], int], most: int) -> None:
+        """Drops the heaviest values until the total weight is at most `most`."""
+        with self._lock:
+            weights = sorted((weight(value), number, key) for number, (key, value) in enumerate(self._values.items()))
+            total = sum(each for each, _, _ in weights)
+            dropped = []
+            while total > most:
+                heaviest, _, key = weights.pop()
+                total -= heaviest
+                dropped.append(self._values.pop(key))
+        self._close_all(dropped)
+
+    def clear(self) -> None:
+        with self._lock:
+            dropped = list(self._values.values())
+            self._values.clear()
+        self._close_all(dropped)
+
+    def _keep(self, key: K, value: V) -> None:
+        dropped = []
+        with self._lock:
+            self._values[key] = value
+            while len(self._values) > self._size:
+                dropped.append(self._values.popitem(last=False)[1])
+        self._close_all(dropped)
+
+    def _close_all(self, dropped: list[V]) -> None:
+        for value in dropped:
+            try:
+                self._close(value)
+            except Exception:
+                log.exception("a client that was dropped from a cache could not be closed")

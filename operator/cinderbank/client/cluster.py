@@ -1,0 +1,204 @@
+"""One namespace of a cluster, with the rights of the user's kubeconfig: finds, creates and follows our objects."""
+
+from __future__ import annotations
+
+import base64
+import re
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import unquote
+
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
+from cinderbank.jobs.job import JobCloud
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
+from cinderbank.kube.paths import GROUP_VERSION_PATH, collection_path, object_path, secret_path
+from cinderbank.model import API_VERSION, GROUP
+
+CLOUD_ANNOTATION = f"{GROUP}/cloud"
+"""Annotation of a BackupBank: the default of --credentials. The operator ignores it."""
+
+NOT_INSTALLED = "cinderbank is not installed in this cluster; docs/tutorial.md says how to install it"
+POLL_SECONDS = 1.0
+_NAME = re.compile("[a-z0-9][a-z0-9.-]*")
+
+WORDS = {each.kind: re.findall("[A-Z][a-z]+", each.kind)[-1].lower() for each in RESOURCES}
+"""What the commands call each kind: bank, backup, restore, check, policy, point."""
+KINDS = {
+    name: each.kind
+    for each in RESOURCES
+    for name in (
+        WORDS[each.kind],
+        each.plural[len(each.kind) - len(WORDS[each.kind]) :],
+        each.short_name,
+        each.kind.lower(),
+        each.plural,
+    )
+}
+"""The kind for each of these words, for its plural, and for the names that kubectl accepts."""
+
+
+def kind_named(word: str) -> str:
+    """Raises InvalidSpec."""
+    if word.lower() not in KINDS:
+        raise InvalidSpec(f"{word!r} is not a kind; there are: {', '.join(WORDS.values())}")
+    return KINDS[word.lower()]
+
+
+def kind_and_name(given: str) -> tuple[str | None, str]:
+    """Splits KIND/NAME. Anything else is a name, as that of a volume may contain a slash."""
+    word, _, name = given.partition("/")
+    return (KINDS[word.lower()], name) if name and word.lower() in KINDS else (None, given)
+
+
+def title(raw: Raw) -> str:
+    """Returns how commands name this object, such as backup/db-x7k2p."""
+    return f"{WORDS[raw['kind']]}/{raw['metadata']['name']}"
+
+
+def at(raw: Mapping[str, Any] | None, path: str) -> Any:
+    """Returns the value at a path such as status.source.name, or None."""
+    found: Any = raw
+    for name in path.split("."):
+        found = found.get(name) if isinstance(found, Mapping) else None
+    return found
+
+
+def condition(raw: Raw, name: str) -> Raw:
+    """Returns the condition of this type, or an empty dict."""
+    return next((each for each in at(raw, "status.conditions") or () if each["type"] == name), {})
+
+
+def new(kind: str, label: str, spec: Mapping[str, Any]) -> Raw:
+    """Returns an object to create. Its name is `label`, which may be any text, with a suffix from the API server."""
+    name = re.sub("[^a-z0-9]+", "-", label.lower())[:50].strip("-") or WORDS[kind]
+    return {"apiVersion": API_VERSION, "kind": kind, "metadata": {"generateName": f"{name}-"}, "spec": dict(spec)}
+
+
+@dataclass(frozen=True)
+class Cluster:
+    """Every method MAY raise what KubeApi raises."""
+
+    api: KubeApi
+    namespace: str
+
+    def all(self, kind: str, selector: str = "", *, everywhere: bool = False) -> Iterator[Raw]:
+        """Yields the objects of one of our kinds. Raises InvalidSpec if the cluster does not know the kind."""
+        try:
+            path = collection_path(kind, None if everywhere else self.namespace)
+            yield from map(_lean, self.api.list_all(path, selector))
+        except SourceGone:
+            self.require_installed()
+            raise
+
+    def require_installed(self) -> None:
+        if self.api.get(GROUP_VERSION_PATH) is None:
+            raise InvalidSpec(NOT_INSTALLED)
+
+    def get(self, kind: str, name: str) -> Raw | None:
+        found = self.api.get(object_path(kind, self.namespace, name)) if _NAME.fullmatch(name) else None
+        return found and _lean(found)
+
+    def create(self, body: Raw) -> Raw:
+        """Raises InvalidSpec also for an unknown field, which the API server would otherwise drop silently."""
+        return _lean(self.api.create(f"{collection_path(body['kind'], self.namespace)}?fieldValidation=Strict", body))
+
+    def path(self, raw: Raw) -> str:
+        return object_path(raw["kind"], raw["metadata"]["namespace"], raw["metadata"]["name"])
+
+    def find(self, given: str) -> Raw:
+        """Returns the object KIND/NAME, or the only object with this NAME. Raises SourceGone, InvalidSpec."""
+        kind, name = kind_and_name(given)
+        found = [raw for each in ([kind] if kind else WORDS) if (raw := self.get(each, name))]
+        if len(found) > 1:
+            raise InvalidSpec(f"several objects have the name {name!r}; write {' or '.join(map(title, found))}")
+        if not found:
+            self.require_installed()
+            raise SourceGone(f"namespace {self.namespace} has no {given!r}; `cinderbank get` lists its objects")
+        return found[0]
+
+    def bank(self, name: str | None = None) -> Raw:
+        """Returns the BackupBank with this name. Without a name: the only one, or `main`. Raises InvalidSpec."""
+        banks = {raw["metadata"]["name"]: raw for raw in self.all(BACKUP_BANK)}
+        name = name or (next(iter(banks)) if len(banks) == 1 else "main")
+        if name not in banks:
+            way_out = f"choose one with --bank: {', '.join(banks)}" if banks else "create it with `cinderbank init`"
+            raise InvalidSpec(
+                f"namespace {self.namespace} has no BackupBank {name!r}; {way_out}", reason="BankNotFound"
+            )
+        return banks[name]
+
+    def credentials(self, bank: Raw) -> dict[str, str]:
+        """Returns the default cloudCredentialsRef: the one that `init` has noted on the bank, else the one that the
+        objects of the namespace use, else that of the samples. Raises InvalidSpec if the objects use several."""
+        if noted := (at(bank, "metadata.annotations") or {}).get(CLOUD_ANNOTATION):
+            return credentials_named(noted)
+        for kind in (VOLUME_BACKUP_POLICY, VOLUME_BACKUP, VOLUME_RESTORE):
+            used = sorted(set(map(credentials_of, self.all(kind))))
+            if len(used) > 1:
+                raise InvalidSpec(
+                    f"namespace {self.namespace} uses several clouds; choose one with --credentials: {', '.join(used)}"
+                )
+            if used:
+                return credentials_named(used[0])
+        return credentials_named("openstack")
+
+    def secret(self, name: str) -> dict[str, bytes] | None:
+        found = self.api.get(secret_path(self.namespace, name))
+        return found and {key: base64.b64decode(value) for key, value in (found.get("data") or {}).items()}
+
+    def cloud(self, credentials: Mapping[str, str]) -> JobCloud:
+        """Reads the Secret of a cloudCredentialsRef. Raises InvalidSpec."""
+        where = f"Secret {self.namespace}/{credentials['secretName']}"
+        data = self.secret(credentials["secretName"]) or {}
+        if "clouds.yaml" not in data:
+            raise InvalidSpec(f"{where} does not exist, or has no key clouds.yaml", reason="SecretNotFound")
+        return JobCloud(credentials["cloudName"], data["clouds.yaml"], data.get("cacert"), where)
+
+    def follow(self, objects: Sequence[Raw]) -> Iterator[list[Raw]]:
+        """Yields the current state of these objects once a second, without an end. It continues through an outage of
+        the API server. Raises SourceGone if an object is deleted before it has ended."""
+        current = list(objects)
+        while True:
+            yield current
+            time.sleep(POLL_SECONDS)
+            with suppress(Unavailable):
+                current = [raw if at(raw, "status.completionTime") else self._again(raw) for raw in current]
+
+    def _again(self, raw: Raw) -> Raw:
+        found = self.get(raw["kind"], raw["metadata"]["name"])
+        if found is None or found["metadata"]["uid"] != raw["metadata"]["uid"]:
+            raise SourceGone(f"{title(raw)} was deleted")
+        return found
+
+
+def _lean(raw: Raw) -> Raw:
+    """Removes managedFields, as kubectl does. They are half of an object."""
+    raw["metadata"].pop("managedFields", None)
+    return raw
+
+
+_CREDENTIALS = ("secretName", "cloudName", "nodesCloudName")
+
+
+def credentials_of(raw: Raw) -> str:
+    """Returns the cloudCredentialsRef of an object as text; empty if its kind has none."""
+    found = at(raw, "spec.cloudCredentialsRef") or at(raw, "spec.template.spec.cloudCredentialsRef") or {}
+    return credentials_text(found)
+
+
+def credentials_text(reference: Mapping[str, str]) -> str:
+    """Converts a cloudCredentialsRef to SECRET[/CLOUD[/NODES]]. A slash within a name becomes %2F, as in a URL."""
+    names = (reference.get(each, "").replace("%", "%25").replace("/", "%2F") for each in _CREDENTIALS)
+    return "/".join(names).rstrip("/")
+
+
+def credentials_named(given: str) -> dict[str, str]:
+    """Converts SECRET[/CLOUD[/NODES]] to a cloudCredentialsRef."""
+    defaults = {"secretName": "openstack", "cloudName": "openstack"}
+    names = map(unquote, given.split("/", 2))
+    return defaults | {field: name for field, name in zip(_CREDENTIALS, names, strict=False) if name}

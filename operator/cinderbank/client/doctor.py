@@ -1,0 +1,259 @@
+"""Checks the installation, the objects of a namespace and its cloud for what stops or slows down backups. Only reads."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Literal
+
+from cinderbank.api.crds import HASH_ANNOTATION, schema_hash
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.client.advice import Problem, explained, is_ready, problems
+from cinderbank.client.clouds import connected
+from cinderbank.client.cluster import WORDS, Cluster, at, title
+from cinderbank.client.operators import absence, has_worked_lately, operators, setting
+from cinderbank.errors import CinderbankError, Forbidden, Permanent, Unavailable, needs_human
+from cinderbank.facts import QuotaLeft, VolumeFacts
+from cinderbank.jobs.job import JobCloud
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.kube.paths import crd_path
+from cinderbank.openstack import limits
+from cinderbank.openstack.cinder import OpenStackCinder
+from cinderbank.openstack.nova import OpenStackNova
+from cinderbank.openstack.session import parse_cloud
+from cinderbank.runs.claim import CSI_DRIVER
+from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, is_temporary
+from cinderbank.runs.quota import Need, Part, shortage
+
+DEFAULT_IMAGE_CAP_GIB = 1024
+NAMES_SHOWN = 5
+ANY_TYPE = " "
+"""No volume type has this name, so only the quotas of the whole project apply to it."""
+
+Level = Literal["ok", "note", "warning", "problem"]
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """A problem stops backups now. A warning concerns some of them. A note is a hint, or could not be checked."""
+
+    level: Level
+    topic: str
+    text: str
+
+
+def examine(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
+    """Yields the findings of all checks. Raises only if the banks cannot be listed: then nothing can be checked."""
+    list(cluster.all(BACKUP_BANK))
+    yield from _tried("CRDs", _definitions(cluster))
+    yield from _tried("operator", _operator(cluster))
+    yield from _tried("objects", _objects(cluster))
+    yield from _tried("cloud", _clouds(cluster, bank, credentials))
+
+
+def _tried(topic: str, check: Iterator[Finding]) -> Iterator[Finding]:
+    """The operator may have rights and routes that the user does not have, so a lack of these is only a note."""
+    try:
+        yield from check
+    except CinderbankError as error:
+        if is_out_of_reach(error) or (isinstance(error, Forbidden) and error.message.startswith("Kubernetes")):
+            yield Finding("note", topic, f"Could not be checked from here: {error.message}")
+        else:
+            yield Finding("problem", topic, _text(explained(error.reason, error.message)))
+
+
+def is_out_of_reach(error: CinderbankError) -> bool:
+    return isinstance(error, Unavailable) and not needs_human(error.reason, retryable=True)
+
+
+def _text(problem: Problem) -> str:
+    return f"{problem.reason}: {problem.message.rstrip('.')}. {problem.action}".strip()
+
+
+def _some(names: Sequence[str]) -> str:
+    more = len(names) - NAMES_SHOWN
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
+
+
+# The cluster.
+
+
+def _definitions(cluster: Cluster) -> Iterator[Finding]:
+    others = []
+    for each in RESOURCES:
+        annotations = at(cluster.api.get(crd_path(each.kind)), "metadata.annotations") or {}
+        if annotations.get(HASH_ANNOTATION) != schema_hash(each):
+            others.append(each.kind)
+    if others:
+        text = f"Missing, or of another release than this command: {_some(others)}. Install one release of both."
+        yield Finding("warning", "CRDs", text)
+    else:
+        yield Finding("ok", "CRDs", "They are of the same release as this command.")
+
+
+def _operator(cluster: Cluster) -> Iterator[Finding]:
+    absent = absence(cluster)
+    if absent is None:
+        yield Finding("ok", "operator", f"It runs, and serves namespace {cluster.namespace}.")
+    elif has_worked_lately(cluster):
+        yield Finding("warning", "operator", f"It has just stopped, or runs outside of the cluster. {absent}")
+    else:
+        yield Finding("problem", "operator", absent)
+
+
+def _objects(cluster: Cluster) -> Iterator[Finding]:
+    for kind, word in WORDS.items():
+        objects = list(cluster.all(kind))
+        yield from examine_objects(objects)
+        if not objects and kind == BACKUP_BANK:
+            yield Finding("problem", word, f"Namespace {cluster.namespace} has none. Run `cinderbank init`.")
+        if not objects and kind == VOLUME_BACKUP_POLICY:
+            yield Finding("note", word, "There is none, so nothing is backed up on a schedule (docs/policies.md).")
+
+
+def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
+    """Objects of one kind with the same reason share a finding. What has ended is only a warning."""
+    by_reason: dict[tuple[Level, str, str], list[tuple[str, Problem]]] = defaultdict(list)
+    for raw in objects:
+        level: Level = "warning" if at(raw, "status.completionTime") else "problem"
+        for problem in problems(raw):
+            if not problem.passes and problem.reason != "Canceled":
+                by_reason[level, WORDS[raw["kind"]], problem.reason].append((title(raw), problem))
+        if raw["kind"] == BACKUP_BANK and is_ready(raw):
+            how = "encrypted" if at(raw, "status.encryption.encrypted") else "not encrypted"
+            yield Finding("ok", "bank", f"{title(raw)} is ready: {at(raw, 'spec.accessMode')}, {how}.")
+    for (level, word, _), found in by_reason.items():
+        yield Finding(level, word, f"{_some([name for name, _ in found])}: {_text(found[0][1])}")
+
+
+# The cloud.
+
+
+def _clouds(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
+    banks = [cluster.bank(bank)] if bank else cluster.all(BACKUP_BANK)
+    references = [credentials] if credentials else [cluster.credentials(raw) for raw in banks]
+    for each in {str(reference): reference for reference in references}.values():
+        yield from examine_cloud(cluster, each)
+
+
+def examine_cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
+    return _tried("cloud", _cloud(cluster, credentials))
+
+
+def _cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
+    cloud = cluster.cloud(credentials)
+    with connected(cloud) as connection:
+        cinder, entry = OpenStackCinder(connection), parse_cloud(cloud.clouds_yaml, cloud.name)
+        volumes = cinder.volumes()
+        size = f"Volumes in the project: {len(volumes)}, with {sum(each.size_gib for each in volumes)} GiB."
+        yield Finding("ok", "cloud", f"The login at {entry.auth_url} works. {size}")
+        yield quota_finding(cinder.quota_left(), volumes)
+        yield encryption_finding(limits.encrypted_types(connection, cinder.volume_types()), volumes)
+        yield formats_finding(limits.disk_formats(connection))
+        yield size_finding(limits.image_mib_left(connection), volumes)
+    of_nodes = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
+    yield from _tried("devices", _devices(cluster, of_nodes, entry.auth_url, bool(entry.endpoint_overrides)))
+
+
+def _larger(volumes: Sequence[VolumeFacts], gib: float) -> str:
+    return _some([f"{each.name or each.id} ({each.size_gib} GiB)" for each in volumes if each.size_gib > gib])
+
+
+def quota_finding(left: QuotaLeft | None, volumes: Sequence[VolumeFacts]) -> Finding:
+    """Whether the backup of each volume would begin, once the running backups and drills have ended."""
+    needs = "A running backup needs one snapshot, one volume, and twice the size of its volume."
+    if left is None:
+        return Finding("note", "quota", f"Cinder does not show it. {needs}")
+    counts = {"volumes": left.volumes, "snapshots": left.snapshots, "GiB": left.gib, **left.of_types}
+    counts["GiB for one volume"] = left.per_volume_gib
+    text = f"Left: {', '.join(f'{count} {unit}' for unit, count in counts.items() if count is not None) or 'no limit'}."
+    if left.snapshots_take_gib is False:
+        needs = needs.replace("twice ", "")
+    running = [
+        Need(each.size_gib, each.volume_type, Part.HELD if BACKUP_TAG in each.metadata else Part.NONE, Part.HELD)
+        for each in volumes
+        if is_temporary(each) and {BACKUP_TAG, DRILL_TAG} & each.metadata.keys()
+    ]
+
+    def lack(size_gib: int, volume_type: str) -> str:
+        found = shortage(left, [Need(size_gib, volume_type)], running)
+        return "" if found is None or found.passes else found.message
+
+    if lack(1, ANY_TYPE):
+        return Finding("problem", "quota", f"{text} {needs} Free or raise the quota.")
+    if large := [each for each in volumes if not is_temporary(each) and lack(each.size_gib, each.volume_type)]:
+        text += f" That is too little for {_larger(large, 0)}: {lack(large[0].size_gib, large[0].volume_type)}."
+        return Finding("warning", "quota", f"{text} {needs} Free or raise the quota.")
+    return Finding("ok", "quota", text)
+
+
+def encryption_finding(types: Sequence[str], volumes: Sequence[VolumeFacts]) -> Finding:
+    encrypted = [each for each in volumes if each.encrypted]
+    types = sorted({*types, *(each.volume_type for each in encrypted)})
+    needs = (
+        "Encrypted volumes need a bank with a key (`init --key-file`), and either devices or"
+        " `--set encryptedVolumes=EscrowKey`."
+    )
+    if encrypted:
+        return Finding(
+            "warning", "encryption", f"Cinder encrypts {_larger(encrypted, 0)}; types: {_some(types)}. {needs}"
+        )
+    if types:
+        return Finding("note", "encryption", f"These volume types encrypt: {_some(types)}. {needs}")
+    return Finding("ok", "encryption", "Cinder encrypts no volume of the project.")
+
+
+def formats_finding(formats: Sequence[object] | None) -> Finding:
+    if formats is None:
+        return Finding("note", "formats", "Glance does not show which image formats it accepts.")
+    costs = {
+        "raw": "nearly full and encrypted volumes cannot go through it",
+        "vdi": "backups through it also transfer the unused space",
+        "qcow2": "restores through it also transfer the unused space",
+    }
+    if lacks := [f"Glance refuses {name}, so {cost}." for name, cost in costs.items() if name not in formats]:
+        return Finding("warning", "formats", f"{' '.join(lacks)} Its administrator can change disk_formats.")
+    return Finding("ok", "formats", "Glance accepts raw, vdi and qcow2.")
+
+
+def size_finding(left_mib: int | None, volumes: Sequence[VolumeFacts]) -> Finding:
+    if left_mib is not None and (names := _larger(volumes, left_mib / 1024)):
+        text = f"The image quota has {left_mib} MiB left, which may be too little for {names}. Free or raise it."
+        return Finding("warning", "image size", text)
+    cap = "Glance does not show its image_size_cap. The default is 1 TiB"
+    if names := _larger(volumes, DEFAULT_IMAGE_CAP_GIB):
+        text = f"{cap}, which may be too little for {names}. Ask its administrator, or use devices."
+        return Finding("warning", "image size", text)
+    return Finding("note", "image size", f"{cap}, and no volume is larger.")
+
+
+def _devices(cluster: Cluster, of_nodes: JobCloud, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
+    deployments, lacks = operators(cluster), []
+    if not any(setting(raw, "DEVICES") in (["true"], ["True"], ["1"]) for raw in deployments):
+        lacks.append("`devices.enabled` of the chart is not set")
+    if not any(auth_url.rstrip("/") in setting(raw, "CSI_AUTH_URLS") for raw in deployments):
+        lacks.append(f"CINDERBANK_CSI_AUTH_URLS of the operator does not name {auth_url}")
+    if has_overrides:
+        lacks.append("clouds.yaml overrides an endpoint")
+    nodes = cluster.api.list_all("/apis/storage.k8s.io/v1/csinodes")
+    ids = [each["nodeID"] for raw in nodes for each in at(raw, "spec.drivers") or () if each["name"] == CSI_DRIVER]
+    if not ids:
+        lacks.append(f"no node runs the CSI driver {CSI_DRIVER}")
+    elif not _has_server(of_nodes, ids):
+        lacks.append("the nodes are not servers of this project (see `init --nodes-cloud`)")
+    if lacks:
+        text = f"Volumes go through Glance, which for much data is slower than attaching them (docs/transport.md): {'; '.join(lacks)}."
+        yield Finding("note", "devices", text)
+    else:
+        yield Finding(
+            "ok", "devices", "Volumes can be attached to the nodes, which for much data is faster than Glance."
+        )
+
+
+def _has_server(cloud: JobCloud, ids: Sequence[str]) -> bool:
+    with connected(cloud) as connection:
+        try:
+            return any(each.id in ids for each in OpenStackNova(connection).servers())
+        except Permanent:  # a cloud without Nova
+            return False

@@ -1,0 +1,45 @@
+"""Finds the operator that serves a namespace, and tells whether it runs. Most users may not look: Forbidden."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+from cinderbank.client.advice import UNSEEN_LIMIT
+from cinderbank.client.cluster import Cluster, at
+from cinderbank.kube.objects import BACKUP_BANK, Raw, time_of
+from cinderbank.model import parse_duration
+
+OURS = "app.kubernetes.io/name=cinderbank"
+
+
+def operators(cluster: Cluster) -> list[Raw]:
+    """Returns the Deployments of the operators that serve this namespace."""
+    found = cluster.api.list_all("/apis/apps/v1/deployments", OURS)
+    return [raw for raw in found if cluster.namespace in (setting(raw, "NAMESPACES") or [cluster.namespace])]
+
+
+def setting(deployment: Raw, name: str) -> list[str]:
+    """Returns the comma-separated values of CINDERBANK_<name>."""
+    containers = at(deployment, "spec.template.spec.containers")
+    values = {each["name"]: each.get("value", "") for container in containers for each in container.get("env", ())}
+    return [each.rstrip("/") for each in values.get(f"CINDERBANK_{name}", "").replace(",", " ").split()]
+
+
+def absence(cluster: Cluster) -> str | None:
+    """Returns why no Pod of the cluster serves this namespace, and what to do; None if one does."""
+    found = operators(cluster)
+    if not found:
+        return f"No Deployment serves namespace {cluster.namespace}. Add it to `namespaces` of the chart."
+    if any(at(raw, "status.readyReplicas") for raw in found):
+        return None
+    namespace = found[0]["metadata"]["namespace"]
+    return f"No Pod of the operator is ready. `kubectl -n {namespace} describe deployments,pods` says why."
+
+
+def has_worked_lately(cluster: Cluster) -> bool:
+    """True if a bank was validated in time. An operator outside of the cluster leaves no other trace."""
+    return any(
+        datetime.now(UTC) - last < parse_duration(at(raw, "spec.validation.interval"), "interval") + UNSEEN_LIMIT
+        for raw in cluster.all(BACKUP_BANK)
+        if (last := time_of(at(raw, "status.lastValidationTime")))
+    )

@@ -1,0 +1,457 @@
+"""Reconciles VolumeBackupPolicies: creates VolumeBackups, applies retention and starts drills."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime, timedelta
+from math import inf
+
+from cinderbank.api.volume_backup_policy import (
+    PolicyRepeat,
+    VolumeBackupPolicySpec,
+    VolumeBackupPolicyStatus,
+    VolumePattern,
+)
+from cinderbank.backup.server import Server
+from cinderbank.controllers.context import Context
+from cinderbank.controllers.policy_objects import PolicyObjects
+from cinderbank.controllers.policy_sets import divide, sets_of, units_of
+from cinderbank.controllers.policy_status import (
+    Outcome,
+    PolicyState,
+    Tick,
+    backups_refused,
+    blocked_status,
+    build_status,
+    clock_was_ahead,
+    failed_status,
+    remembered_volumes,
+    runs_missed,
+)
+from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, InvalidSpec, Permanent, needs_human
+from cinderbank.facts import Condition, ServerFacts, VolumeFacts, VolumeId
+from cinderbank.kube.inventory import Project
+from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw, time_of
+from cinderbank.kube.paths import object_path
+from cinderbank.model import parse_duration
+from cinderbank.policy.coverage import Coverage, judge_coverage
+from cinderbank.policy.repeats import due_in, pending_repeats, with_repeat
+from cinderbank.policy.retention import Retention, Verdict, Why, drilled, judge, limit_of, needed_together, plan_drills
+from cinderbank.policy.schedule import Judged, Run, RunMemory, RunRules, ended, judge_runs, plan_run
+from cinderbank.policy.selection import (
+    Attempt,
+    Child,
+    ChildState,
+    Claimed,
+    Pattern,
+    Selection,
+    protectable,
+    select,
+    within,
+)
+
+log = logging.getLogger(__name__)
+
+
+# A tick reads the state, decides, makes one kind of change and writes the status. Deleting a policy deletes nothing
+# that it has created, and a policy has no finalizer.
+#
+# A tick creates or deletes at most BATCH VolumeBackups. Each change is idempotent by the name or the version of the
+# object, so the next tick continues after an interruption.
+#
+# Retention first decides by the inventory, then checks the volumes concerned with the API server and the bank, and then
+# deletes. So the work grows with the number of deletions and not with the number of volumes. Failed VolumeBackups are
+# deleted first, without asking the bank: they have no data there, and they pile up just when the bank cannot be
+# reached.
+
+LONGEST_DELAY_SECONDS = 600.0
+"""Longest time between two ticks, to find new and deleted volumes."""
+SHORTEST_DELAY_SECONDS = 0.5
+"""Shortest time between two ticks: by then the watches have reported what the last tick has created."""
+BATCH = 20
+"""Maximum number of VolumeBackups that one tick creates or deletes."""
+
+
+class PolicyReconciler:
+    def __init__(self, context: Context, clock: Callable[[], float] = time.monotonic) -> None:
+        self._context = context
+        self.objects = PolicyObjects(context, clock)
+
+    def reconcile(self, key: Key, raw: Raw) -> float | None:
+        """Runs one tick; returns the seconds until the next one. Whatever it raises, except Conflict, is first shown in
+        the metrics and, if that can be written, in the status."""
+        try:
+            seconds = self._tick(key, raw)
+        except Conflict:
+            raise
+        except Exception as error:
+            self._context.inventory.set_failing(key, is_failing=True)
+            self._show_failure(key, error)
+            raise
+        self._context.inventory.set_failing(key, is_failing=False)
+        return seconds
+
+    def _show_failure(self, key: Key, error: Exception) -> None:
+        if not isinstance(error, CinderbankError):  # its text may have a secret
+            error = BrokenInvariant(
+                f"the work on this policy fails with {type(error).__name__}; report it with the operator's log"
+            )
+        with suppress(CinderbankError):
+            raw = self._context.api.get(object_path(key.kind, key.namespace, key.name))  # the tick may have written
+            if raw is not None and raw["metadata"]["uid"] == key.uid:
+                self._context.inventory.keep_selection(key)
+                self._context.writer.write_if_worth_it(raw, failed_status(raw, error, self._context.clock.now()))
+
+    def _tick(self, key: Key, raw: Raw) -> float | None:
+        before = VolumeBackupPolicyStatus.readable(raw.get("status"))
+        if "deletionTimestamp" in raw["metadata"]:
+            self._context.inventory.deselect(key)
+            return None
+        now, children = self._context.clock.now(), self.objects.children(key)
+        about = key, raw, before, children, time_of(raw["metadata"].get("creationTimestamp")) or now, now
+        rpo = None
+        try:
+            spec = VolumeBackupPolicySpec.read(raw.get("spec"), "spec")
+            rpo = None if spec.rpo is None else parse_duration(spec.rpo, "spec.rpo")
+            rules = spec.to_rules(key.uid)
+            delay = parse_duration((spec.repeat or PolicyRepeat()).delay, "spec.repeat.delay")
+        except CinderbankError as error:
+            return self._blocked(PolicyState(*about, rpo), error, human=True)
+        credentials = spec.template.spec.cloud_credentials_ref
+        tick = Tick(*about, rpo, spec, Project(key.namespace, credentials.secret_name, credentials.cloud_name))
+        try:
+            volumes, selection = self._select(tick)
+            coverage = self._coverage(tick, volumes, selection)
+        except CinderbankError as error:
+            return self._blocked(tick, error, human=False)
+        return self._work(tick, rules, delay, volumes, selection, coverage)
+
+    def _work(
+        self,
+        tick: Tick,
+        rules: RunRules,
+        repeat_delay: timedelta,
+        volumes: Sequence[VolumeFacts],
+        selection: Selection,
+        coverage: Coverage,
+    ) -> float:
+        children, now = tick.children, tick.now
+        selected = frozenset(each.id for each in selection.volumes)
+        chosen = within(selection.volumes, tick.spec.max_volumes, {child.volume_id for child in children})
+        judged = judge_runs(rules, tick.before.to(RunMemory), children, tick.since, now, selected=bool(selected))
+        units = units_of(chosen, selection.servers, has_hooks=bool(tick.spec.template.spec.hooks))
+        # Without its own backups, a repeat that was interrupted finds the same volumes again.
+        earlier = [
+            c for c in children if c.run_at <= now and not (judged.memory.run and c.run_at == judged.memory.run.at)
+        ]
+        repeats = pending_repeats((tick.spec.repeat or PolicyRepeat()).limit, repeat_delay, units, earlier)
+        judged, repeat_at = with_repeat(judged, rules, repeats, children, now)
+        tick, memory = self._begin(tick, judged)
+        run = memory.run
+        wanted = due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(chosen)
+        try:
+            outcome = self._continue_run(tick, memory, selection, wanted, judged.next_at)
+        except Conflict:
+            raise
+        except CinderbankError as error:
+            return self._blocked(
+                tick, error, human=needs_human(error.reason, retryable=not isinstance(error, Permanent))
+            )
+        outcome = replace(outcome, coverage=coverage, repeat_at=repeat_at)
+        if outcome.memory.run is None:
+            mine = [child for child in children if child.volume_id in coverage.lines]
+            tick, outcome = self._apply_retention(tick, rules, outcome, mine)
+        unprotected = self._unprotected(tick, volumes, frozenset(chosen))
+        outcome = replace(outcome, unprotected=unprotected, drilled=self._drill(tick, selected))
+        standing = self.objects.standing(tick.key, children, coverage.lines)
+        status, turns_at = build_status(tick, outcome, selection, standing)
+        self._context.writer.write_if_worth_it(tick.raw, status.dump())
+        if outcome.memory.run is not None or outcome.more or not (standing.is_proven or standing.error):
+            return SHORTEST_DELAY_SECONDS
+        is_waiting = standing.error or coverage.lost or selection.unseen
+        longest = self._context.retry_seconds if is_waiting else LONGEST_DELAY_SECONDS
+        return min(longest, *(_until(at, now) for at in (turns_at, judged.next_at, repeat_at)))
+
+    # Selection of volumes.
+
+    def _select(self, tick: Tick) -> tuple[Sequence[VolumeFacts], Selection]:
+        """Returns all volumes of the project, and the selected ones."""
+        include, claimed = self._pattern(tick, tick.spec.selector)
+        exclude, unwanted = self._pattern(tick, tick.spec.selector.exclude)
+        volumes = self.objects.volumes(tick.project, claimed.volumes)
+        selection = select(volumes, include, exclude, claims_cut=claimed.cut or unwanted.cut)
+        servers, asked = self._servers(tick, tick.spec.selector), tick.spec.selector.servers
+        absent = (set(asked.ids if asked else ()) - {each.id for each in servers}).union(selection.absent)
+        unseen = {each: claim for each, claim in claimed.names.items() if each in absent and each not in exclude.ids}
+        return volumes, replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen)
+
+    def _coverage(self, tick: Tick, volumes: Sequence[VolumeFacts], selection: Selection) -> Coverage:
+        before, claims = tick.before, Claimed()
+        if tick.spec.selector.persistent_volume_claims or any(c.identity and c.identity.claim for c in tick.children):
+            with suppress(Forbidden):  # an installation without the rights for claims
+                claims = self.objects.claimed(tick.key.namespace, {})
+        listed = {VolumeId(each.volume_id) for each in (*before.volumes, *(before.lost_volumes or ()))}
+        released = frozenset(map(VolumeId, before.released_volume_ids or ()))
+        found = judge_coverage(
+            volumes,
+            selection,
+            tick.children,
+            claims.names,
+            listed,
+            released,
+            include_replaced=bool(tick.spec.retention.include_replaced),
+        )
+        if before.observed_selector == tick.spec.selector.digest():
+            return found
+        # An edit releases what it drops. What was lost before needs `exclude`.
+        let_go = {each.id for each in found.lost} - {each.volume_id for each in before.lost_volumes or ()}
+        if before.observed_selector is None:  # the status is of an earlier release, or lost
+            generation = tick.raw["metadata"].get("generation")
+            if generation == before.observed_generation:
+                let_go -= listed
+            if generation == 1:  # never edited, but an earlier policy may have had this name
+                let_go &= {c.volume_id for c in tick.children} - {
+                    c.volume_id for c in tick.children if c.run_at > tick.since
+                }
+        if let_go:
+            message = f"{len(let_go)} volumes are no longer backed up: {', '.join(sorted(let_go)[:5])}"
+            self._context.events.say(tick.raw, "VolumesReleased", message)
+        lost = tuple(each for each in found.lost if each.id not in let_go)
+        return replace(found, lost=lost, released=found.released | let_go)
+
+    def _servers(self, tick: Tick, asked: VolumePattern) -> tuple[ServerFacts, ...]:
+        if asked.servers is None:
+            return ()
+        return tuple(filter(asked.servers.to(Pattern).matches, self.objects.servers(tick.project)))
+
+    def _server_of(self, tick: Tick, selection: Selection, volume_id: VolumeId, run: Run) -> Server | None:
+        server = selection.server_of(volume_id)
+        if server is None:
+            return None
+        return self.objects.described(tick.key, tick.project, server, run).excluding(selection.excluded)
+
+    def _pattern(self, tick: Tick, asked: VolumePattern | None) -> tuple[Pattern, Claimed]:
+        """Returns the pattern with the volumes of its claims and servers, and these claims."""
+        if asked is None:
+            return Pattern(), Claimed()
+        claims, claimed = asked.persistent_volume_claims, Claimed()
+        if claims is not None:
+            claimed = self.objects.claimed(tick.key.namespace, claims.match_labels)
+        ids = claimed.volumes.union(
+            map(VolumeId, asked.volume_ids), *(each.volume_ids for each in self._servers(tick, asked))
+        )
+        return Pattern(ids, asked.volume_names, asked.metadata), claimed
+
+    def _unprotected(
+        self, tick: Tick, volumes: Sequence[VolumeFacts], chosen: frozenset[VolumeId]
+    ) -> list[VolumeFacts] | None:
+        project, inventory = tick.project, self._context.inventory
+        inventory.select(tick.key, project, chosen)
+        found = inventory.unprotected(tick.key, project, protectable(volumes))
+        return None if found is None else [volume for volume in volumes if volume.id in found]
+
+    # Runs.
+
+    def _begin(self, tick: Tick, judged: Judged) -> tuple[Tick, RunMemory]:
+        """Writes a new run to the status before any of its backups is created."""
+        memory = judged.memory
+        if judged.began and memory.run is not None and memory.run.repeat:
+            self._context.events.say(tick.raw, "BackupsRepeated", "failed backups of the last run are repeated")
+            if tick.spec.retention.max_deletes_per_run is None:  # the default must keep up with what is created
+                memory = replace(memory, deleted_in_run=0)
+        if judged.ahead_until is not None:
+            self._context.events.say(tick.raw, "ClockWasAhead", clock_was_ahead(judged.ahead_until), warning=True)
+        if judged.missed:
+            log.warning("%d runs were missed", judged.missed)
+            self._context.events.say(tick.raw, "RunMissed", runs_missed(memory, judged.missed), warning=True)
+        return (self._remember(tick, memory) if judged.began else tick), memory
+
+    def _remember(self, tick: Tick, memory: RunMemory) -> Tick:
+        """Writes `memory` to the status now, before the next change."""
+        status = tick.before.remembering(memory)
+        raw = self._context.writer.write_now(tick.raw, status.dump())
+        return replace(tick, raw=raw, before=status)
+
+    def _continue_run(
+        self,
+        tick: Tick,
+        memory: RunMemory,
+        selection: Selection,
+        chosen: Mapping[VolumeId, Attempt | None],
+        next_at: datetime,
+    ) -> Outcome:
+        """Creates backups of the current run. A backup that is rejected for good stops neither the other ones nor
+        retention, which may delete what it was rejected for (a quota)."""
+        if memory.run is None:
+            return Outcome(memory, next_at)
+        plan = plan_run(memory.run, chosen, tick.children)
+        made, refused = 0, list[CinderbankError]()
+        has_hooks = bool(tick.spec.template.spec.hooks)
+        divided = divide(sorted(chosen), selection.servers, has_hooks=has_hooks)
+        everything = [*(each.id for each in selection.volumes), *selection.unseen]
+        units = units_of(everything, selection.servers, has_hooks=has_hooks)
+        sets = sets_of(tick.key.name, memory.run.at, divided, frozenset(plan.left_out), units)
+        missing = frozenset(plan.create)
+        for volume_id in (each for each in sets if each in missing):
+            if made == BATCH:
+                break
+            try:
+                server = self._server_of(tick, selection, volume_id, memory.run)
+                self.objects.create_child(
+                    tick.key, tick.spec, volume_id, memory.run, server, sets[volume_id], chosen[volume_id]
+                )
+                made += 1
+            except (InvalidSpec, Forbidden) as error:
+                refused.append(error)
+        if made + len(refused) < len(plan.create):
+            return Outcome(memory, next_at)
+        log.info("run of %s: %d backups created, %d rejected", memory.run.at, made, len(refused))
+        if plan.left_out:
+            message = f"{len(plan.left_out)} volumes were skipped: an earlier backup is still running"
+            self._context.events.say(tick.raw, "VolumesLeftOut", message, warning=True)
+        not_made = None
+        if refused:
+            self._context.metrics.error(refused[0].reason)
+            not_made = backups_refused(len(refused), refused[0])
+            self._context.events.say(tick.raw, "BackupsRefused", not_made.message, warning=True)
+        return Outcome(
+            ended(memory), next_at, left_out=len(plan.left_out), not_made=not_made, was_repeat=bool(memory.run.repeat)
+        )
+
+    def _blocked(self, about: PolicyState, error: CinderbankError, *, human: bool) -> float:
+        """Writes the status of a policy that cannot work now. Its schedule is evaluated when it can work again."""
+        self._context.metrics.error(error.reason)
+        self._context.inventory.keep_selection(about.key)
+        standing = self.objects.standing(about.key, about.children, {v.id: v.id for v in remembered_volumes(about)})
+        status, turns_at = blocked_status(about, error, human=human, standing=standing)
+        self._context.writer.write_if_worth_it(about.raw, status.dump())
+        retry = LONGEST_DELAY_SECONDS if human else self._context.retry_seconds
+        return min(retry, _until(turns_at, about.now))
+
+    # Retention.
+
+    def _apply_retention(
+        self, tick: Tick, rules: RunRules, outcome: Outcome, children: Sequence[Child]
+    ) -> tuple[Tick, Outcome]:
+        """Applies retention to `children`, the backups of `Coverage.lines`. Only called when no run is active."""
+        try:
+            retention = tick.spec.retention.to_domain()
+        except CinderbankError as error:
+            return tick, replace(outcome, retention_error=error)
+        zone, lines = rules.timetable.zone, outcome.coverage.watched
+        needed = needed_together(retention, tick.children, zone, lines)
+        verdicts = judge(retention, children, zone, outcome.memory.deleted_in_run, needed, lines)
+        lost = [each.child.name for each in verdicts if each.child.state is ChildState.LOST]
+        outcome = replace(outcome, verdicts=verdicts, lost=lost)
+        if tick.spec.retention.dry_run or all(each.kept for each in verdicts):
+            return tick, outcome
+        limited = limit_of(retention, len({each.child.volume_id for each in verdicts}))
+        try:
+            going, found_lost = self._verified(tick, rules, limited, outcome)
+            outcome = replace(outcome, lost=list(dict.fromkeys([*lost, *found_lost])))
+            # if the policy has changed, the next tick decides by its new rules
+            if going and self.objects.is_unchanged(tick.raw):
+                return self._prune(tick, outcome, going)
+        except CinderbankError as error:
+            self._context.metrics.error(error.reason)
+            return tick, replace(outcome, retention_error=error)
+        return tick, outcome
+
+    def _verified(
+        self, tick: Tick, rules: RunRules, limited: Retention, outcome: Outcome
+    ) -> tuple[list[Verdict], list[str]]:
+        """Returns at most BATCH backups to delete, as decided by what the API server and the bank have now, and the
+        names of backups that are missing from the bank. Reads as many volumes at once as there may be deletions, and
+        more only if there is nothing to delete in these."""
+        lost: list[str] = []
+        zone, lines = rules.timetable.zone, outcome.coverage.watched
+        for state, min_good in ((ChildState.FAILED, 0), (ChildState.GOOD, limited.min_good)):
+            going: list[Verdict] = []
+            volumes = list(dict.fromkeys(lines[each] for each in _volumes_of(outcome.verdicts or (), state)))
+            for first in range(0, len(volumes), BATCH):
+                batch = frozenset(volumes[first : first + BATCH])
+                some = frozenset(each for each, line in lines.items() if line in batch)
+                read = some | _siblings(tick.children, some)
+                truth = self.objects.verified_children(tick.key, read, min_good, tick.children, lines)
+                needed = needed_together(limited, truth, zone, lines)
+                spent = outcome.memory.deleted_in_run + len(going)
+                verdicts = judge(limited, (c for c in truth if c.volume_id in some), zone, spent, needed, lines)
+                going += [v for v in verdicts if not v.kept and v.child.state is state]
+                lost += [v.child.name for v in verdicts if v.child.state is ChildState.LOST]
+                if len(going) >= BATCH:
+                    break
+            if going:
+                return going[:BATCH], lost
+        return [], lost
+
+    def _prune(self, tick: Tick, outcome: Outcome, going: Sequence[Verdict]) -> tuple[Tick, Outcome]:
+        """Deletes backups. Writes their number to the status first, so that an interruption never leads to more
+        deletions than a run may make."""
+        before = outcome.memory.deleted_in_run
+        tick = self._remember(tick, replace(outcome.memory, deleted_in_run=before + len(going)))
+        gone, error = 0, None
+        for verdict in going:
+            child, why = verdict.child, ", ".join(verdict.why)
+            try:
+                if not self.objects.delete_child(tick.key, child):
+                    continue
+            except CinderbankError as failure:
+                self._context.metrics.error(failure.reason)
+                error = failure
+                gone += not isinstance(failure, Permanent)  # it may have been deleted nevertheless
+                break
+            gone += 1
+            log.info("%s is deleted: %s", child.name, why)
+            self._context.events.say(tick.raw, "RetentionDeleted", f"{child.name} is deleted ({why})")
+        memory = replace(outcome.memory, deleted_in_run=before + gone)
+        more = gone > 0 and error is None
+        return tick, replace(outcome, memory=memory, more=more, retention_error=error)
+
+    # Drills: each is a VolumeRestore that is named after its backup, so none is created twice, and the next tick
+    # continues after an interruption.
+
+    def _drill(self, tick: Tick, selected: frozenset[VolumeId]) -> Condition | None:
+        """Creates the drills that are due and deletes old ones; returns the condition Drilled. An error is reported in
+        it and stops no backup. Raises only Conflict."""
+        asked = tick.spec.drill
+        if asked is None:
+            return None
+        made = self._context.inventory.children(tick.key.namespace, tick.key.name, VOLUME_RESTORE)
+        most_at_once = 0 if tick.spec.suspend else asked.max_concurrent
+        try:
+            interval = parse_duration(asked.interval, "spec.drill.interval")
+            plan = plan_drills(interval, most_at_once, tick.children, made, selected, tick.now)
+            for child in plan.start:
+                self.objects.create_drill(tick.key, tick.spec, child)
+            for each in plan.delete:
+                self.objects.delete_drill(tick.key.namespace, each.name, each.uid)
+        except Conflict:
+            raise
+        except CinderbankError as error:  # the next tick tries again
+            self._context.metrics.error(error.reason)
+            return Condition("Drilled", "False", error.reason, error.message)
+        return drilled(made, selected, plan.waiting)
+
+
+def _until(at: datetime | None, now: datetime) -> float:
+    """Returns the seconds until `at`, slightly more so that it is over then; infinite without a time."""
+    return inf if at is None else max(SHORTEST_DELAY_SECONDS, (at - now).total_seconds() + 0.5)
+
+
+def _siblings(children: Sequence[Child], volumes: frozenset[VolumeId]) -> set[VolumeId]:
+    """Returns the volumes that have shared a server, or a set with hooks, with one of `volumes`."""
+    ours = [each for each in children if each.volume_id in volumes]
+    sets = {each.set_name for each in ours if each.has_hooks and each.set_name}
+    return {each.volume_id for each in children if each.set_name in sets}.union(*(c.server_volumes for c in ours))
+
+
+def _volumes_of(verdicts: Sequence[Verdict], state: ChildState) -> list[VolumeId]:
+    """Returns the volumes with a backup in this state that is to be deleted now or later; the one with the oldest comes
+    first."""
+    going = (v.child for v in verdicts if not v.kept or Why.DELETES_LIMITED in v.why)
+    oldest_first = sorted((child for child in going if child.state is state), key=lambda c: (c.point_at, c.name))
+    return list(dict.fromkeys(child.volume_id for child in oldest_first))

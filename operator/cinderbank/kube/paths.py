@@ -1,0 +1,46 @@
+"""The paths of the Kubernetes resources that we use. Nothing here sends a request."""
+
+from __future__ import annotations
+
+from urllib.parse import quote
+
+from cinderbank.api.kinds import PLURALS
+from cinderbank.model import API_VERSION, GROUP
+
+GROUP_VERSION_PATH = f"/apis/{API_VERSION}"
+
+
+def collection_path(kind: str, namespace: str | None) -> str:
+    if namespace is None:
+        return f"{GROUP_VERSION_PATH}/{PLURALS[kind]}"
+    return f"{GROUP_VERSION_PATH}/namespaces/{quote(namespace, safe='')}/{PLURALS[kind]}"
+
+
+def object_path(kind: str, namespace: str, name: str) -> str:
+    return f"{collection_path(kind, namespace)}/{quote(name, safe='')}"
+
+
+def namespace_path(namespace: str) -> str:
+    return f"/api/v1/namespaces/{quote(namespace, safe='')}"
+
+
+def secret_path(namespace: str, name: str) -> str:
+    return f"{namespace_path(namespace)}/secrets/{quote(name, safe='')}"
+
+
+def claim_path(namespace: str, name: str = "") -> str:
+    """The path of a PersistentVolumeClaim; without a name, of all claims in the namespace."""
+    return f"{namespace_path(namespace)}/persistentvolumeclaims/{quote(name, safe='')}".rstrip("/")
+
+
+def persistent_volume_path(name: str = "") -> str:
+    """The path of a PersistentVolume; without a name, of all of them."""
+    return f"/api/v1/persistentvolumes/{quote(name, safe='')}".rstrip("/")
+
+
+def events_path(namespace: str) -> str:
+    return f"/apis/events.k8s.io/v1/namespaces/{quote(namespace, safe='')}/events"
+
+
+def crd_path(kind: str) -> str:
+    return f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{PLURALS[kind]}.{GROUP}"

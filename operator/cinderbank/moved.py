@@ -1,0 +1,100 @@
+"""Keeps the import paths of earlier releases working. The project's own code never uses them.
+
+A module that has moved as a whole is the same object under both names. One that was split looks each name up in its
+successors. Nothing is imported before somebody asks for it.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Sequence
+from importlib import import_module
+from importlib.abc import Loader, MetaPathFinder
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+from typing import Any
+
+MOVED: dict[str, tuple[str, ...]] = {
+    "backup.api": ("api.volume_backup",),
+    "banks": (),
+    "banks.backup_bank": ("api.backup_bank",),
+    "banks.bank_check": ("api.bank_check",),
+    "banks.catalogue": ("controllers.recovery_points",),
+    "banks.copies": ("controllers.bank_copies",),
+    "banks.losses": ("controllers.bank_losses",),
+    "banks.recovery_point": ("api.recovery_point",),
+    "banks.work": ("controllers.bank",),
+    "kube.context": ("controllers.context",),
+    "kube.devices": ("controllers.devices",),
+    "kube.failing": ("controllers.failing",),
+    "kube.kinds": ("kube.paths", "api.kinds", "api.crds"),
+    "kube.left": ("controllers.left",),
+    "kube.runs": ("controllers.runs",),
+    "kube.sets": ("controllers.sets",),
+    "kube.without_bank": ("controllers.without_bank",),
+    "local.runs": ("local.loop",),
+    "people": (),
+    "people.advice": ("client.advice",),
+    "people.bundle": ("client.bundle",),
+    "people.clouds": ("client.clouds",),
+    "people.cluster": ("client.cluster",),
+    "people.doctor": ("client.doctor",),
+    "people.operators": ("client.operators",),
+    "people.plan": ("client.plan",),
+    "people.points": ("client.points",),
+    "people.reasons": ("client.reasons",),
+    "people.servers": ("client.servers",),
+    "people.specs": ("client.specs",),
+    "policy.api": ("api.volume_backup_policy",),
+    "policy.objects": ("controllers.policy_objects",),
+    "policy.proofs": ("controllers.policy_proofs",),
+    "policy.sets": ("controllers.policy_sets",),
+    "policy.status": ("controllers.policy_status",),
+    "policy.work": ("controllers.policy",),
+    "restore.api": ("api.volume_restore",),
+    "runs.model": ("model",),
+    "runs.status": ("api.run_status",),
+}
+"""The modules that are gone, and where their names are now. A package has no successor."""
+
+SPLIT: dict[str, tuple[str, ...]] = {
+    "kube.inventory": ("kube.objects",),
+    "ports": ("ports.cloud", "ports.bank", "ports.jobs", "ports.clock"),
+    "process": ("logs", "cache"),
+}
+"""The modules that still exist, and where the names are that have left them. Each ends with `names_of`."""
+
+PREFIX = "cinderbank."
+
+
+def names_of(module: str) -> Callable[[str], Any]:
+    """Returns the `__getattr__` of a module that was split."""
+    key = module.removeprefix(PREFIX)
+    successors = {**MOVED, **SPLIT}[key]
+
+    def find(name: str) -> Any:
+        if not name.startswith("__"):
+            if f"{key}.{name}" in MOVED:
+                return import_module(f"{module}.{name}")
+            for successor in successors:
+                if name in (found := vars(import_module(PREFIX + successor))):
+                    return found[name]
+        raise AttributeError(f"module {module!r} has no attribute {name!r}")
+
+    return find
+
+
+class Finder(MetaPathFinder, Loader):
+    """Finds and loads the modules of MOVED."""
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        successors = MOVED.get(name.removeprefix(PREFIX)) if name.startswith(PREFIX) else None
+        return None if successors is None else ModuleSpec(name, self, is_package=not successors)
+
+    def exec_module(self, module: ModuleType) -> None:
+        successors = MOVED[module.__name__.removeprefix(PREFIX)]
+        if len(successors) == 1:
+            # The import system returns what is in sys.modules afterwards.
+            sys.modules[module.__name__] = import_module(PREFIX + successors[0])
+        else:
+            vars(module)["__getattr__"] = names_of(module.__name__)

@@ -1,0 +1,18 @@
+"""The interfaces to the time and to new ids, so that tests can control both."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Protocol
+
+from cinderbank.facts import BackupId
+
+
+class Clock(Protocol):
+    def now(self) -> datetime:
+        """The present time in UTC, with a time zone."""
+
+
+class Identities(Protocol):
+    def mint_backup_id(self) -> BackupId:
+        """A new ULID."""

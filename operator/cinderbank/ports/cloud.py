@@ -1,0 +1,270 @@
+"""The interfaces to Cinder, Glance, Nova and Barbican, and what each method guarantees."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Protocol
+
+from cinderbank.facts import (
+    Attachment,
+    DeviceFacts,
+    ImageFacts,
+    ImageId,
+    QuotaLeft,
+    ServerFacts,
+    SnapshotFacts,
+    SnapshotId,
+    UserMessage,
+    VolumeEncryption,
+    VolumeFacts,
+    VolumeId,
+    VolumeOffer,
+    VolumeTypeFacts,
+)
+
+# Cinder.
+
+
+class Cinder(Protocol):
+    """The volumes and snapshots of one project in Cinder.
+
+    Every method MAY raise Unavailable, AuthRefused and Forbidden. Reads are idempotent.
+
+    Creates are not idempotent, because Cinder has no idempotency token. The caller MUST have recorded an intent, and MUST
+    look for the resource by its tag before it calls again. If the answer was lost, creates raise OutcomeUnknown.
+
+    Deletes are idempotent and asynchronous. 404 counts as success, the resource is gone once a later read does not find
+    it, and a busy resource raises Conflict.
+
+    A tag is one metadata entry (key, value). A resource that carries it was created by cinderbank.
+    """
+
+    def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
+        """The volume, or None if this project has no volume with that id (404)."""
+
+    def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
+        """All volumes of this project with exactly this name."""
+
+    def volumes(self) -> Sequence[VolumeFacts]:
+        """All volumes of this project, oldest first."""
+
+    def volumes_tagged(self, key: str, value: str) -> Sequence[VolumeFacts]:
+        """All volumes with metadata {key: value}, oldest first. The result is exact even if the server ignores the
+        filter."""
+
+    def find_snapshot(self, snapshot_id: SnapshotId) -> SnapshotFacts | None:
+        """The snapshot, or None if this project has no snapshot with that id (404)."""
+
+    def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
+        """All snapshots with metadata {key: value}, oldest first."""
+
+    def volume_encryption(self, volume_id: VolumeId) -> VolumeEncryption | None:
+        """How this volume is encrypted. None if it is not encrypted or does not exist."""
+
+    def create_snapshot(
+        self, volume_id: VolumeId, *, name: str, description: str, metadata: Mapping[str, str]
+    ) -> SnapshotFacts:
+        """Take a snapshot of a volume, attached or not (force). Also raises OverQuota, Conflict (volume busy),
+        SourceGone."""
+
+    def create_volume_from_snapshot(
+        self, snapshot: SnapshotFacts, *, name: str, description: str, metadata: Mapping[str, str]
+    ) -> VolumeFacts:
+        """Create a volume of the snapshot's size. Cinder chooses the zone (cloned_volume_same_az). Also raises
+        OverQuota, Conflict."""
+
+    def create_volume(
+        self,
+        image_id: ImageId | None,
+        *,
+        name: str,
+        description: str,
+        size_gib: int,
+        volume_type: str | None,
+        availability_zone: str | None,
+        metadata: Mapping[str, str],
+    ) -> VolumeFacts:
+        """Create a volume from an active image, or an empty one. Also raises OverQuota, Conflict, InvalidSpec (unknown
+        type or zone, size too small)."""
+
+    def update_volume(self, volume_id: VolumeId, *, name: str, metadata: Mapping[str, str]) -> None:
+        """Replace the name and all metadata. Idempotent. Also raises SourceGone."""
+
+    def offer_volume(self, volume_id: VolumeId) -> VolumeOffer:
+        """Offer an `available` volume to another project. It becomes `awaiting-transfer`. Also raises Conflict."""
+
+    def accept_volume(self, offer: VolumeOffer) -> None:
+        """Make the offered volume one of this project, and `available`. Also raises OverQuota, SourceGone."""
+
+    def withdraw_offer(self, volume_id: VolumeId) -> None:
+        """Make an offered volume `available` again. Raises Conflict if there is no offer."""
+
+    def upload_to_image(self, volume_id: VolumeId, *, image_name: str, disk_format: str) -> ImageId:
+        """Copy an `available` volume into a new private Glance image. Returns at once (os-volume_upload_image, 3.1).
+
+        Also raises Conflict, SourceGone, and Unsupported (reason ImageFormatRefused) if the cloud does not accept this
+        disk_format. If Cinder accepts it but cannot convert the volume, the upload fails later, as any other.
+        """
+
+    def set_bootable(self, volume_id: VolumeId, bootable: bool) -> None:
+        """Idempotent. Cinder makes every volume from an image bootable, so data volumes need this."""
+
+    def delete_image_metadata(self, volume_id: VolumeId, keys: Sequence[str]) -> None:
+        """Remove keys from the volume's image metadata. Keys that do not exist are ignored."""
+
+    def set_image_metadata(self, volume_id: VolumeId, metadata: Mapping[str, str]) -> None:
+        """Set entries of the volume's image metadata, replacing existing values. Idempotent. Also raises SourceGone, and
+        InvalidSpec if Cinder does not accept a key or a value."""
+
+    def delete_snapshot(self, snapshot_id: SnapshotId) -> None: ...
+
+    def delete_volume(self, volume_id: VolumeId) -> None: ...
+
+    def messages(self, resource_id: str, *, since: datetime) -> Sequence[UserMessage]:
+        """User messages about one resource, newest first. Empty if this cloud has no user messages."""
+
+    def volume_types(self) -> Sequence[VolumeTypeFacts]:
+        """The volume types that this project may use, sorted by name."""
+
+    def availability_zones(self) -> Sequence[str] | None:
+        """Names of the availability zones for volumes, sorted. None if the cloud does not list them."""
+
+    def quota_left(self) -> QuotaLeft | None:
+        """How much volume quota the project has left. None if the cloud does not say."""
+
+
+class Devices(Protocol):
+    """The claim and the PersistentVolume by which the job of one object gets a volume as a block device."""
+
+    @property
+    def other_project(self) -> str | None:
+        """The project of the cluster's nodes, if it is not that of the object's volumes."""
+
+    def cinder(self) -> Cinder:
+        """The volumes of the project of the nodes."""
+
+    def check(self, zone: str | None) -> None:
+        """Raises why a volume of this availability zone cannot be attached: Retryable if that is not known."""
+
+    def observe(self) -> DeviceFacts | None:
+        """None if neither exists."""
+
+    def create(self, volume: VolumeFacts) -> None:
+        """Create both. Raises Conflict if one exists, and Permanent if they are refused."""
+
+    def delete(self) -> None:
+        """Idempotent. They stay while a Pod uses the volume or it is attached. The volume is never deleted."""
+
+
+# Glance: images, and their data.
+
+
+class Glance(Protocol):
+    """The images of one project in Glance. Errors and idempotency are as in ports.Cinder."""
+
+    def images_named(self, name: str) -> Sequence[ImageFacts]:
+        """All images that this project owns and that have exactly this name, oldest first.
+
+        The name serves as the tag, because os-volume_upload_image accepts neither properties nor tags.
+        """
+
+    def create_image(self, *, name: str, disk_format: str, encryption_key_id: str | None = None) -> ImageFacts:
+        """Create a private `queued` image without data. It has none of the SDK's own properties (owner_specified.*).
+
+        With `encryption_key_id` its data is ciphertext that this secret decrypts. Glance does not delete the secret.
+
+        Also raises Unsupported (reason ImageFormatRefused) if this Glance does not accept the disk_format.
+        """
+
+    def delete_image(self, image_id: ImageId) -> None:
+        """Delete an image. 404 counts as success. 409 (a volume is a clone of the image) raises Conflict."""
+
+
+class Body(Protocol):
+    """A request body that can be sent more than once.
+
+    keystoneauth answers a 401 by sending the same object again. A generator would be exhausted by then, and Glance would
+    create an active image of 0 bytes.
+    """
+
+    def __len__(self) -> int: ...
+
+    def __iter__(self) -> Iterator[Any]: ...
+
+
+class ImageData(Protocol):
+    """The data of the images of one project. The connection has a new token. Errors are as in ports.Cinder."""
+
+    def show(self, image_id: ImageId) -> ImageFacts:
+        """Also raises SourceGone."""
+
+    def download(
+        self, image_id: ImageId, size_bytes: int, block_bytes: int = ...
+    ) -> AbstractContextManager[Iterator[bytes]]:
+        """The image's data in blocks of `block_bytes`. Blocks may be shorter at the end, and where a broken connection was
+        resumed. The caller still has to count and hash them.
+
+        A broken connection is resumed at the same position if Glance's store supports it (206 with exactly the requested
+        range). Otherwise the error is raised. Raises DataCorrupt if Glance announces another length or has no data (204).
+        """
+
+    def upload(self, image_id: ImageId, body: Body) -> None:
+        """Send the data of a `queued` image. Returns when Glance has stored it. Not idempotent: Glance refuses data for an
+        image that is not queued. The body is sent a second time only after a 401, with a new token."""
+
+
+class Nova(Protocol):
+    """The servers of one project. Errors are as in ports.Cinder, and InvalidSpec (ComputeNotFound) without Nova."""
+
+    def find_server(self, server_id: str) -> ServerFacts | None:
+        """The server, or None (404). An administrator also finds those of other projects: see its `project_id`."""
+
+    def servers(self) -> Sequence[ServerFacts]:
+        """All servers of this project, sorted by name."""
+
+    def attachment(self, server_id: str, volume_id: VolumeId, set_id: str) -> Attachment | None:
+        """None if the server does not exist or does not have the volume. `set_id` goes into its description."""
+
+
+# The key manager (Barbican).
+
+MAX_PAYLOAD_BYTES = 20_000
+"""Barbican's default limit (max_allowed_secret_in_bytes)."""
+
+
+@dataclass(frozen=True, slots=True)
+class Secret:
+    """A key, with its attributes in the key manager."""
+
+    payload: bytes = field(repr=False)
+    """1 to MAX_PAYLOAD_BYTES bytes. Never write it to a log, a message, a status or a file."""
+    secret_type: str
+    """symmetric for all keys of volumes; also passphrase or opaque."""
+    algorithm: str
+    bit_length: int
+    """0 if unknown."""
+
+
+class KeyManager(Protocol):
+    """The secrets of one project in the key manager.
+
+    Errors are as in ports.Cinder, and InvalidSpec (KeyManagerNotFound) if the cloud's catalogue has no key manager. No
+    message repeats a payload, or an answer that may quote one.
+    """
+
+    def read_secret(self, secret_id: str) -> Secret:
+        """The secret with its payload. Idempotent. Also raises SourceGone (EncryptionKeyNotFound), Forbidden
+        (EncryptionKeyForbidden), and Unsupported (EncryptionKeyUnsupported) for a secret of another type."""
+
+    def marked_secrets(self, mark: str) -> Sequence[str]:
+        """Ids of the secrets of this project that `create_secret` created with this mark, oldest first. When Cinder copies a
+        secret, the copy does not carry the mark."""
+
+    def create_secret(self, mark: str, secret: Secret) -> str:
+        """Returns the id. Not idempotent. Raises OutcomeUnknown if the answer was lost, and Forbidden (EncryptionKeyForbidden)."""
+
+    def delete_secret(self, secret_id: str) -> None:
+        """The secret is gone when this returns. 404 counts as success."""

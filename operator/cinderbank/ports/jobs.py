@@ -1,0 +1,216 @@
+"""The interface to jobs: long-running work on a bank, outside of the operator's process.
+
+A job is a transfer, a check or a collection. Requests and results can be written as JSON, so a job may run anywhere:
+cinderbank.jobs has the job file, the events and the runner.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Literal, Protocol, TypeVar
+
+from cinderbank.facts import (
+    BackupId,
+    Device,
+    ImageFacts,
+    ImageId,
+    JobAbsent,
+    JobFailed,
+    JobRunning,
+    TransferFacts,
+    VolumeFacts,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class BackupTransfer:
+    """Copy a Glance image or a device into the bank as chunks, index parts and manifest. The operator writes the seal
+    afterwards."""
+
+    site: str
+    backup_id: BackupId
+    attempt: int
+    """1, 2, ... It is part of every chunk's key, so that no key is written twice."""
+    image: ImageFacts | Device
+    size_bytes: int
+    """Size of the volume. The image MUST have exactly this size."""
+    source: VolumeFacts
+    backup_name: str
+    description: str
+    snapshot_at: datetime
+    tags: Mapping[str, str] = field(default_factory=dict)
+    server: str | None = None
+    kind: Literal["backup"] = "backup"
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreTransfer:
+    """Copy a backup into a device or a `queued` Glance image, or compare an `active` image with the backup."""
+
+    site: str
+    backup_id: BackupId
+    attempt: int
+    target: ImageId | Device
+    size_bytes: int
+    salvage: bool = False
+    """Write zeros for data that the bank has lost, instead of failing."""
+    kind: Literal["restore"] = "restore"
+
+
+@dataclass(frozen=True, slots=True)
+class CompareTransfer:
+    """Compare a drill's scratch volume, as a device or an `active` image, with the backup. It changes nothing."""
+
+    site: str
+    backup_id: BackupId
+    target: ImageId | Device
+    size_bytes: int
+    volume_bytes: int
+    """Size of the scratch volume. The image MUST be of a disk of this size. Data behind the end of the backup is not
+    compared."""
+    kind: Literal["compare"] = "compare"
+
+
+@dataclass(frozen=True, slots=True)
+class CopyTransfer:
+    """Copy a sealed backup into another bank, and seal the copy. It needs no cloud."""
+
+    site: str
+    """The site that wrote the backup. Its copy belongs to the same site."""
+    backup_id: BackupId
+    copy_id: BackupId
+    """Id of the copy. The same as backup_id, unless the other bank had a session with that id that has ended."""
+    size_bytes: int
+    """Size of the volume. The backup MUST have exactly this size."""
+    allow_plain: bool = False
+    """True if an encrypted backup may be written into a bank that does not encrypt."""
+    kind: Literal["copy"] = "copy"
+
+
+Transfer = BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer
+
+
+def device_in(request: object) -> Device | None:
+    """The device that a job works on, if any."""
+    found = getattr(request, "image" if isinstance(request, BackupTransfer) else "target", None)
+    return found if isinstance(found, Device) else None
+
+
+@dataclass(frozen=True, slots=True)
+class CheckRequest:
+    """What to check. `level` is manifest, existence, sample or full."""
+
+    level: str
+    backup_id: BackupId | None = None
+    """None means every backup in the bank, of all sites."""
+    sample_percent: int = 100
+    seed: int = 0
+    kind: Literal["check"] = "check"
+
+
+@dataclass(frozen=True, slots=True)
+class DamagedBackup:
+    """A backup that is damaged, or that could not be checked (`outcome` unchecked)."""
+
+    backup_id: str
+    site: str
+    volume_id: str
+    outcome: str
+    problem: str
+    lost_bytes: int
+    lost: tuple[tuple[int, int], ...]
+    """First and last byte of some of the lost ranges of the volume."""
+
+
+@dataclass(slots=True)
+class CheckProgress:
+    """How far a check is, or its result. The check counts in it."""
+
+    percent: float = 0.0
+    backups: int = 0
+    """How many backups were checked."""
+    ok: int = 0
+    damaged: int = 0
+    unchecked: int = 0
+    flaws: int = 0
+    """Number of problems that are not about chunks. `cinderbank bank repair` fixes most of them."""
+    flaws_unchecked: int = 0
+    """Number of objects that cannot be checked without a key, or by this version."""
+    chunks: int = 0
+    """Number of distinct chunks whose existence was checked."""
+    chunks_read: int = 0
+    bytes_read: int = 0
+    """Number of stored bytes that were read and compared."""
+    examples: tuple[DamagedBackup, ...] = ()
+    """The first of the damaged or unchecked backups."""
+
+
+@dataclass(frozen=True, slots=True)
+class CheckEnded:
+    """The check is complete."""
+
+    progress: CheckProgress
+    problems: tuple[str, ...] = ()
+    """Some of the problems that are not about a single backup."""
+
+
+CheckFacts = JobAbsent | JobRunning[CheckProgress] | CheckEnded | JobFailed
+
+
+@dataclass(frozen=True, slots=True)
+class CollectionRequest:
+    """Delete the data in a bank that no backup needs."""
+
+    max_delete_percent: int
+    """Refuse to delete more than this share of all chunks."""
+    kind: Literal["collection"] = "collection"
+
+
+@dataclass(frozen=True, slots=True)
+class CollectionEnded:
+    """The collection read the whole bank and deleted what it may. If one fails half way, the bank is still
+    consistent."""
+
+    freed_objects: int
+    freed_bytes: int
+    refused_deletes: int
+    """Number of objects that the store refused to delete, for example because of an object lock."""
+    complete: bool
+    """False if there is more to delete."""
+    kept_volumes: int = 0
+    """Number of volumes of which nothing was deleted, because it is unknown what their backups need."""
+    kept_message: str | None = None
+    """Why, for the first of these volumes, and what to do about it."""
+
+
+CollectionFacts = JobAbsent | JobRunning[None] | CollectionEnded | JobFailed
+
+Request = TypeVar("Request", contravariant=True)
+Facts = TypeVar("Facts", covariant=True)
+
+
+class Jobs(Protocol[Request, Facts]):
+    """The jobs of one custom resource, at most one at a time.
+
+    Some runners end their jobs when the operator stops, others find them again after a restart. Callers must handle
+    both: after a restart `observe` returns JobAbsent, or what the job has done in the meantime.
+    """
+
+    def observe(self) -> Facts:
+        """The state or the result of the job that was started last. Raises Unavailable while the state is unknown; the
+        job may still run."""
+
+    def start(self, request: Request) -> None:
+        """Start a job. Returns at once. Raises Conflict while another one runs, and Unavailable if no slot is free
+        (NoTransferSlot, NoCheckSlot, NoCollectionSlot)."""
+
+    def forget(self) -> None:
+        """End a running job and discard its result. Returns once no part of it runs any more. Idempotent. Raises
+        Unavailable if that takes too long: call it again."""
+
+
+Transfers = Jobs[Transfer, TransferFacts]
+Checks = Jobs[CheckRequest, CheckFacts]
+Collections = Jobs[CollectionRequest, CollectionFacts]
