@@ -21,7 +21,7 @@ RING_REQUIRED = os.environ.get("CINDERBANK_RING_REQUIRED") == "1"
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
-# No clock decides, and the same examples each time: what is new is found by night, not in a landing.
+# No clock decides, and the same examples each time: new examples are tried by `make nightly`.
 settings.register_profile("rings", deadline=None, derandomize=not NIGHTLY, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("rings")
 

@@ -17,7 +17,7 @@ SCHEDULES = 100_000
 MUTANT_SCHEDULES = 10_000
 """The rarest mutant is found in one of some 1,600 schedules."""
 INTERLEAVINGS = 2_000
-"""Of P14: as many seeds of the real code under the deterministic scheduler."""
+"""Seeds of the real code under the deterministic scheduler."""
 TWO_SITES_SECONDS = 900
 
 PARTS: dict[str, list[str]] = {

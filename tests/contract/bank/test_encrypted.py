@@ -24,7 +24,7 @@ def restored(store: ObjectStore, kek: KeyEncryptionKey, backup_id: str) -> bytes
     )
 
 
-def test_p4_backup_rotation_restore(store: ObjectStore) -> None:
+def test_a_backup_restores_after_its_key_was_replaced(store: ObjectStore) -> None:
     bank = back_up(store, CONTENT, keks=[OLD])
     assert restored(store, OLD, BACKUP) == CONTENT
     assert bank.keys is not None

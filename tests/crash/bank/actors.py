@@ -52,7 +52,7 @@ def sealed_backups(store: MemoryStore) -> list[layout.SealKey]:
 
 @dataclass
 class Invariant:
-    """P11 after every step: a sealed backup without a tomb has every object that it needs."""
+    """After every step, a sealed backup without a tomb has every object that it needs."""
 
     store: MemoryStore
     completed: set[layout.SealKey] = field(default_factory=set)

@@ -62,7 +62,7 @@ def collected_a_month_later(store: MemoryStore, site: str = SITE) -> CollectRepo
 
 
 @pytest.mark.parametrize("with_base", [False, True])
-def test_p10_a_kill_at_every_request_leaves_no_orphans_once_collected(with_base: bool) -> None:
+def test_a_kill_at_every_request_leaves_no_orphans_once_collected(with_base: bool) -> None:
     def write_new(store: SteppedStore) -> None:
         write(store, SITE, NEW, CHANGED, base_of() if with_base else ())
 
@@ -94,7 +94,7 @@ def test_p10_a_kill_at_every_request_leaves_no_orphans_once_collected(with_base:
     assert killed > 20
 
 
-def test_p10_a_collection_that_is_killed_at_every_request_is_finished_by_the_next() -> None:
+def test_a_collection_that_is_killed_at_every_request_is_finished_by_the_next() -> None:
     killed = 0
     while True:
         store = MemoryStore()
@@ -122,7 +122,7 @@ def test_p10_a_collection_that_is_killed_at_every_request_is_finished_by_the_nex
     assert killed > 20
 
 
-def test_p15_a_collection_that_froze_for_days_frees_no_need_of_anybody() -> None:
+def test_a_collection_that_froze_for_days_frees_no_need_of_anybody() -> None:
     """Hole iii, on the real code: NEW is put on a page that was read, OLD goes before its page is."""
     store = MemoryStore()
     bank_on(store).open()
@@ -139,7 +139,7 @@ def test_p15_a_collection_that_froze_for_days_frees_no_need_of_anybody() -> None
     assert bank_on(store).find(FIRST) is not None
 
 
-def test_p15_a_collection_that_outlived_the_tomb_deletes_what_was_free_and_no_more() -> None:
+def test_a_collection_that_outlived_the_tomb_deletes_what_was_free_and_no_more() -> None:
     store = MemoryStore()
     bank_on(store).open()
     write(store, SITE, OLD, CONTENT)
@@ -157,7 +157,7 @@ def test_p15_a_collection_that_outlived_the_tomb_deletes_what_was_free_and_no_mo
     assert bank_on(store).find(FIRST) is not None
 
 
-def test_p15_a_zombie_writer_is_never_sealed_once_its_session_was_broken() -> None:
+def test_a_zombie_writer_is_never_sealed_once_its_session_was_broken() -> None:
     store = MemoryStore()
     bank_on(store).open()
     scheduler = Scheduler(store)
@@ -179,7 +179,7 @@ def test_p15_a_zombie_writer_is_never_sealed_once_its_session_was_broken() -> No
     assert orphans(store) == set()
 
 
-def test_p15_a_frozen_collection_does_not_end_what_was_sealed_meanwhile() -> None:
+def test_a_frozen_collection_does_not_end_what_was_sealed_meanwhile() -> None:
     store = MemoryStore()
     bank_on(store).open()
     scheduler = Scheduler(store)
@@ -195,7 +195,7 @@ def test_p15_a_frozen_collection_does_not_end_what_was_sealed_meanwhile() -> Non
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_p15_two_collections_at_once(seed: int) -> None:
+def test_two_collections_at_once_lose_nothing(seed: int) -> None:
     store = MemoryStore()
     bank_on(store).open()
     write(store, SITE, OLD, CONTENT)
@@ -211,7 +211,7 @@ def test_p15_two_collections_at_once(seed: int) -> None:
 
 
 @pytest.mark.parametrize("hours_off", [-24, 24])
-def test_p17_a_wrong_clock_breaks_nobody_who_lives(monkeypatch: pytest.MonkeyPatch, hours_off: int) -> None:
+def test_a_wrong_clock_breaks_nobody_who_lives(monkeypatch: pytest.MonkeyPatch, hours_off: int) -> None:
     """No clock of a site is asked; the store's own is."""
     monkeypatch.setattr("time.time", lambda: 1.0e9 + 3600 * hours_off)
     store = MemoryStore()
@@ -224,7 +224,7 @@ def test_p17_a_wrong_clock_breaks_nobody_who_lives(monkeypatch: pytest.MonkeyPat
     assert bank_on(store).find(NEW) is not None
 
 
-def test_p17_a_beat_keeps_a_session_that_takes_longer_than_a_day() -> None:
+def test_a_beat_keeps_a_session_that_takes_longer_than_a_day() -> None:
     store = MemoryStore()
     bank_on(store).open()
     scheduler = Scheduler(store)

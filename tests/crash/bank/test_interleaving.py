@@ -1,4 +1,4 @@
-"""Two sites work in one bank in random order: no backup loses a chunk that it needs (P14)."""
+"""Two sites work in one bank in random order: no backup loses a chunk that it needs."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SEEDS = int(os.environ.get("CINDERBANK_INTERLEAVINGS", "12"))
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_p14_two_sites_at_once(seed: int) -> None:
+def test_two_sites_at_once_lose_no_backup(seed: int) -> None:
     schedule = Interleaving(seed)
     schedule.run(backups=3)
     # A schedule in which nothing happens would lose nothing either.
@@ -38,7 +38,7 @@ def test_two_operators_under_one_site_name_lose_nothing(seed: int) -> None:
     assert len(schedule.invariant.completed) >= 3
 
 
-def test_p14_collections_do_free_something() -> None:
+def test_collections_do_free_something() -> None:
     freed = 0
     for seed in range(40):
         schedule = Interleaving(seed)
@@ -59,7 +59,7 @@ def _who_is_live_on_a_roll_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(inventory, "read_rolls", without_live)
 
 
-def test_p14_a_collection_that_ignores_who_is_live_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_collection_that_ignores_who_is_live_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     _who_is_live_on_a_roll_is_ignored(monkeypatch)
     with pytest.raises(Lost):
         for seed in range(60):
@@ -67,7 +67,7 @@ def test_p14_a_collection_that_ignores_who_is_live_is_caught(monkeypatch: pytest
 
 
 @pytest.mark.parametrize("ignored", [False, True])
-def test_p14_a_collection_that_ignores_pins_is_caught(monkeypatch: pytest.MonkeyPatch, ignored: bool) -> None:
+def test_a_collection_that_ignores_pins_is_caught(monkeypatch: pytest.MonkeyPatch, ignored: bool) -> None:
     store = MemoryStore()
     bank_on(store).open()
     write(store, SITE, BACKUP, sample("trs"))
@@ -86,7 +86,7 @@ def test_p14_a_collection_that_ignores_pins_is_caught(monkeypatch: pytest.Monkey
         scheduler.finish(reader)
 
 
-def test_p14_what_an_open_session_has_borrowed_stays() -> None:
+def test_what_an_open_session_has_borrowed_stays() -> None:
     store = MemoryStore()
     bank_on(store).open()
     content = sample("trs")

@@ -20,7 +20,7 @@ OLD, BASE, NEW, LAST = 10, 30, 60, 2
 
 
 @pytest.mark.parametrize("block", range(BLOCKS))
-def test_p13_the_protocol_loses_nothing(block: int) -> None:
+def test_the_protocol_loses_nothing(block: int) -> None:
     size = SCHEDULES // BLOCKS
     completed = sum(Schedule(seed).run() for seed in range(block * size, (block + 1) * size))
     # A model in which nothing happens would lose nothing either.
@@ -34,7 +34,7 @@ def test_a_schedule_is_the_same_for_the_same_seed() -> None:
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
-def test_p13_mutant(mutant: Mutant) -> None:
+def test_a_random_schedule_loses_a_backup_without_its_rule(mutant: Mutant) -> None:
     assert violation(mutant.seed, mutant.protocol) is not None
     assert violation(mutant.seed) is None
 
@@ -353,7 +353,7 @@ def _name(value: object) -> str:
 
 
 @pytest.mark.parametrize(("play", "rules"), DIRECTED, ids=_name)
-def test_p13_directed_mutant(play: Play, rules: tuple[str, ...]) -> None:
+def test_a_directed_schedule_loses_a_backup_without_its_rule(play: Play, rules: tuple[str, ...]) -> None:
     with pytest.raises(Violation):
         play(PROTOCOL.without(*rules))
     play(PROTOCOL)
@@ -362,7 +362,7 @@ def test_p13_directed_mutant(play: Play, rules: tuple[str, ...]) -> None:
             play(PROTOCOL.without(rule))  # two locks on one door
 
 
-def test_p13_every_rule_is_missed_or_known_as_a_belt() -> None:
+def test_every_rule_is_missed_or_known_as_a_belt() -> None:
     missed = {rule for _, rules in DIRECTED for rule in rules}
     missed |= {rule for mutant in MUTANTS for rule in mutant.rules}
     assert {field.name for field in fields(Protocol)} - missed == BELTS

@@ -422,7 +422,7 @@ def test_a_shared_chunk_is_read_once_and_counts_for_all_that_need_it() -> None:
     assert {ref.backup_id for ref in known.backups} == set(BACKUPS[:2])
 
 
-def test_p9_the_next_backup_after_a_check_heals() -> None:
+def test_the_next_backup_after_a_check_heals() -> None:
     """What is known to be lost is stored anew, and only that."""
     volume = shared_volume()
     volume.store.flip(layout.chunk(SITE, BACKUPS[0], 1, 2), 400)

@@ -93,14 +93,14 @@ DECISIVE = (layout.manifest(SITE, OTHER_BACKUP, VOLUME), layout.index_part(SITE,
 
 @pytest.mark.parametrize("key", DECISIVE)
 @pytest.mark.parametrize("damage", [b"{}", b"not json", b""])
-def test_p16_what_can_not_be_read_keeps_its_volume(key: str, damage: bytes) -> None:
+def test_what_can_not_be_read_keeps_its_volume(key: str, damage: bytes) -> None:
     store = deleted_backup()
     store.spoil(key, damage)
     assert_volume_is_kept(store, OTHER_BACKUP)
 
 
 @pytest.mark.parametrize("key", DECISIVE)
-def test_p16_what_is_lost_keeps_its_volume(key: str) -> None:
+def test_what_is_lost_keeps_its_volume(key: str) -> None:
     store = deleted_backup()
     store.lose(key)
     assert_volume_is_kept(store, OTHER_BACKUP)
@@ -123,7 +123,7 @@ def test_what_lost_one_copy_decides_as_before(key: str, place: Callable[[str], s
         assert of(store, OTHER_BACKUP) == kept | {place(key)}
 
 
-def test_p16_a_newer_format_is_told_as_one() -> None:
+def test_a_newer_format_is_told_as_one() -> None:
     store = deleted_backup()
     reseal(store, b'"required":[]', b'"required":["packs"]', OTHER_BACKUP)
     before = of(store, BACKUP)
@@ -133,7 +133,7 @@ def test_p16_a_newer_format_is_told_as_one() -> None:
     assert of(store, BACKUP) == before
 
 
-def test_p16_a_pin_that_can_not_be_read_may_be_of_any_backup() -> None:
+def test_a_pin_that_can_not_be_read_may_be_of_any_backup() -> None:
     store = deleted_backup()
     store.put(layout.intent("site-b", READER), b"{}")
     assert_volume_is_kept(store, READER)
@@ -167,7 +167,7 @@ def test_a_deletion_that_was_interrupted_is_finished_also_when_an_older_roll_wai
     assert left == {layout.BANK}
 
 
-def test_p16_foreign_keys_stay() -> None:
+def test_foreign_keys_stay() -> None:
     store = deleted_backup()
     foreign = {
         "sites/site-a/chunks/notes.txt",
@@ -188,7 +188,7 @@ def test_p16_foreign_keys_stay() -> None:
     assert of(store, BACKUP) - foreign == {layout.tomb(SITE, BACKUP)}
 
 
-def test_p16_what_an_object_lock_keeps_is_counted_and_the_rest_goes() -> None:
+def test_what_an_object_lock_keeps_is_counted_and_the_rest_goes() -> None:
     store = deleted_backup()
     locked = layout.chunk(SITE, BACKUP, 1, 0)
     store.locked.add(locked)
@@ -201,7 +201,7 @@ def test_p16_what_an_object_lock_keeps_is_counted_and_the_rest_goes() -> None:
     assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
 
 
-def test_p16_too_great_a_share_is_refused_unless_forced() -> None:
+def test_too_great_a_share_is_refused_unless_forced() -> None:
     store = deleted_backup()
     before = of(store, BACKUP)
     report = run(store, CollectRules(max_delete_percent=49))

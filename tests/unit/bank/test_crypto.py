@@ -40,7 +40,7 @@ def test_round_trip(piece: bytes, times: int) -> None:
 
 
 @pytest.mark.parametrize("plain", [TEXT, os.urandom(300)], ids=["zstd", "raw"])
-def test_p2_every_flipped_bit_and_truncation_is_refused(plain: bytes) -> None:
+def test_every_flipped_bit_and_truncation_is_refused(plain: bytes) -> None:
     envelope = keys()
     body = envelope.encode(plain, KEY)
     for bit in range(len(body) * 8):
@@ -65,14 +65,14 @@ def test_p2_every_flipped_bit_and_truncation_is_refused(plain: bytes) -> None:
     ],
     ids=["chunk", "attempt", "site", "backup"],
 )
-def test_p2_an_object_opens_where_it_was_stored_and_nowhere_else(other: str) -> None:
+def test_an_object_opens_where_it_was_stored_and_nowhere_else(other: str) -> None:
     envelope = keys()
     body = envelope.encode(TEXT, KEY)
     with pytest.raises(DataCorrupt, match="stored under another key"):
         envelope.decode(body, len(TEXT), other)
 
 
-def test_p2_an_object_of_another_bank_does_not_open() -> None:
+def test_an_object_of_another_bank_does_not_open() -> None:
     data_key = DataKey.new(BANK_ID, 0)
     elsewhere = DataKey(data_key.id, BACKUP, data_key.secret)
     sealed = data_key.encrypt(TEXT, bytes(HEADER_BYTES), bytes(12), KEY)
@@ -80,13 +80,13 @@ def test_p2_an_object_of_another_bank_does_not_open() -> None:
     assert elsewhere.decrypt(sealed, bytes(HEADER_BYTES), bytes(12), KEY) is None
 
 
-def test_p2_what_is_not_encrypted_is_refused_where_it_should_be() -> None:
+def test_what_is_not_encrypted_is_refused_where_it_should_be() -> None:
     plain = Envelope().encode(TEXT, KEY)
     with pytest.raises(DataCorrupt, match="is not encrypted"):
         keys().decode(plain, len(TEXT), KEY)
 
 
-def test_p3_no_nonce_comes_twice_and_equal_chunks_look_different() -> None:
+def test_no_nonce_comes_twice_and_equal_chunks_look_different() -> None:
     envelope = keys()
     bodies = [envelope.encode(TEXT, KEY) for _ in range(3000)]
     nonces = Counter(chunk.Header.parse(body, KEY).nonce for body in bodies)
@@ -94,7 +94,7 @@ def test_p3_no_nonce_comes_twice_and_equal_chunks_look_different() -> None:
     assert len({body[HEADER_BYTES:] for body in bodies}) == len(bodies)
 
 
-def test_p3_over_attempts_and_backups_no_two_messages_share_key_and_nonce() -> None:
+def test_over_attempts_and_backups_no_two_messages_share_key_and_nonce() -> None:
     store = MemoryStore()
     bank = back_up(store, sample("trst"), keks=[KEK])
     for number in range(4):
@@ -125,7 +125,7 @@ def test_the_same_bytes_have_another_hash_in_another_bank(one: bytes, other: byt
     assert chunk.digest(TEXT, first) != chunk.digest(TEXT)
 
 
-def test_p4_a_wrong_data_key_is_told_by_its_commitment() -> None:
+def test_a_wrong_data_key_is_told_by_its_commitment() -> None:
     store = MemoryStore()
     data_key = Keyring(store, BANK_ID, [KEK]).writing().current
     key = layout.wrapped_key(data_key.id.hex(), KEK.id)

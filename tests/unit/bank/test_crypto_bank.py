@@ -50,7 +50,7 @@ def assert_right_or_refused(store: MemoryStore, content: bytes = CONTENT) -> boo
     return False
 
 
-def test_p2_any_damage_to_any_object_is_detected_or_harmless() -> None:
+def test_any_damage_to_any_object_is_detected_or_harmless() -> None:
     whole = MemoryStore()
     back_up(whole, CONTENT, part_entries=2, keks=[KEK])
     store = MemoryStore()
@@ -72,7 +72,7 @@ def test_p2_any_damage_to_any_object_is_detected_or_harmless() -> None:
                 assert not assert_right_or_refused(store)
 
 
-def test_p2_any_two_objects_swapped_are_detected() -> None:
+def test_any_two_objects_swapped_are_detected() -> None:
     store = two_backups()
     whole = dict(store.objects)
     binary = [
@@ -94,7 +94,7 @@ def test_p2_any_two_objects_swapped_are_detected() -> None:
             read_all(store, ring(store))
 
 
-def test_p2_a_chunk_of_another_site_with_the_same_bytes_is_refused() -> None:
+def test_a_chunk_of_another_site_with_the_same_bytes_is_refused() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[KEK])
     back_up(store, CONTENT, site="site-b", keks=[KEK])
@@ -109,7 +109,7 @@ def test_p2_a_chunk_of_another_site_with_the_same_bytes_is_refused() -> None:
 
 
 @pytest.mark.parametrize("with_seal", [False, True])
-def test_p2_an_old_manifest_at_a_new_backups_key_is_detected(with_seal: bool) -> None:
+def test_an_old_manifest_at_a_new_backups_key_is_detected(with_seal: bool) -> None:
     store = two_backups()
     old, new = (layout.manifest(SITE, backup, VOLUME) for backup in (BACKUP, OTHER_BACKUP))
     store.spoil(new, store.objects[old])
@@ -120,7 +120,7 @@ def test_p2_an_old_manifest_at_a_new_backups_key_is_detected(with_seal: bool) ->
         read_all(store, ring(store), backup_id=OTHER_BACKUP)
 
 
-def test_p2_a_plain_backup_put_in_place_of_an_encrypted_one_is_refused() -> None:
+def test_a_plain_backup_put_in_place_of_an_encrypted_one_is_refused() -> None:
     store = two_backups()
     forged = MemoryStore()
     forged.objects[layout.BANK] = store.objects[layout.BANK]
@@ -260,7 +260,7 @@ def test_nothing_of_the_volume_is_in_the_clear() -> None:
     assert KEK.secret.hex().encode() not in everything
 
 
-def test_p5_a_copy_of_the_objects_and_one_key_is_enough() -> None:
+def test_a_copy_of_the_objects_and_one_key_is_enough() -> None:
     store = two_backups()
     other = KeyEncryptionKey(os.urandom(32))
     add_kek(ring(store), other)
@@ -292,7 +292,7 @@ def _marks(store: MemoryStore) -> list[str]:
 
 
 @pytest.mark.parametrize("changes", [{"required": ["packs"]}, {"major": 2}])
-def test_p6_what_a_newer_writer_requires_is_refused(changes: dict[str, Any]) -> None:
+def test_what_a_newer_writer_requires_is_refused(changes: dict[str, Any]) -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[KEK])
     whole = dict(store.objects)
@@ -304,7 +304,7 @@ def test_p6_what_a_newer_writer_requires_is_refused(changes: dict[str, Any]) -> 
         assert raised.value.reason == "BankFormatUnknown"
 
 
-def test_p6_what_a_newer_writer_says_besides_is_ignored() -> None:
+def test_what_a_newer_writer_says_besides_is_ignored() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[KEK])
     for key in _marks(store):
@@ -312,7 +312,7 @@ def test_p6_what_a_newer_writer_says_besides_is_ignored() -> None:
     assert read_all(store, ring(store)) == CONTENT
 
 
-def test_p6_an_older_reader_is_told_that_it_can_not_decrypt() -> None:
+def test_an_older_reader_is_told_that_it_can_not_decrypt() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[KEK])
     seal = json.loads(store.objects[layout.seal(SITE, BACKUP, VOLUME)])

@@ -61,7 +61,7 @@ def later(store: MemoryStore, *keks: KeyEncryptionKey) -> StoredBank:
 
 
 @pytest.mark.parametrize("how", ["same epoch", "next epoch", "rotated"])
-def test_p7_an_unchanged_volume_stores_nothing_also_under_a_new_data_key(how: str) -> None:
+def test_an_unchanged_volume_stores_nothing_also_under_a_new_data_key(how: str) -> None:
     store = MemoryStore()
     transfer(bank_on(store, keks=[KEK]), CONTENT, BACKUP)
     bank = later(store, KEK) if how == "next epoch" else bank_on(store, keks=[KEK])
@@ -83,7 +83,7 @@ def test_a_plain_backup_lends_nothing_to_an_encrypted_one() -> None:
     assert read_all(store, bank.keys, backup_id=OTHER_BACKUP) == CONTENT
 
 
-def test_p8_a_base_that_was_deleted_and_collected_leaves_what_was_borrowed() -> None:
+def test_a_base_that_was_deleted_and_collected_leaves_what_was_borrowed() -> None:
     store = MemoryStore()
     transfer(bank_on(store, keks=[KEK]), CONTENT, BACKUP)
     bank = later(store, KEK)
@@ -97,7 +97,7 @@ def test_p8_a_base_that_was_deleted_and_collected_leaves_what_was_borrowed() -> 
     assert len(data_key_rows(store)) == 2
 
 
-def test_p16_without_a_key_nothing_is_collected() -> None:
+def test_without_a_key_nothing_is_collected() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[KEK])
     back_up(store, CHANGED, backup_id=OTHER_BACKUP, keks=[KEK])

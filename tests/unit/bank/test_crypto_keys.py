@@ -52,7 +52,7 @@ def refusal(reason: str) -> Any:
     return pytest.raises(InvalidSpec, check=lambda error: error.reason == reason)
 
 
-def test_p4_every_key_alone_restores() -> None:
+def test_every_key_alone_restores() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A, B])
     assert reads(store, A)
@@ -60,7 +60,7 @@ def test_p4_every_key_alone_restores() -> None:
     assert not reads(store, C)
 
 
-def test_p4_with_one_key_removed_the_other_restores_all() -> None:
+def test_with_one_key_removed_the_other_restores_all() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A, B])
     assert remove_kek(ring(store, B), A.id) == 1
@@ -70,7 +70,7 @@ def test_p4_with_one_key_removed_the_other_restores_all() -> None:
         assert not reads(store, A, backup_id=backup_id)
 
 
-def test_p4_after_a_rotation_the_old_key_opens_nothing_old_or_new() -> None:
+def test_after_a_rotation_the_old_key_opens_nothing_old_or_new() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A])
     chunks = {key: body for key, body in store.objects.items() if "/chunks/" in key}
@@ -83,7 +83,7 @@ def test_p4_after_a_rotation_the_old_key_opens_nothing_old_or_new() -> None:
     assert A.id not in list_keys(store).kek_ids
 
 
-def test_p4_who_kept_the_old_key_and_an_old_copy_reads_nothing_that_came_later() -> None:
+def test_who_kept_the_old_key_and_an_old_copy_reads_nothing_that_came_later() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A])
     stolen = {key: body for key, body in store.objects.items() if key.startswith("keys/")}

@@ -41,7 +41,7 @@ def test_all_are_there() -> None:
     assert [path.name for path in BANKS] == ["encrypted", "incremental", "plain"]
 
 
-def test_p6_it_restores(golden: Path) -> None:
+def test_a_golden_bank_restores(golden: Path) -> None:
     store = MemoryStore()
     for path in (golden / "bank").rglob("*"):
         if path.is_file():
@@ -57,7 +57,7 @@ def test_p6_it_restores(golden: Path) -> None:
     assert store.objects == before
 
 
-def test_p6_the_independent_reader_restores_it(golden: Path, tmp_path: Path) -> None:
+def test_the_independent_reader_restores_it(golden: Path, tmp_path: Path) -> None:
     for row in expected(golden):
         done = restore(golden / "bank", tmp_path / "out", *key_files(golden), site=row["site"], backup_id=row["id"])
         assert (done.returncode, done.stderr) == (0, "")

@@ -62,7 +62,7 @@ def test_keys_that_may_not_even_read_are_another_thing(verb: str) -> None:
     assert caught.value.reason == "BankAccessDenied"
 
 
-def test_p18_a_store_without_conditions_is_told_and_used() -> None:
+def test_a_store_without_conditions_is_told_and_used() -> None:
     store = MemoryStore()
     store.honours_conditions = False
     health = validate(bank_on(store))
@@ -115,7 +115,7 @@ def test_read_only_writes_nothing() -> None:
     assert {verb for verb, _ in store.requests[made:]} <= {"GET", "LIST"}
 
 
-def test_p18_stale_lists_are_refused() -> None:
+def test_stale_lists_are_refused() -> None:
     store = MemoryStore()
     bank = bank_on(store)
     bank.open()
@@ -129,7 +129,7 @@ def test_p18_stale_lists_are_refused() -> None:
     assert not [key for key in store.objects if "probes" in key]
 
 
-def test_p18_stale_reads_are_refused() -> None:
+def test_stale_reads_are_refused() -> None:
     store = MemoryStore()
     bank = bank_on(store)
     bank.open()
@@ -141,7 +141,7 @@ def test_p18_stale_reads_are_refused() -> None:
     assert "cannot be read" in health.problems[0]
 
 
-def test_p18_a_delete_that_is_not_seen_is_refused() -> None:
+def test_a_delete_that_is_not_seen_is_refused() -> None:
     store = MemoryStore()
     bank = bank_on(store)
     bank.open()
@@ -163,7 +163,7 @@ def test_a_fit_store_is_let_through() -> None:
     require_fit(bank_on(MemoryStore()))
 
 
-def test_p18_a_store_that_looks_before_it_writes_has_no_conditions() -> None:
+def test_a_store_that_looks_before_it_writes_has_no_conditions() -> None:
     """It refuses what is there already, and lets two creators win at once."""
     store = LookBeforeYouLeap()
     health = validate(bank_on(store))

@@ -37,10 +37,10 @@ def backed_up() -> Volume:
     return volume
 
 
-# P7
+# Only what has changed is stored.
 
 
-def test_p7_an_unchanged_second_backup_stores_no_chunk() -> None:
+def test_an_unchanged_second_backup_stores_no_chunk() -> None:
     volume = backed_up()
     progress = volume.back_up(1)
     assert volume.chunk_puts() == []
@@ -77,7 +77,7 @@ def test_the_previous_backup_is_the_newest_that_can_be_read() -> None:
 
 
 @pytest.mark.parametrize("offset", [0, CHUNK - 1, CHUNK, 5 * CHUNK + 77, len(CONTENT) - 1])
-def test_p7_one_changed_byte_stores_exactly_one_chunk(offset: int) -> None:
+def test_one_changed_byte_stores_exactly_one_chunk(offset: int) -> None:
     volume = backed_up()
     volume.write(offset, b"\xff")
     volume.back_up(1)
@@ -86,7 +86,7 @@ def test_p7_one_changed_byte_stores_exactly_one_chunk(offset: int) -> None:
     assert volume.read(0) == CONTENT
 
 
-def test_p7_a_range_that_was_zeroed_stores_nothing_and_restores_zeros() -> None:
+def test_a_range_that_was_zeroed_stores_nothing_and_restores_zeros() -> None:
     volume = backed_up()
     volume.write(2 * CHUNK, bytes(4 * CHUNK))
     volume.back_up(1)
@@ -268,11 +268,11 @@ def test_an_outage_while_the_base_is_read_is_an_outage_and_no_full_backup() -> N
         volume.transfer(1)
 
 
-# P8
+# Backups can be deleted in any order.
 
 
 @pytest.mark.parametrize("order", list(itertools.permutations(range(4))), ids=str)
-def test_p8_any_backup_goes_in_any_order_with_a_collection_after_each(order: tuple[int, ...]) -> None:
+def test_any_backup_goes_in_any_order_with_a_collection_after_each(order: tuple[int, ...]) -> None:
     volume = Volume(CONTENT)
     for number in range(4):
         volume.write(number * CHUNK, bytes([200 + number]))
@@ -290,10 +290,10 @@ def test_p8_any_backup_goes_in_any_order_with_a_collection_after_each(order: tup
     assert not [key for key in store.objects if "/chunks/" in key or "/backups/" in key]
 
 
-# P9
+# Damage is not inherited.
 
 
-def test_p9_a_missing_or_truncated_chunk_of_the_base_is_stored_anew() -> None:
+def test_a_missing_or_truncated_chunk_of_the_base_is_stored_anew() -> None:
     volume = backed_up()
     del volume.store.objects[layout.chunk(SITE, BACKUPS[0], 1, 3)]
     cut = layout.chunk(SITE, BACKUPS[0], 1, 7)
@@ -305,7 +305,7 @@ def test_p9_a_missing_or_truncated_chunk_of_the_base_is_stored_anew() -> None:
         volume.read(0)
 
 
-def test_p9_a_chunk_that_a_check_found_damaged_is_stored_anew_and_heals_the_chain() -> None:
+def test_a_chunk_that_a_check_found_damaged_is_stored_anew_and_heals_the_chain() -> None:
     volume = backed_up()
     volume.back_up(1)  # borrows the chunk while nobody knows
     volume.store.flip(layout.chunk(SITE, BACKUPS[0], 1, 5), 8 * 45)
@@ -324,14 +324,14 @@ def test_p9_a_chunk_that_a_check_found_damaged_is_stored_anew_and_heals_the_chai
     assert volume.read(3) == CONTENT
 
 
-def test_p9_a_report_that_can_not_be_read_lends_nothing() -> None:
+def test_a_report_that_can_not_be_read_lends_nothing() -> None:
     volume = backed_up()
     volume.store.objects[layout.scrub(SITE, BACKUPS[30])] = b"damaged"
     volume.back_up(1)
     assert len(volume.chunk_puts()) == 19
 
 
-def test_p9_a_damaged_index_part_lends_nothing_from_there_on() -> None:
+def test_a_damaged_index_part_lends_nothing_from_there_on() -> None:
     volume = backed_up()
     volume.store.spoil(layout.index_part(SITE, BACKUPS[0], VOLUME, 1, 2))
     volume.back_up(1)

@@ -84,7 +84,7 @@ def test_it_shares_no_code_with_us() -> None:
     ids=["mixed", "one-byte", "zeros", "noise", "holes-at-both-ends", "short-hole"],
 )
 @pytest.mark.parametrize("keks", [[], [KEK]], ids=["plain", "encrypted"])
-def test_p1_it_restores_what_we_wrote(tmp_path: Path, content: bytes, keks: list[KeyEncryptionKey]) -> None:
+def test_it_restores_what_we_wrote(tmp_path: Path, content: bytes, keks: list[KeyEncryptionKey]) -> None:
     store = MemoryStore()
     back_up(store, content, keks=keks)
     files = [key_file(tmp_path, kek) for kek in keks]

@@ -19,7 +19,7 @@ from tests.unit.bank.test_incremental import chunks_of
 CONTENT = chunks_of(0, 1, 2) + sample("z") + chunks_of(4, 5, 6) + b"tail"
 
 
-# P1
+# Round trips.
 
 
 @pytest.mark.parametrize("part_entries", [1, 4, 65_536])
@@ -42,7 +42,7 @@ CONTENT = chunks_of(0, 1, 2) + sample("z") + chunks_of(4, 5, 6) + b"tail"
         pytest.param(sample("tzrs" * 5, tail=99), id="many parts"),
     ],
 )
-def test_p1_round_trips_are_identical(content: bytes, part_entries: int) -> None:
+def test_round_trips_are_identical(content: bytes, part_entries: int) -> None:
     volume = Volume(content, part_entries=part_entries)
     volume.back_up(0)
     assert volume.read(0) == content
@@ -51,7 +51,7 @@ def test_p1_round_trips_are_identical(content: bytes, part_entries: int) -> None
     assert volume.chunk_puts() == [key for key in volume.chunk_puts() if BACKUPS[0] in key]
 
 
-# P11
+# The seal comes last.
 
 
 def check_p11(store: MemoryStore) -> int:
@@ -72,7 +72,7 @@ def check_p11(store: MemoryStore) -> int:
     return whole
 
 
-def test_p11_after_every_request_each_seal_has_every_chunk() -> None:
+def test_after_every_request_each_seal_has_every_chunk() -> None:
     volume = Volume(CONTENT)
     checks: list[int] = []
     volume.store.after_request = lambda count, verb, key: checks.append(check_p11(volume.store))
@@ -85,7 +85,7 @@ def test_p11_after_every_request_each_seal_has_every_chunk() -> None:
     assert len(checks) > 100
 
 
-# P12
+# Requests that go astray.
 
 Fault = str
 LOST_ANSWER, TWICE, LATE = "landed, answer lost", "landed twice", "landed much later"
@@ -140,7 +140,7 @@ def until_done(volume: Volume, number: int, before_each: Callable[[], None]) -> 
 
 @pytest.mark.parametrize("fault", [LOST_ANSWER, TWICE, LATE])
 @pytest.mark.parametrize("lands", ["before the next try", "after everything"])
-def test_p12_a_put_that_went_astray_changes_nothing(fault: Fault, lands: str) -> None:
+def test_a_put_that_went_astray_changes_nothing(fault: Fault, lands: str) -> None:
     at = 0
     while True:
         at += 1
@@ -161,7 +161,7 @@ def test_p12_a_put_that_went_astray_changes_nothing(fault: Fault, lands: str) ->
     assert at > 6
 
 
-def test_p12_what_lands_after_a_session_was_ended_makes_no_backup() -> None:
+def test_what_lands_after_a_session_was_ended_makes_no_backup() -> None:
     for at in range(1, 12):
         store = AstrayStore(fault=LATE)
         # A second copy of bank.json that goes astray stops nobody.

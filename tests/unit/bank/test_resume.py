@@ -56,7 +56,7 @@ def stored_keys(store: MemoryStore) -> set[str]:
 
 @pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("incremental", [False, True])
-def test_p10_killed_at_every_request_no_half_backup_and_the_next_run_finishes(when: str, incremental: bool) -> None:
+def test_killed_at_every_request_no_half_backup_and_the_next_run_finishes(when: str, incremental: bool) -> None:
     request = 0
     while True:
         volume = Volume(CONTENT)

@@ -91,7 +91,7 @@ def back_up(glance: BreakingGlance) -> MemoryStore:
 
 @pytest.mark.parametrize("raises", [True, False])
 @pytest.mark.parametrize("breaks", [[1], [CHUNK], [CHUNK + 1, 5000], [SIZE - 1], [10_000] * 7])
-def test_p20_a_connection_that_breaks_is_taken_up_where_it_was(breaks: list[int], raises: bool) -> None:
+def test_a_connection_that_breaks_is_taken_up_where_it_was(breaks: list[int], raises: bool) -> None:
     glance = BreakingGlance(list(breaks), raises=raises)
     store = back_up(glance)
     assert len(glance.starts) == len(breaks) + 1
@@ -142,7 +142,7 @@ def no_connection(data: bytes, start: int) -> Answer:
         no_connection,
     ],
 )  # fmt: skip
-def test_p20_without_exactly_the_range_that_was_asked_for_it_fails(ranged: Ranged) -> None:
+def test_without_exactly_the_range_that_was_asked_for_it_fails(ranged: Ranged) -> None:
     with pytest.raises(Unavailable, match="connection broke"):
         back_up(BreakingGlance([CHUNK + 7], ranged))
     # A stream that just ends early, as http.client can give it.
@@ -150,7 +150,7 @@ def test_p20_without_exactly_the_range_that_was_asked_for_it_fails(ranged: Range
         back_up(BreakingGlance([CHUNK + 7], ranged, raises=False))
 
 
-def test_p20_a_range_of_other_bytes_is_found_by_the_hash() -> None:
+def test_a_range_of_other_bytes_is_found_by_the_hash() -> None:
     def shifted(data: bytes, start: int) -> Answer:
         answer = right(data, start)
         answer._blocks = data[:-start] if start else data
@@ -160,13 +160,13 @@ def test_p20_a_range_of_other_bytes_is_found_by_the_hash() -> None:
         back_up(BreakingGlance([CHUNK + 7], shifted))
 
 
-def test_p20_an_image_that_changed_while_it_was_read() -> None:
+def test_an_image_that_changed_while_it_was_read_is_refused() -> None:
     changed = CONTENT[:-1] + b"!"
     with pytest.raises(DataCorrupt, match="changed or was damaged"):
         back_up(BreakingGlance([], data=changed))
 
 
-def test_p20_a_connection_that_breaks_without_a_byte_is_not_tried_for_ever() -> None:
+def test_a_connection_that_breaks_without_a_byte_is_not_tried_for_ever() -> None:
     glance = BreakingGlance([5000] + [0] * 50)
     with pytest.raises(Unavailable):
         back_up(glance)

@@ -44,13 +44,13 @@ def test_a_copy_takes_what_is_stated() -> None:
 
 
 @pytest.mark.timeout(600)
-def test_p19_all_that_may_be_in_flight_to_a_slow_bank_keeps_the_stated_bound() -> None:
+def test_all_that_may_be_in_flight_to_a_slow_bank_keeps_the_stated_bound() -> None:
     found = measured(PROGRAM, "768", "pattern", "slow-sink")
     assert found["rss_mib"] < found["idle_mib"] + STATED_MIB
 
 
 @pytest.mark.timeout(600)
-def test_p19_a_slow_source_takes_no_memory() -> None:
+def test_a_slow_source_takes_no_memory() -> None:
     found = measured(PROGRAM, "512", "pattern", "slow-source")
     assert found["rss_mib"] < found["idle_mib"] + STATED_MIB
 
@@ -64,14 +64,14 @@ def test_a_job_with_a_device_takes_at_most_200_mib(tmp_path: Path, chunk_mib: st
     assert found["rss_mib"] < 200
 
 
-def test_p19_an_unchanged_volume_sends_nothing() -> None:
+def test_an_unchanged_volume_sends_nothing() -> None:
     found = measured(PROGRAM, "256", "pattern", "incremental")
     assert (found["reused_bytes"], found["stored_bytes"], found["requests"]) == (256 * MIB, 0, 2)
 
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("kind", ["zero", "data"])
-def test_p19_the_index_streams(kind: str) -> None:
+def test_the_index_streams(kind: str) -> None:
     small = measured(INDEX_PROGRAM, "0.25", kind)["rss_mib"]
     large = measured(INDEX_PROGRAM, "1", kind)["rss_mib"]
     assert large < small * 1.2
@@ -79,13 +79,13 @@ def test_p19_the_index_streams(kind: str) -> None:
 
 @pytest.mark.nightly
 @pytest.mark.timeout(3600)
-def test_p19_the_index_of_4_tib_streams() -> None:
+def test_the_index_of_4_tib_streams() -> None:
     assert measured(INDEX_PROGRAM, "4", "data", seconds=3600)["rss_mib"] < 120
 
 
 @pytest.mark.nightly
 @pytest.mark.timeout(5 * 3600)
-def test_p19_1_tib_of_zeros_at_constant_memory() -> None:
+def test_1_tib_of_zeros_takes_constant_memory() -> None:
     found = measured(PROGRAM, str(1 << 20), "zero", seconds=5 * 3600)
     assert found["rss_mib"] < 120
     assert found["stored_bytes"] == 0

@@ -114,7 +114,7 @@ def storm() -> Iterator[Storm]:
 
 
 @pytest.mark.parametrize("most", [1, 2, 16])
-def test_p21_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm, most: int) -> None:
+def test_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm, most: int) -> None:
     pauses: list[float] = []
     retries = Retries(sleep=pauses.append)
     uploads = UploadSlots(most)
@@ -144,7 +144,7 @@ def test_p21_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: S
     assert uploads.limit < most or most <= 2, "and it is asked for less"
 
 
-def test_p21_a_transfer_in_a_storm_is_cancelled_and_tells_nothing(storm: Storm, tmp_path: Path) -> None:
+def test_a_transfer_in_a_storm_is_cancelled_and_tells_nothing(storm: Storm, tmp_path: Path) -> None:
     location = S3Location(storm.url, CANCELLED, "p", "r", "path")
     access = JobAccess(
         JobBank(location, S3Credentials("a", "s"), SITE), JobCloud("a", CLOUDS.replace("URL", storm.url).encode())
