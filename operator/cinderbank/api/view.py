@@ -1,0 +1,263 @@
+"""Reads stored objects through their models, one field at a time, so that mypy names a field that does not exist.
+
+    backup = VolumeBackup(raw)
+    bank, volume = backup.spec.bank_ref.name, or_empty(backup.status.source, SourceVolume).name
+
+`ApiModel.read` validates a whole spec or status, and is for code that acts on it. Code that lists, counts or describes
+must also show an object that is invalid, or that another release has written. So a view checks only the type of the
+field that is asked for, and never raises. A field that is missing or has another type reads as its default; if it has
+none, as "", 0, False, 1970 or a part without fields. Entries of another type are left out of a list or a map. Limits
+and patterns are not checked, and an unknown word of an enumeration stays that text.
+
+To mypy a view is its model. It has only the fields of the model, not its methods; `stored` returns the JSON behind it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
+from enum import Enum
+from functools import cache
+from types import NoneType, UnionType
+from typing import Annotated, Any, Generic, Literal, NamedTuple, TypeVar, Union, get_args, get_origin
+
+from pydantic import AwareDatetime, BeforeValidator, Field, TypeAdapter
+from pydantic.fields import FieldInfo
+
+from cinderbank.api.backup_bank import BackupBankSpec, BackupBankStatus
+from cinderbank.api.bank_check import BankCheckSpec, BankCheckStatus
+from cinderbank.api.recovery_point import RecoveryPointSpec, RecoveryPointStatus
+from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeBackupPolicyStatus
+from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.model import ApiModel, Condition, Time
+
+Model = TypeVar("Model", bound=ApiModel)
+Spec = TypeVar("Spec", bound=ApiModel)
+Status = TypeVar("Status", bound=ApiModel)
+
+EPOCH = datetime.fromtimestamp(0, UTC)
+"""What a required time reads as if it is missing."""
+
+_MAPPING = (dict, Mapping)  # the test for dict is several times faster
+
+
+def view(model: type[Model], value: object) -> Model:
+    """Returns a view of any part of an object."""
+    found: Model = _view_class(model)(value if isinstance(value, _MAPPING) else {})
+    return found
+
+
+def or_empty(part: Model | None, model: type[Model]) -> Model:
+    """Returns an optional part; if it is missing, a view without fields."""
+    return view(model, None) if part is None else part
+
+
+def stored(part: ApiModel | None) -> Mapping[str, Any]:
+    """Returns the JSON behind a view, with the fields that its model does not know; empty for None."""
+    found: object = part
+    return found.json if isinstance(found, _View) else {} if part is None else part.dump()
+
+
+def time_of(value: object) -> datetime | None:
+    """Returns an RFC 3339 time in UTC; None for anything else."""
+    if not isinstance(value, str):
+        return None
+    try:
+        found = datetime.fromisoformat(value)
+        return found.astimezone(UTC) if found.tzinfo is not None else None
+    except (ValueError, OverflowError):
+        return None
+
+
+# Whole objects
+
+
+class ObjectMeta(ApiModel):
+    """The fields of Kubernetes' metadata that we read."""
+
+    name: str = ""
+    generate_name: str = ""
+    namespace: str = ""
+    uid: str = ""
+    generation: int = 0
+    creation_timestamp: Time | None = None
+    deletion_timestamp: Time | None = None
+    labels: dict[str, str] = Field(default_factory=dict)
+    annotations: dict[str, str] = Field(default_factory=dict)
+
+
+class Object(Generic[Spec, Status]):
+    """A view of an object as the API server returns it. Its `kind` is not looked at: the items of a list have none."""
+
+    __slots__ = ("metadata", "raw", "spec", "status")
+
+    spec_model: type[Spec]
+    status_model: type[Status]
+
+    def __init__(self, raw: Mapping[str, Any] | None) -> None:
+        self.raw = raw or {}
+        self.metadata = view(ObjectMeta, self.raw.get("metadata"))
+        self.spec = view(self.spec_model, self.raw.get("spec"))
+        self.status = view(self.status_model, self.raw.get("status"))
+
+    def condition(self, type_: str) -> Condition:
+        """Returns the condition of this type. If there is none, all its texts are empty."""
+        return view(Condition, self._condition(type_))
+
+    def holds(self, type_: str) -> bool | None:
+        """Returns the status of a condition; None if it is Unknown or missing."""
+        status = self._condition(type_).get("status")
+        return status == "True" if status in ("True", "False") else None
+
+    def _condition(self, type_: str) -> Mapping[str, Any]:
+        # Kubernetes fixes these names. A view of each condition would make this search several times slower.
+        conditions = stored(self.status).get("conditions")
+        for each in conditions if isinstance(conditions, (list, tuple)) else ():
+            if isinstance(each, _MAPPING) and each.get("type") == type_:
+                return each
+        return {}
+
+
+class BackupBank(Object[BackupBankSpec, BackupBankStatus]):
+    spec_model, status_model = BackupBankSpec, BackupBankStatus
+
+
+class BankCheck(Object[BankCheckSpec, BankCheckStatus]):
+    spec_model, status_model = BankCheckSpec, BankCheckStatus
+
+
+class RecoveryPoint(Object[RecoveryPointSpec, RecoveryPointStatus]):
+    spec_model, status_model = RecoveryPointSpec, RecoveryPointStatus
+
+
+class VolumeBackup(Object[VolumeBackupSpec, VolumeBackupStatus]):
+    spec_model, status_model = VolumeBackupSpec, VolumeBackupStatus
+
+
+class VolumeBackupPolicy(Object[VolumeBackupPolicySpec, VolumeBackupPolicyStatus]):
+    spec_model, status_model = VolumeBackupPolicySpec, VolumeBackupPolicyStatus
+
+
+class VolumeRestore(Object[VolumeRestoreSpec, VolumeRestoreStatus]):
+    spec_model, status_model = VolumeRestoreSpec, VolumeRestoreStatus
+
+
+Run = VolumeBackup | VolumeRestore
+Ours = BackupBank | BankCheck | RecoveryPoint | VolumeBackup | VolumeBackupPolicy | VolumeRestore
+
+_BY_KIND: dict[str, type[Ours]] = {each.__name__: each for each in get_args(Ours)}
+
+
+def typed(raw: Mapping[str, Any]) -> Ours:
+    """Returns the view for the kind of one of our objects. `isinstance` or `match` tells which it is."""
+    return _BY_KIND[raw["kind"]](raw)
+
+
+# A class with a property for each field is made once for each model.
+
+
+class _View:  # noqa: PLW1641 - JSON has no hash
+    __slots__ = ("json",)
+
+    def __init__(self, json: Mapping[str, Any]) -> None:
+        self.json = json
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, type(self)) and self.json == other.json
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.json!r})"
+
+
+class _Reader(NamedTuple):
+    read: Callable[[Any], Any]
+    """Returns None for a value of another type."""
+    empty: Callable[[], Any]
+
+
+@cache
+def _view_class(model: type[ApiModel]) -> Any:
+    fields = {name: _property(name, field) for name, field in model.model_fields.items()}
+    return type(model.__name__, (_View,), {"__slots__": (), **fields})
+
+
+def _property(name: str, field: FieldInfo) -> property:
+    key = field.alias or name
+    read, empty = _reader(Annotated[(field.annotation, *field.metadata)] if field.metadata else field.annotation)
+    default = None if field.is_required() else field.get_default(call_default_factory=True)
+    if isinstance(default, ApiModel):
+        default = view(type(default), default.model_dump(mode="json", by_alias=True, exclude_unset=True))
+    is_made_anew = field.is_required() or isinstance(default, dict | list)
+
+    def get(self: _View) -> Any:
+        value = self.json.get(key)
+        if value is not None and (value := read(value)) is not None:
+            return value
+        return empty() if is_made_anew else default
+
+    return property(get)
+
+
+def _reader(type_: Any) -> _Reader:
+    origin, arguments = get_origin(type_), get_args(type_)
+    if origin is Annotated:
+        is_converted = any(isinstance(each, BeforeValidator) for each in arguments)
+        return _validating(type_) if is_converted else _reader(arguments[0])
+    if origin in (Union, UnionType):
+        others = [each for each in arguments if each is not NoneType]
+        return _Reader(_reader(others[0]).read, NoneType) if len(others) == 1 else _validating(type_)
+    if origin is Literal:
+        return _reader(type(arguments[0]))
+    if origin is dict:
+        return _map(_reader(arguments[1]).read)
+    if origin is list or (origin is tuple and arguments[-1] is ...):
+        return _sequence(origin, _reader(arguments[0]).read)
+    return _single(type_)
+
+
+def _single(type_: Any) -> _Reader:
+    if type_ is str:
+        return _Reader(lambda value: value if isinstance(value, str) else None, str)
+    if type_ in (int, bool):
+        return _Reader(lambda value: value if type(value) is type_ else None, type_)
+    if type_ is AwareDatetime:
+        return _Reader(time_of, lambda: EPOCH)
+    if isinstance(type_, type) and issubclass(type_, Enum):
+        members = {each.value: each for each in type_}
+        return _Reader(lambda value: members.get(value, value) if isinstance(value, str) else None, str)
+    if isinstance(type_, type) and issubclass(type_, ApiModel):
+        part = _view_class(type_)
+        return _Reader(lambda value: part(value) if isinstance(value, _MAPPING) else None, lambda: part({}))
+    return _validating(type_)
+
+
+def _sequence(kind: Any, read_entry: Callable[[Any], Any]) -> _Reader:
+    def read(value: Any) -> Any:
+        if not isinstance(value, (list, tuple)):
+            return None
+        return kind([each for each in map(read_entry, value) if each is not None])
+
+    return _Reader(read, kind)
+
+
+def _map(read_entry: Callable[[Any], Any]) -> _Reader:
+    def read(value: Any) -> Any:
+        if not isinstance(value, _MAPPING):
+            return None
+        return {key: found for key, each in value.items() if (found := read_entry(each)) is not None}
+
+    return _Reader(read, dict)
+
+
+def _validating(type_: Any) -> _Reader:
+    """For a type whose JSON only pydantic can convert."""
+    validate = TypeAdapter(type_).validate_python
+
+    def read(value: Any) -> Any:
+        try:
+            return validate(value)
+        except (ValueError, TypeError):
+            return None
+
+    return _Reader(read, NoneType)
