@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from cinderbank.facts import VolumeFacts, VolumeId
-from cinderbank.lineage import ORIGIN, RESTORED_FROM
+from cinderbank.lineage import ORIGIN, RESTORE_UID, RESTORED_FROM
 from cinderbank.policy.selection import Child, Identity, Selection, identity_of, protectable
 from cinderbank.policy.together import Lines
 
@@ -59,6 +59,11 @@ def judge_coverage(
     for volume in present.values():
         for source in {volume.metadata[mark] for mark in (ORIGIN, RESTORED_FROM) if mark in volume.metadata}:
             restored[source].append(volume)
+    # An earlier release did not record the source of a restore, so only the name connects these.
+    orphans: dict[str, list[VolumeFacts]] = defaultdict(list)
+    for volume in present.values():
+        if RESTORE_UID in volume.metadata and RESTORED_FROM not in volume.metadata and volume.name:
+            orphans[volume.name].append(volume)
 
     lines, wanted = {each: each for each in selected}, set[VolumeId]()
     for volume_id, identity in known.items():
@@ -78,14 +83,30 @@ def judge_coverage(
             lines[volume_id] = heir
         later = {each.id for each in copies if at is None or each.created_at is None or each.created_at >= at}
         is_replaced = heir is not None or holder not in (None, volume_id) or (is_idle and bool(later & selected))
-        if not is_replaced and volume_id not in released:
-            namesakes = {each for each in later if identity.is_called(_identity(present[each], claims))}
-            wanted |= {volume_id} if volume_id in present else namesakes
+        if is_replaced or volume_id in released:
+            continue
+        if volume_id in present:
+            wanted.add(volume_id)
+            continue
+        # A claim has one volume at a time, so an earlier copy is not its successor. A name can have two for days.
+        candidates = (*copies, *orphans.get(identity.name, ()))
+        namesakes = {
+            each.id
+            for each in candidates
+            if _is_namesake(identity, _identity(each, claims)) and (each.id in later or not identity.claim)
+        }
+        if not namesakes & selected:
+            wanted |= namesakes
 
     outside = (wanted | known.keys()) - selected
     lost = (wanted & outside & usable).difference(released, selection.excluded)
     let_go = frozenset(each for each in outside - lost if each in present or each in released)
     return Coverage(lines, tuple(present[each] for each in sorted(lost)), let_go, claims)
+
+
+def _is_namesake(one: Identity, other: Identity) -> bool:
+    """Also true if neither has a name, like the volumes that Nova creates for a server."""
+    return one.is_called(other) or not any((one.name, one.claim, other.name, other.claim))
 
 
 def _known(

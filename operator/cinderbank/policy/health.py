@@ -64,7 +64,8 @@ def consistent(children: Iterable[Child], selected: Collection[VolumeId]) -> Con
     """Returns the condition Consistent of a policy with hooks. Runs that have not ended do not count."""
     ours = [each for each in children if each.volume_id in selected]
     running = {each.run_at for each in ours if each.state is ChildState.WORKING}
-    newest = newest_good(each for each in ours if each.has_hooks and each.run_at not in running).values()
+    ended = newest_good(each for each in ours if each.run_at not in running)
+    newest = [each for each in ended.values() if each.has_hooks]
     if failed := [each for each in newest if not each.is_consistent]:
         message = f"the hooks did not hold for {_named(failed)}; their condition Consistent says why"
         return Condition("Consistent", "False", "HooksFailed", message)

@@ -16,7 +16,14 @@ from cinderbank.facts import Condition, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.context import Context
 from cinderbank.kube.inventory import VOLUME_RESTORE, Key, Project, Raw, time_of
 from cinderbank.kube.kinds import object_path
-from cinderbank.policy.api import PolicyRepeat, VolumeBackupPolicySpec, VolumeBackupPolicyStatus, VolumePattern
+from cinderbank.lineage import RESTORE_UID
+from cinderbank.policy.api import (
+    MAX_LISTED,
+    PolicyRepeat,
+    VolumeBackupPolicySpec,
+    VolumeBackupPolicyStatus,
+    VolumePattern,
+)
 from cinderbank.policy.coverage import Coverage, judge_coverage
 from cinderbank.policy.objects import PolicyObjects
 from cinderbank.policy.repeats import due_in, pending_repeats, with_repeat
@@ -203,10 +210,14 @@ class PolicyReconciler:
             return found
         # An edit releases what it drops. What was lost before needs `exclude`.
         let_go = {each.id for each in found.lost} - {each.volume_id for each in before.lost_volumes or ()}
+        if len(before.lost_volumes or ()) >= MAX_LISTED:  # more may have been lost than the status names
+            let_go &= listed
         if before.observed_selector is None:  # the status is of an earlier release, or lost
             generation = tick.raw["metadata"].get("generation")
             if generation == before.observed_generation:
-                let_go -= listed
+                # No edit has dropped a restored volume that the policy never had: it came back without its labels.
+                had = {c.volume_id for c in tick.children}
+                let_go -= listed | ({each.id for each in found.lost if RESTORE_UID in each.metadata} - had)
             if generation == 1:  # never edited, but an earlier policy may have had this name
                 let_go &= {c.volume_id for c in tick.children} - {
                     c.volume_id for c in tick.children if c.run_at > tick.since

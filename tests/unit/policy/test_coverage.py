@@ -4,7 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.lineage import CSI_CLAIM_NAME, CSI_CLAIM_NAMESPACE, marks_of_restored
+from cinderbank.lineage import CSI_CLAIM_NAME, CSI_CLAIM_NAMESPACE, RESTORE_UID, marks_of_restored
+from cinderbank.policy.api import MAX_LISTED
 from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.nights import kept, later, nights
 from tests.unit.policy.test_claims import LABELS, claim
@@ -161,3 +162,56 @@ def test_a_claim_that_is_newer_than_the_list_of_volumes_is_found():
     house.change(selector=BY_CLAIM)
     house.settle()
     assert house.status["volumesSelected"] == 4
+
+
+def test_a_restored_server_that_the_selector_misses_is_lost_although_its_volume_has_no_name():
+    house = with_servers(selector=OF_DB | {"volumeNames": ["v3"]})
+    house.clouds.found[0] = replace(volume(1), name="")
+    nights(house, 1)
+    del house.clouds.nova.cloud.servers[DB.id], house.clouds.found[:2]
+    restore(house, 4, metadata={})
+    house.clouds.found[-1] = replace(house.clouds.found[-1], name="")
+    assert lost(house) == [4]
+
+
+def test_a_namesake_takes_the_place_of_a_volume_that_is_deleted_days_after_the_restore():
+    house = House(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
+    nights(house, 1)
+    restore(house, 4, "v1", {})
+    nights(house, 2)
+    assert lost(house) == []
+    del house.clouds.found[0]
+    assert lost(house) == [4]
+
+
+@pytest.mark.parametrize(("metadata", "expected"), [({RESTORE_UID: "u"}, [4]), ({}, [])])
+def test_a_namesake_that_a_release_has_restored_takes_the_place_of_a_deleted_volume(metadata, expected):
+    house = House(selector={"volumeIDs": [volume_id(1), volume_id(2)]})
+    nights(house, 1)
+    house.clouds.found[0] = volume(4, "v1", metadata=metadata, created_at=house.clock.now())
+    assert lost(house) == expected
+
+
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_a_claim_that_a_release_has_restored_without_labels_is_lost_after_the_upgrade(is_edited):
+    house = with_claims()
+    if is_edited:
+        house.change(rpo="26h")
+        house.settle()
+    house.clouds.found[0] = volume(4, metadata=DATA | {RESTORE_UID: "u"}, created_at=house.clock.now())
+    claim(house, "data", volume_id(4), labels={})
+    status = house.kube.objects[f"{POLICIES}/nightly"]["status"]
+    status["volumes"] = [each for each in status["volumes"] if each["volumeID"] != volume_id(1)]
+    del status["observedSelector"]
+    assert lost(house) == lost(house) == [4]
+
+
+def test_an_edit_does_not_release_the_lost_volumes_that_the_status_has_no_room_for():
+    house, numbers = House(), range(1, MAX_LISTED + 3)
+    house.clouds.found = [volume(each) for each in (0, *numbers)]
+    nights(house, 1)
+    house.clouds.found[1:] = [volume(each, "other") for each in numbers]
+    later(house, 120)
+    named = [each["volumeID"] for each in house.status["lostVolumes"]]
+    house.change(selector={"volumeIDs": named})
+    assert lost(house) == [MAX_LISTED + 1, MAX_LISTED + 2]

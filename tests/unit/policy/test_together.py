@@ -118,3 +118,13 @@ def test_a_repeat_whose_hook_failed_does_not_displace_the_consistent_attempt():
     later(house, 23 * HOUR)
     finish(house)
     assert kept(house) == [1, 1, 2]
+
+
+def test_consistent_does_not_speak_of_older_backups_than_the_newest():
+    house = House(template=HOOKED)
+    nights(house, 1)
+    house.change(template={"spec": {"hooks": None}})
+    nights(house, 1)
+    house.change(template=HOOKED)
+    house.settle()
+    assert house.condition("Consistent") == ("Unknown", "NoBackupYet")
