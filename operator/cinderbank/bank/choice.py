@@ -81,6 +81,10 @@ class Point:
         return self.claim or lineage.claim_of({}, self.metadata)
 
     @property
+    def origin(self) -> str:
+        return lineage.origin_of(self.key.volume_id, self.metadata)
+
+    @property
     def is_locked(self) -> bool:
         return self.unreadable is not None and self.unreadable.reason in LOCKED
 

@@ -5,7 +5,8 @@ listed (one LIST per 1000), the newest MAX_KEYS of them are kept, and at most MA
 
 1. The newest of each volume. It has the volume's name and claim.
 2. Of the volumes with the wanted name or claim, until one matches. A selector with neither wants every volume.
-3. Those that may still be newer than the match; without a match, all that may match.
+3. Those that may still be newer than the match; without a match, all that may match. And of a volume whose newest
+   backups cannot be read, the newest that can.
 
 A limit that is reached in the first two steps leaves open which volume is meant, so no backup is selected. In the third
 it is a warning.
@@ -82,6 +83,8 @@ class Search:
         is_open = self._is_cut and None in (self.selector.volume_id, self.selector.site)
         with self._until_limit():
             self._read_doubtful()
+            if self._read_behind_unreadable():
+                self._read_doubtful()
         decision = choice.choose(self._points(), self.selector)
         if decision.rivals:
             return _ambiguous(decision)
@@ -183,6 +186,15 @@ class Search:
                 self._decide()
                 return
 
+    def _read_behind_unreadable(self) -> bool:
+        """Find out name and claim of the volumes of which only unreadable backups were read. Returns True if it has for
+        any. A volume whose oldest backup is unreadable too costs one request."""
+        unknown, is_found = self._volumes.keys() - choice.by_volume(self._points()).keys(), False
+        for volume in sorted(unknown):
+            if (oldest := self._point(self._volumes[volume][-1])) and not oldest.unreadable:
+                is_found |= any(not each.unreadable for each in self._in_time(volume))
+        return is_found
+
     def _doubtful(self, chosen: Point | None) -> Iterator[SealKey]:
         """The unread backups that may match and be newer than `chosen`."""
         volumes = choice.by_volume(each for each in self._points() if choice.is_in_time(each, self.selector))
@@ -199,8 +211,8 @@ class Search:
                 # A snapshot is earlier than its seal, however long its backup has waited.
                 if is_newer or (chosen and sealed_at and sealed_at > chosen.at):
                     yield key
-            elif claim and chosen is None:
-                unlikely.append(key)  # its volume has gone to another claim
+            elif claim and (chosen is None or (is_newer and own[0].origin == chosen.origin)):
+                unlikely.append(key)  # its volume has another claim now, and may have had this one
         yield from unlikely
 
     def _decide(self) -> Decision:

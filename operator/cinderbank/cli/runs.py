@@ -303,8 +303,14 @@ def agreed(
 def restore_specs(arguments: argparse.Namespace, bank: str, credentials: Raw, namespace: str = "") -> dict[str, Raw]:
     """Returns the spec of a VolumeRestore for each volume and claim of the command line. Raises InvalidSpec."""
     specs = {name: restore_spec(arguments, _source(arguments, bank, name), credentials) for name in arguments.volumes}
+    taken: dict[str, str] = {}
     for given in arguments.claim:
         old_namespace, _, name = given.rpartition("/")
+        if taken.setdefault(name, given) != given:
+            raise InvalidSpec(
+                f"--claim: {taken[name]} and {given} would both become the claim {name!r} of this namespace; restore"
+                " each with a command of its own, and with --namespace or --to-claim"
+            )
         tags = {f"{claim.TAG}namespace": old_namespace or namespace, f"{claim.TAG}name": name}
         spec = restore_spec(arguments, selected(arguments, bank, {"tags": tags}), credentials)
         specs[f"claim/{given}"] = merged({"target": {"persistentVolumeClaim": {"name": name}}}, spec)

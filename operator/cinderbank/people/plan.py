@@ -18,6 +18,7 @@ from cinderbank.facts import BackupSelector, Warned
 from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
 from cinderbank.people.advice import Problem, explained, is_ready, problems
 from cinderbank.people.cluster import Cluster, at, new, title
+from cinderbank.people.points import point_of
 from cinderbank.restore.api import Selector
 
 PATIENCE_SECONDS = 150.0
@@ -151,7 +152,8 @@ def quota_warning(plans: Sequence[Planned]) -> str | None:
 
 
 def volumes_in(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str, str]]:
-    """Returns site and id of each volume in the catalogue of the bank, or with a VolumeBackup that is newer than it.
+    """Returns site and id of each volume in the catalogue of the bank, or with a completed VolumeBackup. That may be
+    newer than the catalogue, or lost: the plan then says that its volume cannot be restored.
 
     Raises InvalidSpec if the catalogue is not complete, as volumes would be left out unnoticed.
     """
@@ -170,7 +172,7 @@ def volumes_in(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str,
         (at(raw, "spec.site") or at(raw, "status.site"), at(raw, "spec.volumeID") or at(raw, "status.source.volumeID"))
         for kind in (RECOVERY_POINT, VOLUME_BACKUP)
         for raw in cluster.all(kind)
-        if at(raw, "spec.bankRef.name") == name and (kind == RECOVERY_POINT or is_ready(raw))
+        if at(raw, "spec.bankRef.name") == name and (kind == RECOVERY_POINT or is_ready(raw) or point_of(raw))
     }
     sites = sorted({each for each, _ in found})
     if site not in sites and (site or len(sites) != 1):

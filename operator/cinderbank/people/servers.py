@@ -12,9 +12,17 @@ from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank import choice, succession
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.choice import Point
+from cinderbank.banks.recovery_point import shown_text
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, Warned
-from cinderbank.lineage import RESTORED_FROM, SERVER_ID_TAG, SERVER_NAME_TAG, origin_of
+from cinderbank.lineage import (
+    RESTORED_FROM,
+    SERVER_BOOT_TAG,
+    SERVER_DEVICE_TAG,
+    SERVER_ID_TAG,
+    SERVER_NAME_TAG,
+    origin_of,
+)
 from cinderbank.people import points
 from cinderbank.people.cluster import Cluster
 
@@ -100,12 +108,19 @@ def choose(
                 f"no readable backup of a server {name!r} matches: {locked.message}", reason=locked.reason
             )
         others = ", ".join(sorted({each.server.name for each in sets})[:20]) or "none"
-        raise SourceGone(f"no backup of a server {name!r} matches; servers with one that does: {others}")
+        raise SourceGone(
+            _single_backups(name, among, wanted)
+            or f"no backup of a server {name!r} matches; servers with one that does: {others}"
+        )
     sets.sort(key=lambda each: each.snapshot_at, reverse=True)
     of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
     for each in sets:
         of[each.site, each.server.id].append(each)
     line = succession.joined(_holder(of[each]) for each in sorted(servers))
+    # A server that was renamed leaves the name to a related one that has it now.
+    bearers = [each for each in line if of[each.site, each.id][0].server.name == name]
+    line = [each for each in line if each in bearers or not any(succession.are_related(each, it) for it in bearers)]
+    servers = {(each.site, each.id) for each in line}
     left, tried = list(line), list[ServerSet]()
     while holder := succession.current(left):
         own = of[holder.site, holder.id]
@@ -127,6 +142,23 @@ def choose(
         raise InvalidSpec(f"several servers are called {name!r}; give its id or --site: {listed}")
     raise InvalidSpec(
         f"server {name!r} has no complete set: {tried[0].gap}; --allow-incomplete restores the other volumes"
+    )
+
+
+def _single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -> str:
+    """Names the newest good backup of each volume that the server had, for one that has no set. Empty if there is none."""
+    ours = (each for each in among if name in (each.tags.get(SERVER_NAME_TAG), each.tags.get(SERVER_ID_TAG)))
+    volumes = choice.by_volume(each for each in ours if not each.problem and choice.has_tags(each, wanted))
+    newest = [own[0] for own in volumes.values()][:20]
+    shown = []
+    for each in sorted(newest, key=lambda it: it.tags.get(SERVER_DEVICE_TAG, "")):
+        device = shown_text(each.tags.get(SERVER_DEVICE_TAG, "unknown device"), 45)
+        shown.append(f"{each.key.backup_id} ({device}{', boot' * (each.tags.get(SERVER_BOOT_TAG) == 'true')})")
+    if not shown:
+        return ""
+    return (
+        f"server {name!r} has no set, as its volumes were backed up one by one. Their newest backups are"
+        f" {', '.join(shown)}; give these ids instead of --server"
     )
 
 

@@ -59,6 +59,7 @@ def bank_with(*volumes):
 
 F, P, S = choice.FOLLOWED, choice.PASSED_OVER, choice.VOLUME_SUPERSEDED
 INTO_CLAIM = of(B, [30], CSI | restored(20), "restored-b", tags=TAGS)
+TRIAL = CSI | {lineage.CSI_CLAIM_NAME: "trial"} | restored(20)
 HISTORIES = {
     "claim only in the metadata": (BY_CLAIM, 20, [], of(A, [10], CSI, tags=TAGS), of(A, [20], CSI)),
     "claim restored": (BY_CLAIM, 30, [], of(A, [10], CSI), INTO_CLAIM),
@@ -71,6 +72,7 @@ HISTORIES = {
     "old volume bound again": (BY_CLAIM, 40, [], of(A, [10, 40], CSI, tags=TAGS), INTO_CLAIM),
     "claim deleted": (BY_CLAIM, 10, [P], of(A, [5, 10], CSI), of(A, [40], CSI, tags=UNBOUND)),
     "static volume": (BY_CLAIM, 10, [P], of(A, [10], tags=TAGS), of(A, [40])),
+    "trial bound to the claim for a while": (BY_CLAIM, 30, [P, P], of(A, [10], CSI), of(B, [25], TRIAL), of(B, [30], TRIAL, tags=TAGS), of(B, [40, 50], TRIAL)),
     "claim created anew": (BY_CLAIM, None, [], of(A, [10], CSI), of(C, [15], CSI, tags=TAGS)),
     "anew, old one retained": (BY_CLAIM, None, [], of(A, [5, 10], CSI), of(A, [12, 16], CSI, tags=UNBOUND), of(C, [15], CSI)),
     "anew, old one long retained": (BY_CLAIM, None, [], of(A, [1], CSI), of(A, [2, 3, 4], CSI, tags=UNBOUND), of(C, [15], CSI)),
@@ -178,6 +180,21 @@ def test_a_locked_backup_stops_only_what_it_may_be_of():
     assert "BankKeyMissing" in warned.message
     with pytest.raises(InvalidSpec, match="needs a key"):
         select(with_locked(of(B, [10])), BY_NAME)
+
+
+def test_a_volume_is_known_by_its_readable_backups_however_many_locked_ones_follow():
+    store = with_locked(of(A, [5], name="web"), of(B, [10]))
+    for number in range(21, 26):
+        back_up(store, sample("t"), backup_id=backup_id(number), keks=(KEK,))
+    found = chosen(store, BY_NAME)
+    assert (found.backup_id, [each.reason for each in found.warnings]) == (backup_id(10), [P] * 6)
+
+
+def test_a_namesake_with_many_unreadable_backups_is_still_a_question():
+    store = bank_with(of(A, [5, 6, 7, 8, 9]), of(C, [10]))
+    for number in (6, 7, 8, 9):
+        store.objects[layout.manifest("site-a", backup_id(number), A)] = b"{"
+    assert none(store, BY_NAME).reason == "SelectorAmbiguous"
 
 
 def test_a_plain_backup_in_an_encrypted_bank_is_named():

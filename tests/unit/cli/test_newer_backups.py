@@ -4,19 +4,27 @@ import json
 import os
 import subprocess
 import sys
+from argparse import Namespace
 from dataclasses import replace
 
 import pytest
 
 from cinderbank.bank.choice import Point
+from cinderbank.cli.runs import restore_specs
+from cinderbank.errors import InvalidSpec
 from cinderbank.facts import PointKey
-from cinderbank.people.plan import Planned, with_lost
+from cinderbank.kube.inventory import VOLUME_BACKUP
+from cinderbank.kube.kinds import object_path
+from cinderbank.people.cluster import Cluster
+from cinderbank.people.plan import Planned, volumes_in, with_lost
 from cinderbank.people.specs import with_fields
 from cinderbank.restore.api import VolumeRestoreSpec
 from tests.crash.simulation import RestoreSimulation, run
 from tests.fakes.backups import NOW, back_up, sample
+from tests.fakes.kube import FakeKube
 from tests.fakes.s3_server import serving
 from tests.fakes.small_cloud import Answer, SmallCloud
+from tests.ui import samples
 from tests.unit.bank.test_choice import DAY, A, B, restored
 from tests.unit.bank.test_selection import KEK, add, backup_id, damaged, minute
 
@@ -97,3 +105,21 @@ def test_the_restore_keeps_the_warnings_of_its_plan():
     assert "one is gone" in memory.outcome.message and "one is damaged" in memory.outcome.message
     changed = with_fields("VolumeRestore", pinned, [("source.bank.backupID", backup_id(1))])
     assert "warnings" not in changed["source"]["bank"]
+
+
+def test_a_volume_whose_backups_are_all_lost_is_not_left_out_of_all():
+    kube, lost = FakeKube(), samples.backup("db", 1, fault="BackupGone", phase="Completed")
+    kept, failed = samples.backup("web", 1), samples.backup("log", 1, fault="VolumeBusy")
+    for raw in (lost, kept, failed):
+        kube.put(object_path(VOLUME_BACKUP, "team", raw["metadata"]["name"]), raw)
+    bank = samples.bank(catalog={"lastSyncTime": samples.ago(0)})
+    found = volumes_in(Cluster(kube, "team"), bank, None)
+    assert {volume for _, volume in found} == {raw["status"]["source"]["volumeID"] for raw in (lost, kept)}
+
+
+@pytest.mark.parametrize("claims", [["shop/data", "blog/data"], ["data", "blog/data"]])
+def test_claims_of_two_namespaces_do_not_race_for_one_name(claims):
+    unset = dict.fromkeys(("site", "as_of", "name", "type", "zone", "size_gib", "to_claim"))
+    arguments = Namespace(volumes=[], claim=claims, tag=[], set=[], **unset)
+    with pytest.raises(InvalidSpec, match=f"{claims[0]} and blog/data.*--to-claim"):
+        restore_specs(arguments, "main", {}, "team")

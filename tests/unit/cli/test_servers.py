@@ -160,3 +160,26 @@ def test_a_stored_image_gives_way_to_a_bootable_first_disk(bootable):
     [member] = run(1, "root", image="debian", volumes=(AttachedVolume(volume_id="root", device="/dev/vda"),))
     found, _ = choose([replace(member, bootable=bootable)], "db", BackupSelector())
     assert (found.has_boot_volume, found.server.image) == (bootable, None if bootable else "debian")
+
+
+def test_a_server_that_was_renamed_leaves_its_name_to_its_restored_one_and_back():
+    assert chosen(run(1) + run(3, name="db-old") + restored_run(3, 2))[0] == "root2-3 data2-3"
+    copy = restored_run(3, 2) + restored_run(5, 2, name="db-test")
+    assert chosen(run(1) + copy + run(5)) == ("root-5 data-5", "")
+    assert chosen(run(1) + run(2, name="db-old"))[0] == "root-2 data-2"
+
+
+def test_a_server_without_a_set_is_told_by_the_backups_of_its_volumes():
+    def alone(volume, day, device, boot):
+        tags = {lineage.SERVER_ID_TAG: "s1", lineage.SERVER_NAME_TAG: "db"}
+        tags |= {lineage.SERVER_DEVICE_TAG: device, lineage.SERVER_BOOT_TAG: boot}
+        return Point(PointKey("a", f"{volume}-{day}", volume), START + timedelta(day), tags=tags)
+
+    among = [
+        alone("root", 1, "/dev/vda", "true"),
+        alone("root", 2, "/dev/vda", "true"),
+        alone("data", 2, "/dev/vdb", "false"),
+    ]
+    for name in ("db", "s1"):
+        with pytest.raises(SourceGone, match=r"root-2 \(/dev/vda, boot\), data-2 \(/dev/vdb\)"):
+            choose([], name, BackupSelector(), among=among)
