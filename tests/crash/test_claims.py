@@ -382,6 +382,7 @@ def assert_of_the_claim(simulation: BackupSimulation) -> None:
         "cinderbank.io/pvc-access-modes": "ReadWriteOnce",
         "cinderbank.io/pvc-volume-mode": "Filesystem",
         "cinderbank.io/pvc-fs-type": "xfs",
+        "cinderbank.io/pvc-metadata-0": "{}",
     }
 
 

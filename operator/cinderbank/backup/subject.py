@@ -31,6 +31,7 @@ from cinderbank.runs.claim import (
     known_file_system,
     to_tags,
 )
+from cinderbank.runs.claim_metadata import ClaimMetadata, metadata_tags
 from cinderbank.runs.record import Identity
 from cinderbank.runs.steps import TickContext
 
@@ -54,9 +55,14 @@ _UNBOUND = Subject(tags={lineage.UNBOUND_TAG: "true"})
 def of_claim(claim: ClaimFacts, volume: PersistentVolumeFacts) -> Subject:
     found = claimed(claim, volume)
     if found.metadata is None or not found.metadata.left_out:
-        return Subject(found)
+        return _of_read(found)
     keys = ", ".join(found.metadata.left_out)
     return Subject(found, gap=f'labels or annotations of claim "{claim.name}" are too large to be backed up: {keys}')
+
+
+def _of_read(claim: ClaimedVolume, gap: str = "") -> Subject:
+    """Records that a claim has no labels, so that a restore can tell it from one whose labels were not read."""
+    return Subject(claim, metadata_tags(ClaimMetadata()) if claim.metadata is None else {}, gap=gap)
 
 
 def of_volume(volume: VolumeFacts, identity: Identity, context: TickContext, *, with_server: bool) -> Subject:
@@ -107,7 +113,7 @@ def _named_here(volume: VolumeFacts, name: str, claims: Claims) -> Subject:
         if claim is None or claim.phase != "Bound" or claim.volume_name != created_for:
             return _UNBOUND
         found = replace(claimed(claim, PersistentVolumeFacts(created_for, "")), fs_type=UNKNOWN_FILE_SYSTEM)
-        return Subject(found, gap=f'the backup does not know the file system of claim "{name}": {error.message}')
+        return _of_read(found, gap=f'the backup does not know the file system of claim "{name}": {error.message}')
     return _UNBOUND if pair is None else of_claim(*pair)
 
 

@@ -33,6 +33,7 @@ from cinderbank.cli.cluster import (
 from cinderbank.cli.look import catalogue_state, named_objects, next_step
 from cinderbank.cli.progress import Progress, report
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec
+from cinderbank.facts import BackupSelector
 from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.people import points
 from cinderbank.people.advice import has_failed, is_ready, is_stalled
@@ -227,11 +228,16 @@ def _plan_volumes(cluster: Cluster, bank: Raw, arguments: argparse.Namespace, sp
     if any(at(spec, "source.bank.selector") for spec in specs.values()):
         with suppress(Forbidden):  # a restore does not need the right to list backups
             lost = [each.point for each in points.made_in(cluster, name) if each.point.fault]
+            lost += _made_elsewhere(cluster, name, arguments)
             plans = [with_lost(each, lost) for each in plans]
     if arguments.all:
         plans = with_superseded(plans, [each.point for each in points.in_cluster(cluster, name)], arguments)
         plans = [each.noting(points.catalogue_gaps(bank)) for each in plans]
     return plans
+
+
+def _made_elsewhere(cluster: Cluster, bank: str, arguments: argparse.Namespace) -> list[Point]:
+    return points.made_elsewhere(cluster, bank, BackupSelector(tags=dict(arguments.tag), as_of=arguments.as_of))
 
 
 def with_superseded(plans: Iterable[Planned], among: Iterable[Point], arguments: argparse.Namespace) -> list[Planned]:
@@ -268,10 +274,9 @@ def _restore_servers(cluster: Cluster, bank: Raw, credentials: Raw, arguments: a
 
     name, gaps = bank["metadata"]["name"], points.catalogue_gaps(bank)
     listed = points.in_cluster(cluster, name)
+    among = {each.key: each for each in (*_made_elsewhere(cluster, name, arguments), *(it.point for it in listed))}
     try:
-        servers = ServerRestore(
-            arguments, members_of(listed), partial(cluster.cloud, credentials), [each.point for each in listed]
-        )
+        servers = ServerRestore(arguments, members_of(listed), partial(cluster.cloud, credentials), [*among.values()])
     except CinderbankError:
         print_labeled((("Warning:", each.message) for each in gaps), sys.stderr)
         raise

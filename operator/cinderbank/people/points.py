@@ -13,10 +13,10 @@ from cinderbank.backup.server import Server
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.bank import StoredBank, StoredCatalog
 from cinderbank.bank.catalog import READERS, begun_at
-from cinderbank.bank.choice import DAMAGED, NOT_ALL_SEARCHED, Point
+from cinderbank.bank.choice import DAMAGED, NOT_ALL_SEARCHED, Point, by_volume, has_tags, is_in_time
 from cinderbank.bank.store import side_by_side
 from cinderbank.banks.recovery_point import BANK_LABEL
-from cinderbank.facts import PointKey, Warned
+from cinderbank.facts import BackupSelector, PointKey, Warned
 from cinderbank.kube.inventory import RECOVERY_POINT, VOLUME_BACKUP, Raw, time_of
 from cinderbank.people.cluster import Cluster, at, condition, title
 from cinderbank.ports import Choice, Described, Unreadable
@@ -69,6 +69,18 @@ def _tags(backup: Raw) -> dict[str, str]:
 def made_in(cluster: Cluster, bank: str) -> Iterator[Listed]:
     """The backups that the VolumeBackups of the namespace have made in this BackupBank."""
     return _listed(raw for raw in cluster.all(VOLUME_BACKUP) if at(raw, "spec.bankRef.name") == bank)
+
+
+def made_elsewhere(cluster: Cluster, bank: str, wanted: BackupSelector) -> list[Point]:
+    """Of each volume, the newest matching backup that the VolumeBackups of the namespace have made in another
+    BackupBank. Its fault says where it is."""
+    found = []
+    for raw in cluster.all(VOLUME_BACKUP):
+        other = at(raw, "spec.bankRef.name")
+        if other != bank and (point := point_of(raw)) and not point.fault:
+            found.append(replace(point, fault=f"it was made in BackupBank {other}; add --bank {other}"))
+    fitting = (each for each in found if is_in_time(each, wanted) and has_tags(each, wanted))
+    return [own[0] for own in by_volume(fitting).values()]
 
 
 def in_cluster(cluster: Cluster, bank: str) -> list[Listed]:

@@ -220,7 +220,7 @@ def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[W
         )
     if recorded is not None and recorded.metadata is not None and plan.metadata is not None:
         lacks = list(_lacks(recorded.metadata, plan.metadata, o.claim))
-    elif is_undescribed and was_claimed:
+    elif o.claim is None and (recorded is not None or was_claimed):
         lacks = ["labels, as the backup has none"]
     else:
         lacks = []

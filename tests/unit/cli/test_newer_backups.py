@@ -6,17 +6,19 @@ import subprocess
 import sys
 from argparse import Namespace
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
 from cinderbank.bank.choice import Point
 from cinderbank.cli.runs import restore_specs
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import PointKey
+from cinderbank.facts import BackupSelector, PointKey
 from cinderbank.kube.inventory import VOLUME_BACKUP
 from cinderbank.kube.kinds import object_path
 from cinderbank.people.cluster import Cluster
 from cinderbank.people.plan import Planned, volumes_in, with_lost
+from cinderbank.people.points import made_elsewhere
 from cinderbank.people.specs import with_fields
 from cinderbank.restore.api import VolumeRestoreSpec
 from tests.crash.simulation import RestoreSimulation, run
@@ -115,6 +117,23 @@ def test_a_volume_whose_backups_are_all_lost_is_not_left_out_of_all():
     bank = samples.bank(catalog={"lastSyncTime": samples.ago(0)})
     found = volumes_in(Cluster(kube, "team"), bank, None)
     assert {volume for _, volume in found} == {raw["status"]["source"]["volumeID"] for raw in (lost, kept)}
+
+
+@pytest.mark.parametrize(("hours", "named"), [(0, [2]), (3, [5]), (6, [])])
+def test_the_newest_backup_in_another_bank_of_the_namespace_is_named(hours, named):
+    kube = FakeKube()
+    for volume, age, bank in (("db", 9, "main"), ("db", 5, "new"), ("db", 2, "new"), ("web", 1, "new")):
+        raw = samples.backup(volume, age)
+        raw["spec"]["bankRef"] = {"name": bank}
+        kube.put(object_path(VOLUME_BACKUP, "team", raw["metadata"]["name"]), raw)
+    elsewhere = made_elsewhere(
+        Cluster(kube, "team"), "main", BackupSelector(as_of=samples.NOW - timedelta(hours=hours))
+    )
+    spec = {"source": {"bank": {"selector": {"volumeName": "db"}}}}
+    status = {"resolved": {"site": "paris", "snapshotTime": samples.ago(9)}}
+    warnings = with_lost(Planned("db", {"spec": spec, "status": status}), elsewhere).warnings
+    for warning, age in zip(warnings, named, strict=True):
+        assert samples.backup_id("db", age) in warning and "add --bank new" in warning
 
 
 @pytest.mark.parametrize("claims", [["shop/data", "blog/data"], ["data", "blog/data"]])

@@ -202,3 +202,12 @@ def test_an_attached_volume_knows_its_server_as_far_as_nova_answers(site):
     assert ("SourceNotDescribed", True) in site.context.said
     add_claim(site.kube)
     assert lineage.SERVER_ID_TAG not in site.back_up()
+
+
+@pytest.mark.parametrize(("namespace", "reasons"), [("team", []), ("other", ["ClaimLabelsNotRestored"])])
+def test_a_claim_without_labels_is_told_from_one_whose_labels_were_not_read(site, namespace, reasons):
+    site.provisioned_for(namespace)
+    add_claim(site.kube, namespace=namespace)
+    site.kube.objects[claim_path(namespace, "data")]["metadata"] |= {"labels": {}, "annotations": OF_THE_CLUSTER}
+    site.back_up()
+    assert list(site.restore()[2]) == reasons
