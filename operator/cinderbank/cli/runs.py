@@ -39,6 +39,7 @@ from cinderbank.people import points
 from cinderbank.people.advice import has_failed, is_ready, is_stalled
 from cinderbank.people.cluster import Cluster, at, kind_and_name, new, title
 from cinderbank.people.plan import Planned, plan, quota_warning, volumes_in, with_lost
+from cinderbank.people.runs_apart import with_runs_apart
 from cinderbank.people.specs import TIME_EXAMPLES, merged, past_time, with_fields
 from cinderbank.runs import claim
 from cinderbank.runs.model import parse_duration
@@ -230,6 +231,8 @@ def _plan_volumes(cluster: Cluster, bank: Raw, arguments: argparse.Namespace, sp
             lost = [each.point for each in points.made_in(cluster, name) if each.point.fault]
             lost += _made_elsewhere(cluster, name, arguments)
             plans = [with_lost(each, lost) for each in plans]
+            if len(plans) > 1:
+                plans = with_runs_apart(plans, cluster.all(VOLUME_BACKUP))
     if arguments.all:
         plans = with_superseded(plans, [each.point for each in points.in_cluster(cluster, name)], arguments)
         plans = [each.noting(points.catalogue_gaps(bank)) for each in plans]
