@@ -27,7 +27,7 @@ def with_runs_apart(plans: Sequence[Planned], backups: Iterable[Raw]) -> list[Pl
     stored = [
         (at(each.dry_run, "status.resolved.site"), at(each.dry_run, "status.resolved.backupID")) for each in plans
     ]
-    wanted, warnings = set(stored), {}
+    wanted, warnings = set(stored), dict[object, Warned]()
     for policy, children in policies.items():
         for unit in _units([each for each in children if each.stored in wanted]):
             if _are_apart(unit, children):
