@@ -38,8 +38,10 @@ from cinderbank.client.cluster import Cluster, at, kind_and_name, new, title
 from cinderbank.client.plan import Planned, plan, quota_warning, volumes_in, with_lost
 from cinderbank.client.specs import TIME_EXAMPLES, merged, past_time, with_fields
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec
+from cinderbank.facts import BackupSelector
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import parse_duration
+from cinderbank.people.runs_apart import with_runs_apart
 from cinderbank.runs import claim
 
 
@@ -227,11 +229,18 @@ def _plan_volumes(cluster: Cluster, bank: Raw, arguments: argparse.Namespace, sp
     if any(at(spec, "source.bank.selector") for spec in specs.values()):
         with suppress(Forbidden):  # a restore does not need the right to list backups
             lost = [each.point for each in points.made_in(cluster, name) if each.point.fault]
+            lost += _made_elsewhere(cluster, name, arguments)
             plans = [with_lost(each, lost) for each in plans]
+            if len(plans) > 1:
+                plans = with_runs_apart(plans, cluster.all(VOLUME_BACKUP))
     if arguments.all:
         plans = with_superseded(plans, [each.point for each in points.in_cluster(cluster, name)], arguments)
         plans = [each.noting(points.catalogue_gaps(bank)) for each in plans]
     return plans
+
+
+def _made_elsewhere(cluster: Cluster, bank: str, arguments: argparse.Namespace) -> list[Point]:
+    return points.made_elsewhere(cluster, bank, BackupSelector(tags=dict(arguments.tag), as_of=arguments.as_of))
 
 
 def with_superseded(plans: Iterable[Planned], among: Iterable[Point], arguments: argparse.Namespace) -> list[Planned]:
@@ -268,10 +277,9 @@ def _restore_servers(cluster: Cluster, bank: Raw, credentials: Raw, arguments: a
 
     name, gaps = bank["metadata"]["name"], points.catalogue_gaps(bank)
     listed = points.in_cluster(cluster, name)
+    among = {each.key: each for each in (*_made_elsewhere(cluster, name, arguments), *(it.point for it in listed))}
     try:
-        servers = ServerRestore(
-            arguments, members_of(listed), partial(cluster.cloud, credentials), [each.point for each in listed]
-        )
+        servers = ServerRestore(arguments, members_of(listed), partial(cluster.cloud, credentials), [*among.values()])
     except CinderbankError:
         print_labeled((("Warning:", each.message) for each in gaps), sys.stderr)
         raise
@@ -303,8 +311,14 @@ def agreed(
 def restore_specs(arguments: argparse.Namespace, bank: str, credentials: Raw, namespace: str = "") -> dict[str, Raw]:
     """Returns the spec of a VolumeRestore for each volume and claim of the command line. Raises InvalidSpec."""
     specs = {name: restore_spec(arguments, _source(arguments, bank, name), credentials) for name in arguments.volumes}
+    taken: dict[str, str] = {}
     for given in arguments.claim:
         old_namespace, _, name = given.rpartition("/")
+        if taken.setdefault(name, given) != given:
+            raise InvalidSpec(
+                f"--claim: {taken[name]} and {given} would both become the claim {name!r} of this namespace; restore"
+                " each with a command of its own, and with --namespace or --to-claim"
+            )
         tags = {f"{claim.TAG}namespace": old_namespace or namespace, f"{claim.TAG}name": name}
         spec = restore_spec(arguments, selected(arguments, bank, {"tags": tags}), credentials)
         specs[f"claim/{given}"] = merged({"target": {"persistentVolumeClaim": {"name": name}}}, spec)
