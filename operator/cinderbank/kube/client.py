@@ -19,13 +19,12 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import urlencode, urlsplit
 
 import urllib3
 import websocket
 from kubernetes import config as kube_config
 from kubernetes.client import ApiClient, ApiException, Configuration
-from kubernetes.stream.ws_client import websocket_proxycare
 
 from cinderbank.api.kinds import PLURALS
 from cinderbank.errors import (
@@ -186,7 +185,10 @@ class KubeApi:
             "keyfile": settings.key_file,
             "server_hostname": settings.tls_server_name,
         }
-        proxy = websocket_proxycare({}, settings, url, headers)  # type: ignore[no-untyped-call]
+        proxy: dict[str, Any] = {"http_no_proxy": ["*"]}
+        if settings.proxy:
+            address, exempt = urlsplit(settings.proxy), settings.no_proxy.split(",") if settings.no_proxy else None
+            proxy = {"http_proxy_host": address.hostname, "http_proxy_port": address.port, "http_no_proxy": exempt}
         return websocket.create_connection(
             url,
             self._timeout[1],
@@ -194,7 +196,7 @@ class KubeApi:
             subprotocols=["v4.channel.k8s.io"],
             sslopt={name: value for name, value in tls.items() if value is not None},
             redirect_limit=0,
-            **(proxy if settings.proxy else {"http_no_proxy": ["*"]}),
+            **proxy,
         )
 
     def delete(self, path: str, uid: str, resource_version: str | None = None, **options: Any) -> None:
@@ -294,6 +296,7 @@ def connect_as_user(kubeconfig: str | None, context: str | None) -> tuple[KubeAp
     loading: Any = kube_config
     try:
         loading.load_kube_config(path, context, configuration)
+        # list_kube_config_contexts refuses a file without a current context, also when `context` names one
         contexts = loading.kube_config.KubeConfigMerger(path).config
         chosen = contexts["contexts"].get_with_name(context or contexts["current-context"])["context"]
     except Exception as error:  # noqa: BLE001 - whatever the file causes; a YAML error would quote its secrets

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import importlib
 import logging
 import threading
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from functools import partial
+from types import ModuleType
 from typing import Any
 
 import kopf
-from kopf._cogs.clients import errors, watching
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError
@@ -36,6 +37,7 @@ log = logging.getLogger(__name__)
 HEARTBEAT_SECONDS = 1.0
 FIRST_LIST_RETRY_SECONDS = 5.0
 REFUSED_WATCH_SECONDS = 2.0
+STREAM_MODULE = "kopf._cogs.clients.watching"
 
 OnEvent = Callable[[bool, dict[str, Any]], None]
 """Called with (is_gone, object) on the event loop: MUST return at once."""
@@ -93,25 +95,73 @@ class Informer:
 
     async def _main(self) -> None:
         heartbeat = asyncio.create_task(self._heartbeat())
-        stream = watching.infinite_watch
-        watching.infinite_watch = partial(take_events, partial(self._lasting, stream), self._on_event)
         try:
-            await kopf.operator(
-                registry=build_registry(),
-                settings=build_settings(),
-                standalone=True,
-                clusterwide=not self._namespaces,
-                namespaces=self._namespaces,
-                stop_flag=self._stop,
-                ready_flag=self._ready,
-                # Without one it asks for the name of the user, and the user of a Pod has none.
-                identity="cinderbank",  # type: ignore[arg-type]
-            )
+            if (watching := _module_of_stream()) is not None:
+                await self._watch_the_stream(watching)
+            else:
+                log.warning(
+                    "kopf has no %s.infinite_watch. Events go through its handlers, which is slower with thousands of"
+                    " objects; install the version of kopf that cinderbank requires",
+                    STREAM_MODULE,
+                )
+                await self._watch_through_handlers()
         finally:
-            watching.infinite_watch = stream
             heartbeat.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await heartbeat
+
+    async def _run_kopf(self, namespaces: Sequence[str], stop: threading.Event) -> None:
+        settings = build_settings()
+        if (
+            stop is not self._stop
+        ):  # it will be started again; by default kopf kills the process some time after an error
+            settings.process.ultimate_exiting_timeout = None
+        await kopf.operator(
+            registry=build_registry(self._on_event),
+            settings=settings,
+            standalone=True,
+            clusterwide=not namespaces,
+            namespaces=namespaces,
+            stop_flag=stop,
+            ready_flag=self._ready,
+            # Without one it asks for the name of the user, and the user of a Pod has none.
+            identity="cinderbank",  # type: ignore[arg-type]
+        )
+
+    async def _watch_the_stream(self, watching: Any) -> None:
+        stream = watching.infinite_watch
+        watching.infinite_watch = partial(take_events, partial(self._lasting, stream), self._on_event)
+        try:
+            await self._run_kopf(self._namespaces, self._stop)
+        finally:
+            watching.infinite_watch = stream
+
+    async def _watch_through_handlers(self) -> None:
+        """Uses only kopf's public interface. There a refusal in one namespace ends all watches, so kopf starts anew
+        whenever a namespace is lost or back."""
+        if not self._namespaces:
+            await self._run_kopf((), self._stop)
+        while self._namespaces and not self._stop.is_set():
+            served, outdated = self._served(), threading.Event()
+            observer = asyncio.create_task(self._set_when_changed(served, outdated))
+            try:
+                await (self._run_kopf(served, outdated) if served else observer)
+            except Exception as error:  # noqa: BLE001 - kopf's errors are private, and do not name the namespace
+                log.warning("the watches start again after an error: %s", error)
+                for namespace in served:
+                    self._on_refused(namespace)
+                await asyncio.sleep(REFUSED_WATCH_SECONDS)
+            finally:
+                observer.cancel()
+                outdated.set()  # a thread of kopf waits for it
+
+    def _served(self) -> list[str]:
+        return [each for each in self._namespaces if not self._is_lost(each)]
+
+    async def _set_when_changed(self, served: list[str], outdated: threading.Event) -> None:
+        while served == self._served() and not self._stop.is_set():
+            await asyncio.sleep(HEARTBEAT_SECONDS)
+        outdated.set()
 
     async def _lasting(self, stream: Callable[..., AsyncIterator[Any]], **about: Any) -> AsyncIterator[Any]:
         """`stream`, but a refusal in one namespace does not end it. kopf would end all watches with it."""
@@ -121,8 +171,8 @@ class Informer:
                 try:
                     async for event in stream(**about):
                         yield event
-                except (errors.APIForbiddenError, errors.APINotFoundError):
-                    if namespace is None:
+                except Exception as error:
+                    if namespace is None or getattr(error, "status", None) not in (403, 404):
                         raise
                     self._on_refused(namespace)
             await asyncio.sleep(REFUSED_WATCH_SECONDS)
@@ -133,16 +183,29 @@ class Informer:
             await asyncio.sleep(HEARTBEAT_SECONDS)
 
 
+def _module_of_stream() -> ModuleType | None:
+    """None if this version of kopf does not have the private function `infinite_watch` there."""
+    try:
+        module = importlib.import_module(STREAM_MODULE)
+    except ImportError:
+        return None
+    return module if hasattr(module, "infinite_watch") else None
+
+
 async def take_events(stream: Callable[..., AsyncIterator[Any]], on_event: OnEvent, **about: Any) -> AsyncIterator[Any]:
     """Takes the events of our kinds out of kopf's `stream`. Its way to a handler is too slow (docs/adr/0018)."""
     async for event in stream(**about):
-        if about["resource"].group != GROUP or isinstance(event, watching.Bookmark) or event["type"] == "BOOKMARK":
+        if about["resource"].group != GROUP or not isinstance(event, dict) or event["type"] == "BOOKMARK":
             yield event
-            continue
-        try:
-            on_event(event["type"] == "DELETED", event["object"])
-        except Exception:
-            log.exception("an event could not be handled")
+        else:
+            _deliver(event, on_event)
+
+
+def _deliver(event: Any, on_event: OnEvent) -> None:
+    try:
+        on_event(event["type"] == "DELETED", event["object"])
+    except Exception:
+        log.exception("an event could not be handled")
 
 
 def build_settings() -> kopf.OperatorSettings:
@@ -165,7 +228,7 @@ def build_settings() -> kopf.OperatorSettings:
     return settings
 
 
-def build_registry() -> kopf.OperatorRegistry:
+def build_registry(on_event: OnEvent = lambda is_gone, raw: None) -> kopf.OperatorRegistry:
     """Returns a registry of our own: kopf's global registry is shared with everything else that imports kopf."""
     registry = kopf.OperatorRegistry()
 
@@ -173,8 +236,9 @@ def build_registry() -> kopf.OperatorRegistry:
     def login(**kwargs: Any) -> Any:
         return kopf.login_via_client(**kwargs)
 
-    async def seen(**_: Any) -> None:
-        """kopf watches only kinds that have a handler. `take_events` gets their events."""
+    async def seen(event: kopf.RawEvent, **_: Any) -> None:
+        """kopf watches only kinds that have a handler. It gets the events that `take_events` has not taken."""
+        _deliver(event, on_event)
 
     for plural in (each.plural for each in RESOURCES if each.watched):
         watch = kopf.on.event(GROUP, VERSION, plural, id=f"seen-{plural}", registry=registry)

@@ -1,12 +1,16 @@
-"""Tests the watches with the real kopf. They fail if a new version changes the private function that we wrap."""
+"""Tests the watches with the real kopf: as it is, and without the private function that we wrap."""
 
 from __future__ import annotations
 
 import json
-from pathlib import Path
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from queue import SimpleQueue
+from types import SimpleNamespace
 
 import pytest
+from kopf._cogs.clients import watching
 
 from cinderbank.kube.objects import VOLUME_BACKUP
 from cinderbank.kube.paths import object_path
@@ -16,38 +20,98 @@ from tests.fakes.kube_server import WatchedKube, serving
 
 MANY = 600
 """More than one page of a list."""
+SLOWER = "Events go through its handlers"
 
 
-@pytest.mark.parametrize("namespaces", [(), ("team",)])
-def test_every_event_arrives_in_order_also_after_an_error(
-    namespaces: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    kube = WatchedKube()
-    events: SimpleQueue[tuple[bool, str]] = SimpleQueue()
+@pytest.fixture
+def kube(tmp_path, monkeypatch) -> Iterator[WatchedKube]:
+    found = WatchedKube()
+    with serving(found) as kubeconfig:
+        (tmp_path / "config").write_text(json.dumps(kubeconfig))
+        monkeypatch.setattr("kubernetes.config.kube_config.KUBE_CONFIG_DEFAULT_LOCATION", str(tmp_path / "config"))
+        monkeypatch.setattr("kubernetes.client.Configuration._default", None)  # kopf's login sets it
+        yield found
+
+
+def take_from_kopf(what: str, monkeypatch) -> None:
+    """As after a renaming in kopf: it still watches, but nobody finds the function under its name."""
+    monkeypatch.setattr("kopf._core.reactor.queueing.watching", SimpleNamespace(**vars(watching)))
+    if what == "function":
+        monkeypatch.delattr(watching, "infinite_watch")
+    else:
+        monkeypatch.setitem(sys.modules, watching.__name__, None)
+
+
+def put(kube: WatchedKube, name: str, namespace: str = "team") -> Object:
+    body = {"kind": VOLUME_BACKUP, "metadata": {"namespace": namespace, "name": name}}
+    with kube.changed:
+        return kube.put(object_path(VOLUME_BACKUP, namespace, name), body)
+
+
+@contextmanager
+def watched(namespaces, **options) -> Iterator[SimpleQueue[tuple[bool, str]]]:
+    events = SimpleQueue()
 
     def on_event(gone: bool, raw: Object) -> None:
         events.put((gone, raw["metadata"].get("name")))
         if raw["metadata"]["name"] == "007":
             raise ValueError("one object must not end the watch")
 
-    def put(name: str) -> Object:
-        body = {"kind": VOLUME_BACKUP, "metadata": {"namespace": "team", "name": name}}
-        with kube.changed:
-            return kube.put(object_path(VOLUME_BACKUP, "team", name), body)
-
-    names = [put(f"{number:03}")["metadata"]["name"] for number in range(MANY)]
-    with serving(kube) as kubeconfig:
-        (tmp_path / "config").write_text(json.dumps(kubeconfig))
-        monkeypatch.setattr("kubernetes.config.kube_config.KUBE_CONFIG_DEFAULT_LOCATION", str(tmp_path / "config"))
-        monkeypatch.setattr("kubernetes.client.Configuration._default", None)  # kopf's login sets it
-        watches = Informer(on_event, namespaces)
-        watches.start()
-        try:
-            assert [events.get(timeout=120) for _ in names] == [(False, name) for name in names]
-            path = object_path(VOLUME_BACKUP, "team", "new")
-            kube._tell("BOOKMARK", path, {"metadata": {"resourceVersion": str(MANY)}})
-            kube._tell("DELETED", path, put("new"))
-            assert [events.get(timeout=120) for _ in range(2)] == [(False, "new"), (True, "new")]
-        finally:
-            watches.stop(120)
+    watches = Informer(on_event, namespaces, **options)
+    watches.start()
+    try:
+        yield events
+        assert watches.ready()
+    finally:
+        watches.stop(120)
     assert not watches.alive()
+
+
+def assert_a_short_life_is_seen(kube: WatchedKube, events) -> None:
+    path = object_path(VOLUME_BACKUP, "team", "new")
+    kube._tell("BOOKMARK", path, {"metadata": {"resourceVersion": str(len(kube.changes))}})
+    kube._tell("DELETED", path, put(kube, "new"))
+    assert [events.get(timeout=120) for _ in range(2)] == [(False, "new"), (True, "new")]
+
+
+@pytest.mark.parametrize("namespaces", [(), ("team",)])
+def test_every_event_arrives_in_order_also_after_an_error(namespaces, kube, caplog) -> None:
+    names = [put(kube, f"{number:03}")["metadata"]["name"] for number in range(MANY)]
+    with watched(namespaces) as events:
+        assert [events.get(timeout=120) for _ in names] == [(False, name) for name in names]
+        assert_a_short_life_is_seen(kube, events)
+    assert SLOWER not in caplog.text
+
+
+@pytest.mark.parametrize(("missing", "namespaces"), [("function", ()), ("module", ("team",))])
+def test_without_the_private_function_events_arrive_through_handlers(
+    missing, namespaces, kube, monkeypatch, caplog
+) -> None:
+    take_from_kopf(missing, monkeypatch)
+    names = [put(kube, f"{number:03}")["metadata"]["name"] for number in range(10)]
+    with watched(namespaces) as events:
+        assert sorted(events.get(timeout=120) for _ in names) == [(False, name) for name in names]
+        assert_a_short_life_is_seen(kube, events)
+    assert caplog.text.count(SLOWER) == 1
+    assert not [event for _, event in kube.changes if b"MODIFIED" in event], "kopf changes no object"
+
+
+@pytest.mark.nightly
+def test_through_handlers_a_namespace_that_refuses_stops_no_other_and_can_come_back(kube, monkeypatch) -> None:
+    take_from_kopf("function", monkeypatch)
+    kube.refused["closed"] = 403
+    lost, told = set(), SimpleQueue()
+
+    def on_refused(namespace: str) -> None:
+        if namespace in kube.refused:
+            lost.add(namespace)
+            told.put(namespace)
+
+    with watched(("team", "closed"), on_refused=on_refused, is_lost=lost.__contains__) as events:
+        assert told.get(timeout=120) == "closed"
+        put(kube, "beside")
+        assert events.get(timeout=120) == (False, "beside")
+        put(kube, "back", "closed")
+        kube.refused.clear()
+        lost.clear()
+        assert (False, "back") in iter(lambda: events.get(timeout=120), None)
