@@ -25,7 +25,11 @@ nav:
 - Set up:
   - Install: getting-started.md
   - Set up a bank: banks.md
+  - Choose an S3 store: stores.md
+  - Encrypt a bank: encryption.md
+  - Keep copies: copies.md
   - Use Argo CD or Flux: gitops.md
+  - Size an installation: sizing.md
 - Back up:
   - Back up on a schedule: policies.md
   - Back up servers and databases: servers.md
@@ -53,3 +57,35 @@ nav:
   - S3 stores: reference/s3-stores.md
   - Bank format: bank-format.md
   - Benchmarks: benchmarks.md
+- Develop:
+  - Testing: testing.md
+  - Decisions:
+    - adr/0001-record-decisions.md
+    - adr/0002-seal-keys.md
+    - adr/0003-collection-without-locks.md
+    - adr/0004-keys.md
+    - adr/0005-resume-by-reading-again.md
+    - adr/0006-qcow2-in-one-pass.md
+    - adr/0007-data-path.md
+    - adr/0008-vdi-for-backups.md
+    - adr/0009-copies.md
+    - adr/0010-a-process-that-waits.md
+    - adr/0011-key-escrow.md
+    - adr/0012-restore-drills.md
+    - adr/0013-group-snapshots.md
+    - adr/0014-images-in-ceph.md
+    - adr/0015-nothing-is-freed-because-something-is-absent.md
+    - adr/0016-copies-are-said-on-the-bank.md
+    - adr/0017-jobs-outlive-the-operator.md
+    - adr/0018-events-skip-the-workers-of-kopf.md
+    - adr/0019-devices.md
+    - adr/0020-sets-and-hooks.md
+    - adr/0021-servers.md
+    - adr/0022-runs-without-kubernetes.md
+    - adr/0023-following-a-name.md
+    - adr/0024-what-a-backup-is-of.md
+    - adr/0025-a-policy-answers-for-its-whole-selection.md
+    - adr/0026-quota-is-reserved.md
+    - adr/0027-one-clock-for-delays.md
+    - adr/0028-what-exists-and-what-can-be-read.md
+    - adr/0029-check-before-the-freeze.md

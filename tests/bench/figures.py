@@ -68,33 +68,8 @@ RATIOS: dict[str, Ratio] = {
 PEAK_RSS = "transfer_peak_rss_mib"
 """The one figure that is better when it is smaller."""
 
-HEADLINES = (
-    "sparse_backup_vs_cinder_backup",
-    "sparse_restore_vs_cinder_backup",
-    "sparse_restore_vs_glance_by_hand",
-    "half_backup_vs_cinder_backup",
-    "half_restore_vs_cinder_backup",
-    "full_backup_vs_cinder_backup",
-    "full_restore_vs_cinder_backup",
-    "full_restore_vs_glance_by_hand",
-    "full_restore_on_ceph_vs_cinder_backup",
-    "incremental_unchanged_vs_cinder_backup",
-    "large_backup_vs_cinder_backup",
-    "large_restore_vs_cinder_backup",
-    "data_path_vs_curl",
-    "data_path_vs_restic",
-    "data_path_vs_borg",
-    PEAK_RSS,
-)
-"""What the report begins with; the other figures are in the JSON."""
-
-TARGETS: dict[int, dict[str, tuple[float, float]]] = {
-    5: {names.FULL: (2, 2), names.INCREMENTAL: (1, 1), names.RESTORE: (2, 2)},
-    50: {names.INCREMENTAL: (1, 1)},
-    100: {names.FULL: (1.5, 1), names.INCREMENTAL: (1, 1), names.RESTORE: (1, 1)},
-}
-"""Percent of the volume that is used -> action -> the least ratios of Device against zlib and zstd."""
-TARGET_PEAK_MIB = 200
+HEADLINES = ("data_path_vs_curl", "data_path_vs_restic", "data_path_vs_borg", PEAK_RSS)
+"""What the report begins with, after the ratios against cinder-backup. The other figures are in the JSON."""
 
 NOT_RUN = "part {} has not been run"
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from tests.bench import names
+
 HEAD = """
 # Benchmarks
 
 Written by `make bench`; change the bench, not this file. Ratios are seconds of the other by seconds of
-ours: above 1 cinderbank is faster. benchmarks.json has the same with every single measurement.
+ours: above 1 cinderbank is faster. benchmarks.json has the same with every single measurement, and says why a figure
+is missing. Each part is of the commit that it names, so it may not hold for later code.
 """
 
 WHERE = """
@@ -14,7 +17,7 @@ WHERE = """
 
 Each part keeps its figures until it is run again, so compare times only within a part. `backups` and `jobs` mostly
 wait: a load average above the number of cores means that the machine was busy with other work, and that their seconds
-are higher than on a quiet machine. Both run once, whatever `rounds` says.
+are higher than on a quiet machine. Both run once, whatever `rounds` says. A `+` marks a commit with local changes.
 """
 
 PARTS_PROSE = {
@@ -41,19 +44,10 @@ for Ceph asks what has changed, and the one for S3 does not.
 The rig has no hypervisor. A device on Ceph is a loop device over FUSE and librbd, which reads more slowly than librbd
 alone, as cinder-backup uses it. The NFS share is a local folder, and there Cinder copies a snapshot to make a volume of it.
 
-How often a restore of a full volume through Glance is written depends on where Glance keeps its images. It travels raw: as qcow2 it
-would be longer than the volume, which Cinder refuses.
+A restore of a full volume through Glance travels raw: as qcow2 it would be longer than the volume, which Cinder refuses.
+In the rows `cinderbank, Glance`, Glance keeps its images in files. So the data is written twice: into Glance, and by
+Cinder from there into the new volume.
 
-- `cinderbank, Glance`: Glance keeps its images in files. It is written twice: into Glance, and by Cinder from there into
-  the new volume.
-- `cinderbank, Glance in Ceph`: Glance's images lie in the Ceph of the volumes, as in most clouds on Ceph. It is
-  written once, into Glance; Cinder clones it. These rows are of Ceph's clone format 2
-  (`require_min_compat_client` mimic or later). Only raw images are cloned: sparse and half volumes travel as
-  qcow2, which Cinder converts there too.
-
-`Glance by hand` and `Glance by hand, in Ceph` are the cost of Glance alone, at the same two: an image that lies ready as a
-file is uploaded and a volume made of it, with no bank, no check and no operator. No restore through Glance can be
-faster.
 CPU s and peak MiB are those of our transfer process and of the cinder-backup service.
 """,
     "path": """
@@ -82,8 +76,7 @@ thrown away: all that grows would be ours.
 A real operator on a real API server; its cloud is an HTTP server that knows a token and a list of volumes. `at rest`
 is long enough for one look at every policy and one list of everything. Writes are what the API server has
 counted for our kinds and Events, without those of the bench. Without a bank, the backups of a run say so and wait;
-then the bench itself writes that they are Completed. The operator's own limit of status writes (5 a second) is
-lifted to 1,000, or it would be what is measured: divide the status writes by 5 for the seconds that they take with it.
+then the bench itself writes that they are Completed.
 `in memory` is the policies' own code alone (seconds are CPU seconds, without the stand-ins for API server and
 cloud): it has the deletes of retention, each of which is proven in the bank before.
 """,
@@ -93,7 +86,7 @@ cloud): it has the deletes of retention, each of which is proven in the bank bef
 A real operator; API server, cloud and S3 store are stand-ins that answer at once, so this part needs no rig. 100
 VolumeBackups wait for one of two transfer slots, 100 fail because their Keystone is away, and all others are Completed.
 `started again` ends when every unfinished one was looked at. `at rest` has one list of everything; each minute or so a
-transfer gives up its slot, and those that wait are told. [Size a large installation](getting-started.md#size-a-large-installation) works with these figures.
+transfer gives up its slot, and those that wait are told. [Size an installation](sizing.md) works with these figures.
 
 `two teams`: the operator watches the whole cluster. One namespace makes three backups, one after the other. Then another
 namespace gets 8,000 VolumeBackups at once that name a missing Secret, and the first makes three more backups while the
@@ -112,6 +105,20 @@ nodes. CPU s and peak MiB are of the operator alone.
 """,
 }
 
+TOOLS_PROSE = {
+    names.OWN_ON_CEPH: f"""
+`{names.OWN_ON_CEPH}`: Glance's images lie in the Ceph of the volumes, as in most clouds on Ceph. A full volume
+is written once, into Glance; Cinder clones it. These rows are of Ceph's clone format 2 (`require_min_compat_client`
+mimic or later). Only raw images are cloned: sparse and half volumes travel as qcow2, which Cinder converts there too.
+Glance is switched between files and Ceph, and warmed up, outside of the times.
+""",
+    names.BY_HAND: f"""
+`{names.BY_HAND}`: an image that lies ready as a file is uploaded and a volume made of it, with no bank, no check and no
+operator. No restore through Glance can be faster.
+""",
+}
+"""Each is shown if the results have rows of that tool."""
+
 HOW = """
 ## How it was measured
 
@@ -120,11 +127,10 @@ HOW = """
   times mean little elsewhere; ratios of the same run mean more.
 - Volumes hold random, incompressible data in pieces of 1 MiB, scattered with a fixed seed.
   Text in images is words by Zipf's law (some 4 : 1 by zstd); no piece comes twice.
-- Medians over the rounds, with the least and the most. In the first round, every restored volume but the large one is
+- Medians over the rounds; with several rounds also the least and the most. In the first round, every restored volume but the large one is
   compared with the source.
 - Before the first round ours and cinder-backup make a small backup that is not measured, and ours a restore. So the
   node has the image, and the services are warm.
-- Glance is switched between files and Ceph, and warmed up, outside of the times.
 - CPU is user and system time. Ours and cinder-backup's is read from /proc ten times a second; that of a
   pipe of commands is what wait4 says. `machine's CPU s` is all processes together, without niced ones.
 - Peak memory is VmHWM, added up over the processes of a tool that were there at once.

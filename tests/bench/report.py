@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 
 from tests.bench import names
-from tests.bench.figures import HEADLINES, PEAK_RSS, RATIOS, TARGET_PEAK_MIB, TARGETS, Results, figures, noise
+from tests.bench.figures import HEADLINES, PEAK_RSS, RATIOS, Results, figures, noise
 from tests.bench.measurement import Measurement, PartResult, Summary, summary
-from tests.bench.prose import HEAD, HOW, PARTS_PROSE, WHERE
+from tests.bench.prose import HEAD, HOW, PARTS_PROSE, TOOLS_PROSE, WHERE
 
 NONE = "–"
 REASON_CHARS = 160
@@ -53,13 +53,20 @@ def as_json(results: Results) -> dict[str, Any]:
 
 
 def markdown(results: Results) -> str:
-    """The whole report. What is missing is said with its reason."""
-    blocks = [HEAD, _summary(results), _machine(results)]
+    """The whole report. A part that was not run says so, and a measurement that failed says why."""
+    blocks = [HEAD, _against_cinder_backup(results), _summary(results), _machine(results)]
     for part, render in _PARTS.items():
-        blocks.append(PARTS_PROSE[part])
-        blocks.append(render(results[part]) if part in results else "This part has not been run.")
+        heading, text = PARTS_PROSE[part].strip().split("\n\n", 1)
+        if part in results:
+            blocks += [heading, _origin(results[part]), text, render(results[part])]
+        else:
+            blocks += [heading, text, "This part has not been run."]
     blocks.append(HOW)
-    return "\n\n".join(block.strip() for block in blocks) + "\n"
+    return "\n\n".join(block.strip() for block in blocks if block) + "\n"
+
+
+def _origin(result: PartResult) -> str:
+    return f"Measured at commit `{result.commit}` on {result.began[:10]}, by `make bench PARTS={result.part}`."
 
 
 def _ended(results: Results) -> str:
@@ -67,19 +74,19 @@ def _ended(results: Results) -> str:
 
 
 def _summary(results: Results) -> str:
-    values, missing = figures(results)
+    values = figures(results)[0]
     rows = []
     for name in HEADLINES:
-        value = values[name]
+        if (value := values[name]) is None:
+            continue
         if name == PEAK_RSS:
-            shown = NONE if value is None else f"{value:.0f} MiB"
-            rows.append((f"`{name}`", shown, _reason(missing.get(name, "less is better"))))
+            rows.append((f"`{name}`", f"{value:.0f} MiB", "a backup of [a pattern](#memory); less is better"))
         else:
             ratio = RATIOS[name]
-            what = f"{ratio.action}, {ratio.case}: {ratio.own} against {ratio.peer}"
-            shown = NONE if value is None else f"{value:.2f}"
-            rows.append((f"`{name}`", shown, _reason(missing.get(name, what))))
-    return table(("figure", "value", "what, or why it is missing"), rows, right=(1,))
+            rows.append(
+                (f"`{name}`", f"{value:.2f}", f"{ratio.action}, {ratio.case}: {ratio.own} against {ratio.peer}")
+            )
+    return f"## Other figures\n\n{table(('figure', 'value', 'what'), rows, right=(1,))}" if rows else ""
 
 
 def _machine(results: Results) -> str:
@@ -114,7 +121,8 @@ def _peers(result: PartResult) -> str:
         names.BY_HAND,
         names.BY_HAND_ON_CEPH,
     )
-    blocks = [_targets(rows), _device_seconds(rows)]
+    blocks = [text.strip() for tool, text in TOOLS_PROSE.items() if any(row.tool == tool for row in rows)]
+    blocks.append(_device_seconds(rows))
     for case, volume in names.VOLUMES.items():
         if first := next((row for row in rows if row.case == case), None):
             backend = "NFS" if case in names.ON_NFS else "Ceph"
@@ -123,44 +131,19 @@ def _peers(result: PartResult) -> str:
     return "\n\n".join(filter(None, [*blocks, _stages(rows)]))
 
 
-def _targets(rows: Sequence[Measurement]) -> str:
-    """Device beside Glance, and against its targets."""
+def _against_cinder_backup(results: Results) -> str:
+    """The ratios of both transports, for each volume and action that cinder-backup was measured with."""
+    rows = results["peers"].measurements if "peers" in results else ()
     lines = []
-    for (case, volume), action in product(names.VOLUMES.items(), ACTIONS):
-        device, glance, *peers = (
-            summary(rows, action, tool, case) for tool in (names.OWN, names.OWN_GLANCE, names.ZLIB, names.ZSTD)
-        )
-        if device is None:
-            continue
-        faster = NONE if glance is None else "Device" if device.median < glance.median else "Glance"
-        line = [case, action, _median(device), _median(glance), faster]
-        for peer, least in zip(peers, TARGETS[volume.used_percent].get(action, (0, 0)), strict=True):
-            ratio = None if peer is None else peer.median / device.median
-            line += [_number(ratio, 2), f"{least}: {_verdict(ratio >= least)}" if ratio and least else NONE]
-        lines.append(line)
-    if not lines:
-        return "Device has not been measured."
-    head = (
-        "volume",
-        "action",
-        "Device s",
-        "Glance s",
-        "faster",
-        "Device against zlib",
-        "target",
-        "against zstd",
-        "target",
-    )
-    peak = max(row.peak_mib or 0 for row in rows if row.tool == names.OWN)
-    return (
-        f"### Which is faster, and the targets\n\n{table(head, lines, right=(2, 3, 5, 7))}\n\n"
-        f"The highest peak memory of a Job with a device was {peak:.0f} MiB. The target is {TARGET_PEAK_MIB} at most:"
-        f" {_verdict(0 < peak <= TARGET_PEAK_MIB)}."
-    )
-
-
-def _verdict(is_met: bool) -> str:
-    return "met" if is_met else "**missed**"
+    for case, action in product(names.VOLUMES, ACTIONS):
+        ratios = []
+        for tools in product((names.OWN, names.OWN_GLANCE), (names.ZLIB, names.ZSTD)):
+            own, peer = (summary(rows, action, tool, case) for tool in tools)
+            ratios.append(peer.median / own.median if own and peer else None)
+        if any(ratios):
+            lines.append((case, action, *(_number(each, 2) for each in ratios)))
+    head = ("volume", "action", "Device against zlib", "against zstd", "Glance against zlib", "against zstd")
+    return f"## Against cinder-backup\n\n{table(head, lines, right=range(2, 6))}" if lines else ""
 
 
 def _device_seconds(rows: Sequence[Measurement]) -> str:
@@ -280,7 +263,7 @@ _PARTS: dict[str, Callable[[PartResult], str]] = {
 def _costs(rows: Iterable[Measurement], case: str, actions: Sequence[str], tools: Sequence[str]) -> str:
     """Medians of one case: time with its range, CPU, memory, and the errors."""
     every = list(rows)
-    head = ("action", "tool", "s", "least..most", "MB/s", "CPU s", "machine's CPU s", "peak MiB")
+    head = ("action", "tool", "s", "MB/s", "CPU s", "machine's CPU s", "peak MiB")
     lines = []
     for action in actions:
         for tool in tools:
@@ -291,10 +274,8 @@ def _costs(rows: Iterable[Measurement], case: str, actions: Sequence[str], tools
                 summary(every, action, tool, case, what)
                 for what in ("mover_cpu_seconds", "machine_cpu_seconds", "peak_mib")
             ]
-            lines.append(
-                (action, tool, f"{found.median:.1f}", f"{found.least:.1f}..{found.most:.1f}",
-                 _rate(every, case, found), *(_median(each) for each in more))
-            )  # fmt: skip
+            seconds = _median(found) + (f" ({found.least:.1f}..{found.most:.1f})" if found.count > 1 else "")
+            lines.append((action, tool, seconds, _rate(every, case, found), *(_median(each) for each in more)))
     failed = [
         f"- {row.tool}, {row.action}, round {row.round + 1}: {_reason(row.error)}"
         for row in every

@@ -210,7 +210,7 @@ def put_into_etcd(cluster: Cluster, objects: list[Object]) -> None:
 
 
 def test_10000_backups(browser: Browser, cluster: Cluster, made: tuple[str, Object]) -> None:
-    """Prints the times of docs/ui.md. The objects are as large as a real one."""
+    """Prints the times of docs/sizing.md. The objects are as large as a real one."""
     real = made[1]
     for volume in (f"volume-{number:03}" for number in range(500)):
         backups = [samples.backup(volume, 1 + 24 * day, conditions=real["status"]["conditions"]) for day in range(20)]

@@ -2,5 +2,5 @@
 
 Sessions are numbers, chunks have no content, and each step is one request. The model tests whether the *order* of the
 requests is safe. tests/crash/bank tests that the real code sends them in this order. See `python -m tests.model --help`
-and docs/how-it-works.md.
+and docs/testing.md.
 """

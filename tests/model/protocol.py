@@ -114,14 +114,15 @@ MUTANTS = (
 
 BELTS = frozenset(
     {
-        "own_chunks_are_listed_before_the_manifest",
-        "tomb_is_looked_for_after_the_seal",
-        "tombs_are_listed_again",
-        "manifest_forbids_void",
+        "own_chunks_are_listed_before_the_manifest",  # detects a chunk that the store lost during a long backup
+        "tomb_is_looked_for_after_the_seal",  # a deleted backup is never reported as Completed
+        "tombs_are_listed_again",  # the proof needs it, although other rules cover it in every schedule
+        "manifest_forbids_void",  # `repair` can make a backup of such a session
+        # Without each of the following, the space of a volume is never freed.
         "unsealed_manifests_are_live",
         "unlent_member_needs_nothing",
         "tombs_are_listed_after_the_roll",
         "tombs_stay_while_rolls_name_them",
     }
 )
-"""Without one of these no other backup is lost; docs/how-it-works.md says what each is for."""
+"""The rules that are kept although no backup is lost without them."""

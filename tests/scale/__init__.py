@@ -1,1 +1,1 @@
-"""Measurements with very many objects, started by hand on the rig."""
+"""Measurements with very many objects, each a program that needs the rig."""

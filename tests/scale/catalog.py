@@ -1,7 +1,7 @@
 """Measures the catalogue of a bank with very many backups: `python -m tests.scale.catalog`.
 
 It writes backups (manifest and seal) into MinIO, and runs the catalogue in this process, with the real S3 client and
-the real API server. It prints requests, seconds and memory as a table for docs/restore.md, and deletes everything
+the real API server. It prints requests, seconds and memory as a table for docs/sizing.md, and deletes everything
 that it created.
 """
 
@@ -74,7 +74,7 @@ def fill(store: S3Store, backups: int, sites: int) -> None:
 
 
 class Run:
-    """One BackupBank whose catalogue is driven by hand."""
+    """One BackupBank whose catalogue is synced by direct calls."""
 
     def __init__(self, store: CountedStore, api: KubeApi, raw: dict[str, Any]) -> None:
         self.raw, self.status = raw, BackupBankStatus()

@@ -8,6 +8,9 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.bench import names, report
+from tests.bench.measurement import summary
+
 ROOT = Path(__file__).resolve().parents[2]
 REMOTE = re.compile(r"""(?:\bsrc=|<link[^>]*href=|url\(|@import )["']?(?:https?:)?//[^\s"')]+""")
 NOT_RENDERED = re.compile(r"<p>(?:(?!</p>).)*?\n((?:- |1\. |\| ?---|```)[^\n]*)", re.DOTALL)
@@ -30,12 +33,42 @@ def test_the_site_builds_without_warnings_and_loads_nothing_from_the_network(tmp
 
 
 def test_the_navigation_has_every_page() -> None:
-    pages = {str(path.relative_to(ROOT / "docs")) for path in ROOT.glob("docs/**/*.md") if path.parent.name != "adr"}
+    pages = {str(path.relative_to(ROOT / "docs")) for path in ROOT.glob("docs/**/*.md")}
     assert set(re.findall(r"\S+\.md", (ROOT / "mkdocs.yml").read_text())) == pages
 
 
-def test_the_pages_that_messages_and_other_files_name_exist() -> None:
+def anchors(page: Path) -> set[str]:
+    text = re.sub(r"^```.*?^```", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+    headings = re.findall(r"^#+ (.*)", text, re.MULTILINE)
+    slugs = {re.sub(r"[^\w -]", "", each.lower()).replace(" ", "-") for each in headings}
+    return slugs | set(re.findall(r'<a id="([\w-]+)">', text))
+
+
+def test_the_pages_and_sections_that_messages_and_other_files_name_exist() -> None:
     files = [*ROOT.glob("*.md"), *ROOT.glob("operator/**/*.py"), *ROOT.glob("deploy/**/*.yaml")]
-    named = {(path.name, page) for path in files for page in re.findall(r"\bdocs/[\w/-]+\.md", path.read_text())}
+    link = re.compile(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
+    named = {(path.name, page, anchor) for path in files for page, anchor in link.findall(path.read_text())}
     assert named
-    assert [(name, page) for name, page in named if not (ROOT / page).exists()] == []
+    assert [(name, page) for name, page, _ in named if not (ROOT / page).exists()] == []
+    assert [(name, page, anchor) for name, page, anchor in named if anchor and anchor not in anchors(ROOT / page)] == []
+
+
+def test_the_source_files_that_the_manual_names_exist() -> None:
+    pages = ROOT.glob("docs/*.md")
+    named = {(page.name, path) for page in pages for path in re.findall(r"`(\w+/[\w/]+\.py)`", page.read_text())}
+    assert named
+    tops = (ROOT, ROOT / "operator/cinderbank")
+    assert [(page, path) for page, path in named if not any((top / path).exists() for top in tops)] == []
+
+
+def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
+    readme, peers = (ROOT / "README.md").read_text(), report.read(ROOT / "docs")["peers"]
+    assert f"`{peers.commit}`" in readme
+    rows = re.findall(r"^\| (\d+) GiB, (\d+) % used \| (.*) \|$", readme, re.MULTILINE)
+    assert rows
+    for gib, percent, rest in rows:
+        [case] = [name for name, each in names.VOLUMES.items() if each == ("a", int(gib), int(percent))]
+        action, *shown = rest.replace("*", "").split(" | ")
+        tools = (names.OWN, names.OWN_GLANCE, names.ZLIB, names.ZSTD)
+        found = [summary(peers.measurements, action, tool, case) for tool in tools]
+        assert shown == [f"{each.median:.0f}" if each else "–" for each in found]

@@ -121,11 +121,6 @@ def test_the_names_without_a_transport_are_those_of_auto() -> None:
     assert {RATIOS[name].own for name in expected} == {names.OWN}
 
 
-def test_the_headline_on_ceph_follows_the_one_by_hand() -> None:
-    at = HEADLINES.index("full_restore_vs_glance_by_hand")
-    assert HEADLINES[at + 1] == "full_restore_on_ceph_vs_cinder_backup"
-
-
 def test_a_place_of_images_has_rows_and_phases_of_its_own(tmp_path: Path) -> None:
     rows = [
         *backup(names.OWN, 10),
@@ -136,20 +131,22 @@ def test_a_place_of_images_has_rows_and_phases_of_its_own(tmp_path: Path) -> Non
     report.write(tmp_path, {"peers": part("peers", *rows)})
     text = (tmp_path / "benchmarks.md").read_text()
     assert "| backup | cinderbank, Glance in Ceph | 6.0 |" in text
-    assert "| restore | Glance by hand | 4.0 |" in text
-    assert "| restore | Glance by hand, in Ceph | 3.0 |" in text
+    assert "| restore | Glance alone | 4.0 |" in text
+    assert "| restore | Glance alone, in Ceph | 3.0 |" in text
     assert "| sparse | backup | cinderbank, Glance in Ceph | Imaging 0.5 |" in text
+    assert "clone format 2" in text
+    assert "clone format 2" not in report.markdown({"peers": PEERS})
 
 
-def test_device_is_compared_with_glance_and_with_its_targets() -> None:
+def test_both_transports_are_compared_with_both_compressions() -> None:
     stages = {"Cloning": 1, "Transferring": 2, names.PROCESS_BEGAN: 5, names.PROCESS_ENDED: 6, "Completed": 10}
-    device = replace(backup(names.OWN, 10)[0], stages=stages, peak_mib=201)
+    device = replace(backup(names.OWN, 10)[0], stages=stages)
     others = [*backup(names.OWN_GLANCE, 5), *backup(names.ZLIB, 20), *backup(names.ZSTD, 19)]
     results = {"peers": part("peers", device, *others)}
     values, text = figures(results)[0], report.markdown(results)
     assert [values[f"sparse_backup{each}_vs_cinder_backup"] for each in ("", "_device", "_glance")] == [2, 2, 4]
-    assert "| sparse | backup | 10.0 | 5.0 | Glance | 2.00 | 2: met | 1.90 | 2: **missed** |" in text
-    assert "201 MiB. The target is 200 at most: **missed**" in text
+    assert "| sparse | backup | 2.00 | 1.90 | 4.00 | 3.80 |" in text
+    assert "| sparse | restore |" not in text
     assert "| sparse | backup | 2.0 | 3.0 | 1.0 | 4.0 | 10.0 |" in text
 
 
@@ -208,8 +205,11 @@ def test_the_report(tmp_path: Path) -> None:
     results["backups"] = backups
     report.write(tmp_path, results)
     text = (tmp_path / "benchmarks.md").read_text()
-    assert "| `sparse_backup_vs_cinder_backup` | 2.00 |" in text
-    assert "| backup | cinderbank | 20.0 | 10.0..30.0 | 107 | 1.0 | 2.0 | 80.0 |" in text
+    assert "| sparse | backup | 2.00 | – | – | – |" in text
+    assert "| `data_path_vs_curl` | 1.00 |" in text
+    assert "data_path_vs_borg" not in text
+    assert "Measured at commit `abc` on 2026-01-01, by `make bench PARTS=growth`." in text
+    assert "| backup | cinderbank | 20.0 (10.0..30.0) | 107 | 1.0 | 2.0 | 80.0 |" in text
     assert "- cinder-backup zlib, backup, round 3: refused: 400 no" in text
     assert "a \\| b" in text
     assert "curl \\| curl" in text
