@@ -21,6 +21,6 @@ spec:
       interval: 168h         # a BankCheck every week
       level: Sample          # reads the stored data; Existence, the default, only checks that it exists
       samplePercent: 10      # each check continues where the last one ended
-  # encryption:              # docs/banks.md; without any of its keys the backups are lost
+  # encryption:              # docs/encryption.md; without any of its keys the backups are lost
   #   keySecretRef:
   #     name: bank-keys      # kubectl create secret generic bank-keys --from-file=KEY-FILE

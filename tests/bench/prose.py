@@ -12,6 +12,13 @@ ours: above 1 cinderbank is faster. benchmarks.json has the same with every sing
 is missing. Each part is of the commit that it names, so it may not hold for later code.
 """
 
+AGAINST = """
+## Against cinder-backup
+
+<a id="which-is-faster-and-the-targets"></a>
+[The whole job](#the-whole-job-against-cinder-backup-with-its-s3-driver) has the volumes, the method and the seconds.
+"""
+
 WHERE = """
 ## Where and when
 

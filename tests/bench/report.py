@@ -13,7 +13,7 @@ from typing import Any
 from tests.bench import names
 from tests.bench.figures import HEADLINES, PEAK_RSS, RATIOS, Results, figures, noise
 from tests.bench.measurement import Measurement, PartResult, Summary, summary
-from tests.bench.prose import HEAD, HOW, PARTS_PROSE, TOOLS_PROSE, WHERE
+from tests.bench.prose import AGAINST, HEAD, HOW, PARTS_PROSE, TOOLS_PROSE, WHERE
 
 NONE = "–"
 REASON_CHARS = 160
@@ -143,7 +143,7 @@ def _against_cinder_backup(results: Results) -> str:
         if any(ratios):
             lines.append((case, action, *(_number(each, 2) for each in ratios)))
     head = ("volume", "action", "Device against zlib", "against zstd", "Glance against zlib", "against zstd")
-    return f"## Against cinder-backup\n\n{table(head, lines, right=range(2, 6))}" if lines else ""
+    return f"{AGAINST.strip()}\n\n{table(head, lines, right=range(2, 6))}" if lines else ""
 
 
 def _device_seconds(rows: Sequence[Measurement]) -> str:

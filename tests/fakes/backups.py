@@ -167,7 +167,7 @@ def backup_transfer(content: bytes, attempt: int = 1) -> BackupTransfer:
 
 
 def rotate_kek(keys: Keyring, old_kek_id: str, new: KeyEncryptionKey) -> int:
-    """Replace a key as docs/banks.md says; returns the number of data keys."""
+    """Replace a key as docs/encryption.md says; returns the number of data keys."""
     count = add_kek(keys, new)
     remove_kek(keys.holding([*keys.keks, new]), old_kek_id)
     return count

@@ -93,7 +93,7 @@ def restore_by_name(life):
 
 
 def change_the_key(life):
-    """Encrypts the banks, or replaces their key, as docs/banks.md says. The other site is forgotten."""
+    """Encrypts the banks, or replaces their key, as docs/encryption.md says. The other site is forgotten."""
     if not life.is_calm():
         return False
     team, old = life.team, life.team.keys

@@ -8,6 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import yaml
+
 from tests.bench import names, report
 from tests.bench.measurement import summary
 
@@ -72,3 +74,13 @@ def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
         tools = (names.OWN, names.OWN_GLANCE, names.ZLIB, names.ZSTD)
         found = [summary(peers.measurements, action, tool, case) for tool in tools]
         assert shown == [f"{each.median:.0f}" if each else "–" for each in found]
+
+
+def test_the_page_on_security_names_every_resource_that_a_role_opens() -> None:
+    section = (ROOT / "docs/security.md").read_text().split("## The operator's rights")[1].split("\n## ")[0].lower()
+    objects = [
+        each for path in ROOT.glob("deploy/*.yaml") for each in yaml.load_all(path.read_text(), yaml.CSafeLoader)
+    ]
+    resources = {name for each in objects for rule in (each or {}).get("rules", ()) for name in rule["resources"]}
+    assert "pods/exec" in resources
+    assert {name for name in resources if name.removesuffix("/status") not in section} == set()

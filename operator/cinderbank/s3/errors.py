@@ -200,7 +200,7 @@ NO_FEATURE = Refusal(
     Unsupported,
     "BankFeatureMissing",
     "the store does not support this request",
-    "docs/banks.md says what a bank needs",
+    "docs/stores.md says what a bank needs",
     _codes("MethodNotAllowed NotImplemented UnsupportedOperation"),
     frozenset({405, 501}),
 )

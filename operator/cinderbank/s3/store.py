@@ -2,7 +2,7 @@
 
 An object, or a bucket, is absent only when an S3 error document says so: other responses with status 404 count as an
 outage. A listing ends only with a complete response that says it is the last page. Features that a store lacks are
-replaced: see `S3Store` and docs/banks.md. Failed requests are retried here and nowhere else.
+replaced: see `S3Store` and docs/stores.md. Failed requests are retried here and nowhere else.
 """
 
 from __future__ import annotations
