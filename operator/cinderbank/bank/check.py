@@ -10,6 +10,7 @@ objects that can be repaired (`bank.repair`) are reported as flaws, with the com
 
 from __future__ import annotations
 
+import logging
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -37,6 +38,8 @@ from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, side_by
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.jobs import CheckProgress
+
+log = logging.getLogger(__name__)
 
 
 class Level(StrEnum):
@@ -361,13 +364,19 @@ class Checker:
         else:
             compared = CopiesCompared(self._store, self.bank.keys, reads_all=True)
             flaws = (flaw for key in keys for flaw in compared.of_backup(key))
+        single = 0
         for flaw in flaws:
             if flaw.kind is Kind.MANIFEST:
                 continue  # the check of that backup reports it
+            if not flaw.is_loss:
+                single += 1
+                continue
             self.tally.flaws += flaw.kind is not Kind.UNCHECKED
             self.tally.flaws_unchecked += flaw.kind is Kind.UNCHECKED
             self.ledger.is_blind = self.ledger.is_blind or flaw.kind is not Kind.COPY
             self.on_flaw(flaw)
+        if single:
+            log.warning("%d objects of the first release have no second copy yet; maintenance writes them", single)
 
     def _volume(self, pool: ThreadPoolExecutor, backups: Iterable[tuple[layout.SealKey, Future[BackupReader]]]) -> None:
         shared, broken = SharedChunks(ChunkListing(self._store)), Damage()

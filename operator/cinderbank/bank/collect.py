@@ -23,13 +23,13 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from cinderbank.bank import inventory, layout, repair, state, twice
+from cinderbank.bank import first_release, inventory, layout, repair, state, twice
 from cinderbank.bank.deletion import Plan, Planner, Sweeper
 from cinderbank.bank.inventory import Inventory, Volume
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.marks import VOID, Roll
-from cinderbank.bank.needs import DEAD_AFTER, ENDED_KEPT, Judge, Needs
+from cinderbank.bank.needs import DEAD_AFTER, ENDED_KEPT, ROLL_NOT_DUE, Judge, Needs
 from cinderbank.bank.store import ObjectStore, ask_clock, is_older
 from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupId, JobFailed
@@ -186,7 +186,9 @@ class Collection:
             needs = judged[volume] = judge.needs(volume, sessions)
             planner.add(volume, sessions, needs)
             report.live_backups += sum(backup.is_sealed for backup in needs.live.values())
-            if needs.kept:
+            if needs.kept == ROLL_NOT_DUE:
+                log.info("volume %s of site %s: %s", volume[1], volume[0], needs.kept)
+            elif needs.kept:
                 report.kept.append(KeptVolume(*volume, needs.kept))
         self._tell_plan(planner.plan)
         if not self._is_too_much(planner.plan) and not rules.dry_run:
@@ -321,7 +323,10 @@ class Collection:
                 unclean.add(session)
         sweeper.delete(stale)
         sweeper.delete(self._stale_probes())
+        sweeper.delete(first_release.take_over_proofs(self._store, known, self._now))
         for volume, needs in judged.items():
+            for each in sorted(needs.unrolled - needs.over):
+                sweeper.delete(first_release.second_copies(self._store, known, SealKey(volume[0], each, volume[1])))
             if not needs.kept:
                 self._delete_metadata(known, plan, volume, needs, unclean, sweeper)
                 self._update_rolls(known, plan, volume, needs, unclean)

@@ -64,6 +64,11 @@ def with_sum(document: Mapping[str, Any]) -> bytes:
     return text + _SUM + hashlib.sha256(text).hexdigest().encode("ascii") + b'"}'
 
 
+def has_sum(body: bytes) -> bool:
+    """Return True when a JSON object ends with a checksum, as all do but those of the first release."""
+    return _SUM_END.fullmatch(body.rpartition(_SUM)[2]) is not None
+
+
 def _no_constant(text: str) -> NoReturn:
     raise ValueError(f"{text} is not JSON")
 
@@ -280,7 +285,10 @@ class Intent:
             for row in document.objects("bases", 256)
         )
         volume_id = document.optional("volume_id", document.volume_id)
-        return cls(volume_id, bases, document.uuid("intent_id"))
+        if has_sum(body):
+            return cls(volume_id, bases, document.uuid("intent_id"))
+        # The first release wrote no id. No intent that replaces this one can have the nil UUID.
+        return cls(volume_id, bases, document.optional("intent_id", document.uuid) or str(uuid.UUID(int=0)))
 
 
 SEAL_OK = "OK"
@@ -355,7 +363,8 @@ class Tomb:
     nothing in the bank told it."""
 
     volume_id: VolumeId | None
-    cause: Cause = Cause.DISCARDED
+    cause: Cause | None = Cause.DISCARDED
+    """None in a tombstone of the first release: the session may have been a backup, and no roll was written."""
     NAME = "cinderbank-tomb"
 
     def dump(self) -> bytes:
@@ -364,6 +373,8 @@ class Tomb:
     @classmethod
     def parse(cls, body: bytes, where: str) -> Tomb:
         document = Fields.parse(body, where, cls.NAME)
+        if not has_sum(body) and document.optional("cause", document.text) is None:
+            return cls(document.volume_id("volume_id"), None)
         cause = document.text("cause", 16)
         if cause not in frozenset(Cause):
             raise document.bad("cause", f"not one of {', '.join(Cause)}")

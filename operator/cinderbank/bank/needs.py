@@ -12,6 +12,8 @@ with a manifest that lists what it needs, or still open with bases that do. Besi
 When a backup is missing or cannot be read, all chunks that it might need are kept. These are in its own volume only.
 A backup that exists (`state.exists`) keeps what it needs, whatever a roll says: its deletion may have been undone.
 
+The first release wrote no rolls. Its deletions count as interrupted ones, and get their rolls after the same time.
+
 A bitmap marks the chunks that live backups name. A chunk has the same number (its place in the volume) in every backup
 that uses it. So all backups of a volume are processed together, one *window* of numbers after the other. Memory holds
 one window of one volume: a bit for each number and each attempt that is used there (128 KiB for 4 TiB of volume).
@@ -20,7 +22,7 @@ one window of one volume: a bit for each number and each attempt that is used th
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Set
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime, timedelta
@@ -143,6 +145,12 @@ ENDED_KEPT = timedelta(days=30)
 """The chunks of an ended session, and those of a backup that its manifest does not name, are kept for this time: a bank
 that is being copied may lack a seal, and `repair` may have sealed the manifest of another attempt."""
 
+ROLL_NOT_DUE = (
+    "the first release of cinderbank has deleted backups of this volume. Their chunks are freed 30 days after its last"
+    " deletion at this site, or by `cinderbank bank delete` for each of them"
+)
+"""The only reason to keep chunks that is no fault, and needs nobody."""
+
 
 @dataclass(slots=True)
 class Needs:
@@ -160,6 +168,8 @@ class Needs:
     """Why the chunks of deleted backups must be kept; empty when they may be deleted."""
     undeleted: set[BackupId] = field(default_factory=set)
     """Backups that a roll calls over, but that exist: their objects were brought back, without the tombstone."""
+    unrolled: set[BackupId] = field(default_factory=set)
+    """Sessions that the first release has deleted or discarded, and that no roll calls over."""
 
     @property
     def freeable(self) -> set[BackupId]:
@@ -179,6 +189,7 @@ class Judge:
     _deleting: frozenset[BackupId] = frozenset()
     _: KW_ONLY
     finishes: bool = False
+    _waiting_sites: dict[str, bool] = field(default_factory=dict, init=False)
 
     def needs(self, volume: Volume, sessions: Iterable[BackupId]) -> Needs:
         """Classify the sessions of a volume. `sessions` are those that have stored objects. Raises Unsupported for an
@@ -190,8 +201,12 @@ class Judge:
         of_volume = [Roll(roll.live | found.undeleted, roll.over) for roll in rolls]
         noted = {each for roll in of_volume for each in roll.deleted}
         reasons: list[str] = []
-        waiting = stored & noted
-        for session in sorted(stored - noted):
+        unnoted = (stored - noted).union(*(roll.live for roll in rolls)) - self._deleting
+        found.unrolled = {each for each in unnoted if self._is_of_first_release(SessionRef(site, each))}
+        waiting = stored & (noted | found.unrolled)
+        if found.unrolled and (first := self._first_roll(volume, found.unrolled, reasons)) is not None:
+            of_volume.append(first)
+        for session in sorted(stored - waiting):
             key = SealKey(site, session, volume_id)
             if SessionRef(site, session) not in known.tombs and session not in self._deleting:
                 continue
@@ -222,6 +237,7 @@ class Judge:
                 else:
                     found.over |= roll.deleted - found.undeleted
         if not waiting <= found.over:
+            reasons.sort(key=lambda why: why == ROLL_NOT_DUE)
             found.kept = reasons[0] if reasons else _no_roll(volume, min(waiting - found.over))
         return found
 
@@ -260,7 +276,7 @@ class Judge:
 
     def _never_lent(self, key: SealKey) -> bool:
         """Return True for a session with a tombstone that was discarded and never was a backup."""
-        tomb = self._tomb(key)
+        tomb = self._tomb(key.session)
         return (
             tomb is not None
             and tomb.cause is Cause.DISCARDED
@@ -269,10 +285,10 @@ class Judge:
             and not state.may_be_sealed(self._store, key)
         )
 
-    def _tomb(self, key: SealKey) -> Tomb | None:
+    def _tomb(self, session: SessionRef) -> Tomb | None:
         """Read a tombstone; None also when it cannot be read."""
         with suppress(DataCorrupt):
-            return state.read_tomb(self._store, *key.session)
+            return state.read_tomb(self._store, *session)
         return None
 
     def _roll_of(self, key: SealKey, reasons: list[str]) -> Roll | None:
@@ -282,9 +298,9 @@ class Judge:
         try:
             if key.backup_id in self._deleting:
                 return make_roll(self._store, *volume, {key.backup_id})[0]
-            tomb = self._tomb(key)
+            tomb = self._tomb(key.session)
             put_at = self._inventory.tombs.get(key.session)
-            if tomb is None or tomb.cause is Cause.DELETED:
+            if tomb is None or tomb.cause in (None, Cause.DELETED):
                 reasons.append(_no_roll(volume, key.backup_id))
                 return None
             # In a bank that is being copied, the other objects of the deletion may arrive later.
@@ -294,17 +310,59 @@ class Judge:
                     f" with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
                 )
                 return None
-            if self.finishes:
-                try:
-                    roll = write_roll(self._store, *volume, key.backup_id)
-                    self._inventory.rolls.setdefault(volume, {})[layout.roll(*key)] = roll
-                    return roll
-                except (StoreFull, Forbidden) as error:
-                    log.info("a roll is not written: %s", error.message)
-            return make_roll(self._store, *volume, {key.backup_id})[0]
+            return self._finish(volume, {key.backup_id})
         except Conflict as error:
             reasons.append(error.message)
             return None
+
+    def _finish(self, volume: Volume, deleted: Set[BackupId]) -> Roll:
+        """Return one roll for these deletions, and write it with `finishes`. Raises Conflict."""
+        if self.finishes:
+            try:
+                roll = write_roll(self._store, *volume, min(deleted), deleted)
+                self._inventory.rolls.setdefault(volume, {})[layout.roll(volume[0], min(deleted), volume[1])] = roll
+                return roll
+            except (StoreFull, Forbidden) as error:
+                log.info("a roll is not written: %s", error.message)
+        return make_roll(self._store, *volume, deleted)[0]
+
+    def _is_of_first_release(self, session: SessionRef) -> bool:
+        """Return True when this session has a tombstone without a cause."""
+        tomb = self._tomb(session) if session in self._inventory.tombs else None
+        return tomb is not None and tomb.cause is None
+
+    def _first_roll(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> Roll | None:
+        """Return the roll for deletions of the first release; None, with the reason in `reasons`, while it might lack
+        a backup."""
+        site = volume[0]
+        is_young = not all(self._is_old(self._inventory.tombs[SessionRef(site, each)]) for each in deleted)
+        if is_young or self._site_waits(site):
+            reasons.append(ROLL_NOT_DUE)
+        elif (stray := self._stray(volume)) is not None:
+            reasons.append(_not_known(volume, stray))
+        else:
+            try:
+                return self._finish(volume, deleted)
+            except Conflict as error:
+                reasons.append(error.message)
+        return None
+
+    def _site_waits(self, site: str) -> bool:
+        """Return True when the first release may still run at this site. It frees its own chunks, and would make a roll
+        wrong: it deletes members of `live`, and later their tombstones."""
+        if site not in self._waiting_sites:
+            young = (each for each, at in self._inventory.tombs.items() if each.site == site and not self._is_old(at))
+            self._waiting_sites[site] = any(map(self._is_of_first_release, young))
+        return self._waiting_sites[site]
+
+    def _stray(self, volume: Volume) -> BackupId | None:
+        """Return a session that may be a backup of this volume, but would be on no roll that is made now: only its seal
+        or its chunks are left."""
+        known = self._inventory
+        placed = {key.session for key in (*known.parts, *known.seals)} | known.tombs.keys() | known.intents.keys()
+        nameless = {each.backup_id for each in known.sessions - placed if each.site == volume[0]}
+        bare = {key.backup_id for key in known.seals.keys() - known.parts.keys() if (key.site, key.volume_id) == volume}
+        return min(nameless | self._existing(volume, bare), default=None)
 
     def _sort(self, key: SealKey, found: Needs) -> None:
         """Classify a session that was not deleted."""
@@ -338,7 +396,7 @@ class Judge:
                 if self._never_lent(key):
                     continue
                 # A later roll replaces this one.
-                return _no_roll(volume, session)
+                return ROLL_NOT_DUE if session in found.unrolled else _no_roll(volume, session)
             if session in found.live:
                 continue
             why = unread.get(session) or self._open_or_why_not(key, found)
@@ -365,10 +423,14 @@ class Judge:
             # In an incomplete copy of a bank it may have been ended by mistake.
             old = self._is_old(self._inventory.seals.get(key))
             return "" if old else f"session {session} was ended a short while ago"
-        return (
-            f"it is not known what backup {session} of volume {key.volume_id} at site {site} needs: it was lost,"
-            f" or is not copied yet. If the bank is not being copied: {ways_out(site, session)}"
-        )
+        return _not_known((site, key.volume_id), session)
+
+
+def _not_known(volume: Volume, session: BackupId) -> str:
+    return (
+        f"it is not known what backup {session} of volume {volume[1]} at site {volume[0]} needs: it was lost,"
+        f" or is not copied yet. If the bank is not being copied: {ways_out(volume[0], session)}"
+    )
 
 
 def _no_roll(volume: Volume, session: BackupId) -> str:

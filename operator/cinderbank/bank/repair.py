@@ -28,6 +28,7 @@ import numpy as np
 from cinderbank.bank import inventory, layout, state, twice
 from cinderbank.bank.chunk import max_object_bytes, may_be_chunk
 from cinderbank.bank.commit import seal_of
+from cinderbank.bank.first_release import SingleCopies
 from cinderbank.bank.index import ENTRY_BYTES, MAX_PART_ENTRIES, Entry
 from cinderbank.bank.inventory import Inventory, Volume, make_roll, write_roll
 from cinderbank.bank.keyring import Keyring
@@ -75,6 +76,8 @@ class Flaw:
     """The affected backup, if its volume is known."""
     mendable: bool = True
     """True when `cinderbank bank repair --run` repairs it."""
+    is_loss: bool = True
+    """False for a second copy that the first release did not write. A check does not count it."""
 
 
 VOID_BYTES = len(VOID.dump())
@@ -103,6 +106,9 @@ class CopiesCompared:
     """With `reads_all`: the backups of which a copy of the sealed manifest is whole."""
     _read: tuple[SealKey, Manifest] | None = field(default=None, init=False)
     """The manifest that was read last: the objects of one backup are listed together."""
+
+    def __post_init__(self) -> None:
+        self._single = SingleCopies(self._store)
 
     def of_bank(self) -> Iterator[Flaw]:
         """Compare bank.json and the objects below `keys/`. The wrapped keys of a removed key-encryption key are never
@@ -205,6 +211,9 @@ class CopiesCompared:
         # A VOID seal has no second copy; no other seal is as short.
         if key is None or sizes == (VOID_BYTES, None):
             return
+        if self.mends and sizes[1] is None and self._single.of_backup(key):
+            # One backup after the other: to a check, one with only some of its second copies has lost the others.
+            yield from self._each(layout.backup_prefix(*key), self._of_backup)
         digests: set[str] = set()
         of_manifest: set[str] = set()
 
@@ -291,11 +300,18 @@ class CopiesCompared:
         ((place, damage),) = bad.items()
         if backup is not None and state.has_tomb(self._store, *backup.session):
             return
+        is_single = (place != name and damage is None) and (
+            self._single.of_object(whole) if backup is None else self._single.of_backup(backup)
+        )
         if self.mends:
             self._store.put(place, whole)
             if backup is not None and state.has_tomb(self._store, *backup.session):
                 self._store.delete_many([place])
                 return
+        if is_single:
+            problem = f"{name} has no second copy yet; maintenance or {REPAIR} writes it"
+            yield Flaw(Kind.COPY, place, problem, backup, is_loss=False)
+            return
         how = "lost" if damage is None else "archived" if damage.reason == ARCHIVED_REASON else "damaged"
         problem = f"{place} is {how}; its other copy is intact, and {REPAIR} restores it"
         yield Flaw(Kind.COPY, place, problem, backup)
@@ -428,7 +444,7 @@ class Repair:
         site, volume_id = volume
         needs: Needs | None = None
         # First: backups without a seal are judged by the rolls.
-        yield from self._roll(volume, sessions - self._over(volume))
+        yield from self._roll(volume, sessions - self._over(volume), silent)
         over = self._over(volume)
         for session in silent:
             key = SealKey(site, session, volume_id)
@@ -550,11 +566,16 @@ class Repair:
         state.delete_intent(self._store, *key.session)
         return True
 
-    def _roll(self, volume: Volume, uncovered: set[BackupId]) -> Iterator[Flaw]:
-        """Find deleted backups whose roll is lost. A roll that was never written is written by the next collection."""
+    def _roll(self, volume: Volume, uncovered: set[BackupId], silent: list[BackupId]) -> Iterator[Flaw]:
+        """Find deleted backups whose roll is lost. A roll that was never written is left to a collection, unless the
+        first release owes it and one of the `silent` sessions cannot be sealed without it."""
         site, volume_id = volume
         tombs = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
         lost = {each for each, tomb in tombs.items() if tomb and tomb.cause is Cause.DELETED}
+        owed = {each for each, tomb in tombs.items() if tomb and tomb.cause is None}
+        keys = (SealKey(site, each, volume_id) for each in silent if (site, each) not in self._known.tombs)
+        if owed and any(state.has_manifest(self._store, key) for key in keys):
+            lost |= owed
         if not lost:
             return
         session = min(lost)
@@ -572,7 +593,7 @@ class Repair:
             Kind.ROLL,
             name,
             f"backup {session} of volume {volume_id} at site {site} was deleted, and its roll, the list of backups that"
-            f" may need its chunks, is lost, so none of them is deleted; if the bank is complete (it is not being"
+            f" may need its chunks, is missing, so none of them is deleted; if the bank is complete (it is not being"
             f" copied), {REPAIR} writes it again",
         )
 
