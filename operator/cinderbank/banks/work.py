@@ -325,6 +325,7 @@ def maintain(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status:
         collections.start(CollectionRequest(spec.maintenance.max_delete_percent))
     except CinderbankError as error:
         if error.reason not in ("NoCollectionSlot", "CollectionRunning"):
+            _show_refusal(context, raw, status, error.reason, error.message)
             raise
     return POLL_SECONDS
 
@@ -337,10 +338,14 @@ def not_started(job: JobRunning[Any]) -> str:
 def _show_obstacle(context: Context, raw: Raw, status: BackupBankStatus, job: JobRunning[Any]) -> None:
     before, why = status.maintenance or MaintenanceStatus(), not_started(job)
     if why or (before.refused_reason == NOT_STARTED and not job.waiting):
-        after = before.model_copy(
-            update={"refused_reason": NOT_STARTED if why else None, "refused_message": why or None}
-        )
-        context.writer.write_if_worth_it(raw, status.model_copy(update={"maintenance": after}).dump())
+        _show_refusal(context, raw, status, NOT_STARTED if why else "", why)
+
+
+def _show_refusal(context: Context, raw: Raw, status: BackupBankStatus, reason: str, message: str) -> None:
+    """Writes why no collection runs, and keeps the result of the last one."""
+    why = {"refused_reason": reason[:64] or None, "refused_message": message[:MAX_MESSAGE_CHARACTERS] or None}
+    after = (status.maintenance or MaintenanceStatus()).model_copy(update=why)
+    context.writer.write_if_worth_it(raw, status.model_copy(update={"maintenance": after}).dump())
 
 
 def _store_result(context: Context, raw: Raw, status: BackupBankStatus, job: CollectionEnded | JobFailed) -> None:

@@ -221,3 +221,14 @@ def test_the_status_says_why_the_pod_of_a_collection_does_not_start() -> None:
     house.collections.facts = JobRunning(None)
     house.run()
     assert "refusedReason" not in house.status["maintenance"]
+
+
+def test_the_status_says_why_the_job_of_a_collection_is_refused() -> None:
+    house = House()
+    house.collections.error = Unavailable("exceeded quota: count/jobs.batch", reason="JobRefused")
+    with pytest.raises(Unavailable):
+        house.run()
+    assert house.status["maintenance"]["refusedMessage"] == "exceeded quota: count/jobs.batch"
+    house.collections.error = None
+    house.run()
+    assert len(house.collections.started) == 1
