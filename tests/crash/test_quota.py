@@ -258,6 +258,17 @@ def test_a_quota_that_cannot_be_read_stops_nothing():
     project.all_complete()
 
 
+@pytest.mark.parametrize("hooks", [None, [hook()]])
+def test_a_reading_that_fails_for_a_moment_lets_nobody_pass(hooks):
+    project = Project(100).leave(snapshots=1)
+    project.jobs[project.keys[0]].seconds = 100
+    project.work(lambda: project.reasons() == ["Transferring"])
+    second = project.backup(100, hooks=hooks)
+    project.cloud.faults.fail_next("quota_left", Unavailable("503"), times=3)
+    project.work(lambda: "cannot be read: 503" in condition(project.raw(second), "Ready").get("message", ""), 0.5)
+    project.all_complete()
+
+
 @pytest.mark.parametrize("crash", ["", "before", "after"])
 def test_a_snapshot_is_given_back_if_a_stranger_takes_the_room_of_the_volumes(crash):
     project = Project(100, 100, 100).leave(gigabytes=600)

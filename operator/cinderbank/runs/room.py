@@ -13,7 +13,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 
-from cinderbank.errors import CinderbankError, OverQuota, needs_human
+from cinderbank.errors import CinderbankError, OverQuota, Retryable, needs_human
 from cinderbank.facts import QuotaLeft
 from cinderbank.ports import Cinder
 from cinderbank.runs import intents
@@ -21,13 +21,17 @@ from cinderbank.runs.device import MoveVolume
 from cinderbank.runs.failure import NO_TRANSFER_SLOT
 from cinderbank.runs.quota import Behind, Need, Part, Question, Shortage, Standing
 from cinderbank.runs.record import Memory, Observed, Transport
-from cinderbank.runs.rules import L
+from cinderbank.runs.rules import L, age_seconds
 from cinderbank.runs.steps import BackOff, Step, TickContext, Wait
 
 WAITING_FOR_QUOTA = "WaitingForQuota"
 QUOTA_TOO_SMALL = "QuotaTooSmall"
 TOO_SMALL_SINCE = "quota-too-small"
 """An intent that is not an effect: when the quota became too small."""
+UNREAD_SINCE = "quota-unread"
+"""The same for the first of the readings that have failed in a row."""
+UNREAD_SECONDS = 60.0
+"""How long a run waits for a reading before it begins without a reservation."""
 
 FIRST_SECONDS = 20.0
 """How often the first run in the line reads the quota. Nothing wakes it when a stranger frees some."""
@@ -92,11 +96,31 @@ def with_turn(seen: L, context: TickContext, ask: Callable[[L, TickContext], L])
 def with_quota(
     seen: L, context: TickContext, standing: Standing, members: Sequence[Need] = (), *, may_try: bool = False
 ) -> L:
-    """Reserves what the run still needs, or adds the `shortage`. A quota that cannot be read stops nothing."""
+    """Reserves what the run still needs, or adds the `shortage`. A quota that cannot be read delays the beginning of a
+    run by UNREAD_SECONDS, and stops nothing."""
     memory = seen.memory
     was_too_small = intents.find(memory, TOO_SMALL_SINCE) is not None
-    standing, read = replace(standing, has_error=False, is_stuck=False), partial(_read, context.cinder)
-    found = context.ask_quota(Question(context.project, standing, seen.now, read, members, may_try, was_too_small))
+    standing = replace(standing, has_error=False, is_stuck=False)
+    is_patient = not standing.has_begun and age_seconds(seen, UNREAD_SINCE) < UNREAD_SECONDS
+
+    def read() -> QuotaLeft | None:
+        nonlocal memory
+        try:
+            left = context.cinder.quota_left()
+        except CinderbankError as error:
+            if is_patient and not needs_human(error.reason, retryable=isinstance(error, Retryable)):
+                raise
+            return None
+        memory = intents.drop(memory, UNREAD_SINCE)
+        return left
+
+    try:
+        found = context.ask_quota(Question(context.project, standing, seen.now, read, members, may_try, was_too_small))
+    except CinderbankError as error:
+        if intents.find(memory, UNREAD_SINCE) is None:
+            memory = intents.begun(memory, UNREAD_SINCE, seen.now, creates=False)
+        unread = Shortage(frozenset(), f"the quota cannot be read: {error.message}", passes=True)
+        return replace(seen, memory=memory, shortage=unread)
     if found is None or found.passes:
         memory = intents.drop(memory, TOO_SMALL_SINCE)
         if memory.last_error is not None and memory.last_error.reason == QUOTA_TOO_SMALL:
