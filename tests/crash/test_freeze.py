@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.errors import Forbidden
+from cinderbank.errors import AuthRefused, Forbidden, OutcomeUnknown, OverQuota, Unavailable
 from tests.crash.test_sets import Shop, hook
 from tests.fakes.pods import add_pod
 from tests.stage.namespace import condition
+from tests.unit.kube.test_delays import no_bank
 
 CRASHING = [{"name": "db", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]
 INITIALIZING = {
@@ -106,3 +107,58 @@ def test_two_sets_with_the_same_pods_take_turns():
     shop.add("second", 1, hook("db"), hook("fs"))
     shop.cloud.snapshot_seconds = 60
     assert shop.work().check().reasons("Consistent") == ["HooksHeld"] * 2
+
+
+REFUSALS = {
+    401: AuthRefused("refused"),
+    403: Forbidden("refused"),
+    413: OverQuota("refused"),
+    429: Unavailable("refused", retry_after_seconds=600),
+    500: OutcomeUnknown("refused"),
+    503: Unavailable("refused"),
+}
+
+
+@pytest.mark.parametrize("size", [1, 2])
+@pytest.mark.parametrize("verb", ["create_snapshot", "snapshots_tagged", "find_volume"])
+@pytest.mark.parametrize("status", REFUSALS)
+def test_the_application_does_not_wait_for_a_back_off(status, verb, size):
+    shop = Shop(size, hook(maxFreeze="15m")).work(until="Snapshotting")
+    shop.faults.fail_next(verb, REFUSALS[status], times=1000)
+    work_for(shop, 60)
+    assert shop.freeze_problems() == [""]
+    assert longest_freeze(shop, "db-0") < {500: 40, 503: 25}.get(status, 10)
+    assert all("refused" in condition(shop.raw(key), "Ready")["message"] for key in shop.keys)
+
+
+@pytest.mark.parametrize("stage", ["Snapshotting", "Thawing"])
+@pytest.mark.parametrize("trouble", ["bank", "secret", "cancel"])
+def test_a_thaw_needs_neither_bank_nor_cloud(trouble, stage):
+    shop = Shop(1, hook()).work(until=stage)
+    if trouble == "bank":
+        shop.context.open_bank = no_bank
+    elif trouble == "secret":
+        shop.has_secrets = False
+    else:
+        shop.raw(shop.keys[0])["spec"]["cancel"] = True
+        shop.faults.fail_next("snapshots_tagged", Unavailable("503"), times=1000)
+    work_for(shop, 10)
+    assert shop.freeze_problems() == [""]
+
+
+@pytest.mark.parametrize("busy", [0, 1])
+def test_nothing_is_frozen_while_a_volume_is_busy(busy):
+    shop = Shop(2, hook())
+    shop.volume(busy).status = "backing-up"
+    work_for(shop, 200)
+    assert (shop.reasons("Ready")[busy], shop.pods.freezes) == ("VolumeBusy", {})
+    shop.volume(busy).status = "in-use"
+    assert shop.work().check().reasons("Together") == ["TakenTogether"] * 2
+    assert longest_freeze(shop, "db-0") < 10
+
+
+def test_a_volume_that_stays_busy_freezes_nothing():
+    shop = Shop(1, hook())
+    shop.volume(0).status = "maintenance"
+    assert (shop.work().check().reasons("Ready"), shop.pods.freezes) == (["SnapshotTooLate"], {})
+    assert "is maintenance" in condition(shop.raw(shop.keys[0]), "Ready")["message"]

@@ -9,6 +9,7 @@ FindPods is an Effect.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -17,7 +18,7 @@ from typing import Any
 from cinderbank.backup.sets import Answer, Hook, Hooks, OnError, Problem, SetMemory, Stage, Target
 from cinderbank.backup.steps import BackupMemory, BackupObserved
 from cinderbank.errors import CinderbankError, Permanent
-from cinderbank.runs.record import known
+from cinderbank.runs.record import Memory, known
 from cinderbank.runs.steps import Effect, Step, Wait
 
 MISSING_POD = timedelta(minutes=2)
@@ -32,6 +33,7 @@ SHARE_OF_FREEZE = 0.8
 """The leader thaws after this share of maxFreeze, so that one slow snapshot does not spoil the others."""
 ASK_SECONDS = 0.25
 CHECK_SECONDS = 3.0
+BACK_OFF_SECONDS = 1.0
 
 BUSY = Answer(False, Problem("HookTimeout", "the hooks of another backup are running in this Pod"))
 _ENDLESS = Problem("HookTimeout", "its command did not end; check the application now")
@@ -147,6 +149,18 @@ class Thaw(Wait):
             if not all(each.is_silent for each in pending):
                 break
         return replace(memory, set=_waiting(state, pending) if state.targets else thawing(o, state))
+
+
+def holds_freeze(memory: Memory) -> bool:
+    """True for a leader that may have frozen a container. Neither cloud nor bank may keep it from the thaw."""
+    state = memory.set if isinstance(memory, BackupMemory) else None
+    return state is not None and state.leader == memory.backup_id and bool(state.targets)
+
+
+def longest_wait_seconds(memory: BackupMemory, now: datetime) -> float:
+    """How long the next tick may be put off. The application must not wait for the end of a back-off."""
+    is_urgent = memory.failures and holds_freeze(memory) and now <= known(memory.set).deadline + SLOW_ANSWER
+    return BACK_OFF_SECONDS if is_urgent else math.inf
 
 
 def awaited_hook(state: SetMemory | None) -> str:

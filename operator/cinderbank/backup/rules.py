@@ -14,7 +14,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | committed | the bank has the seal of this backup | Conclude(Completed), clean-up, Finish; Failed if the manifest is not ours |
 | ending | the backup has failed or was canceled | clean-up in the cloud, then in the bank, then Finish |
 | canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
-| source | no source volume is pinned yet | BackOff, Conclude(Failed), AddFinalizer, PinSource |
+| source | no source volume is pinned yet | BackOff, Conclude(Failed), AddFinalizer, Wait (hooks and a busy volume), PinSource |
 | guarded | someone removed our finalizer | AddFinalizer |
 | queued | nothing is created yet, and other backups come first (`Turns` in kube/queue.py) | BackOff |
 | quota | the quota has no room for the backup, or for its temporary volume | see room.py |
@@ -41,7 +41,7 @@ from cinderbank.backup.encryption import (
     with_image_size,
 )
 from cinderbank.backup.room import quota_step
-from cinderbank.backup.set_rules import set_step
+from cinderbank.backup.set_rules import busy_reason, set_step
 from cinderbank.backup.steps import (
     BackupMemory,
     BackupObserved,
@@ -247,6 +247,8 @@ def source(o: BackupObserved) -> Step | None:
         return BackOff(error)
     if not o.identity.has_finalizer:
         return AddFinalizer()
+    if o.request.set is not None and o.request.set.hooks and _is_busy(found):
+        return _busy(o, found)  # the set waits for this member before it freezes the application
     return PinSource(found, o.subject.claim)
 
 
@@ -488,7 +490,8 @@ def _snapshot_to_copy(o: BackupObserved) -> Step:
 def _source_to_snapshot(o: BackupObserved) -> Step:
     if o.memory.snapshot_taken_at is not None or o.request.snapshot_id is not None:
         raise _snapshot_lost(o)
-    if wait := settling(o, intents.SNAPSHOT):
+    # An application may be frozen while a member waits, so after a refusal it waits only for its back-off.
+    if (o.set is None or intents.has_lost(o.memory)) and (wait := settling(o, intents.SNAPSHOT)):
         return wait
     error = ResourceFailed("the snapshot failed or disappeared before it was available", reason="SnapshotFailed")
     if first := before_fresh_try(o, intents.SNAPSHOT, error):
@@ -507,6 +510,10 @@ def _source_to_snapshot(o: BackupObserved) -> Step:
     return _busy(o, o.source)
 
 
+def _is_busy(volume: VolumeFacts) -> bool:
+    return volume.status not in (*READY_VOLUME, "deleting") and "error" not in volume.status
+
+
 def _busy(o: BackupObserved, volume: VolumeFacts) -> Step:
     age = age_seconds(o, intents.BUSY)
     limit = o.request.timeouts.snapshot
@@ -514,7 +521,7 @@ def _busy(o: BackupObserved, volume: VolumeFacts) -> Step:
     if age > limit.total_seconds():
         # The wait is limited: a backup requested at two must not contain the data of seven.
         late = f"{message}. It was busy for longer than spec.timeouts.snapshot ({limit})"
-        raise ResourceFailed(late, reason="VolumeBusy")
+        raise ResourceFailed(late, reason=busy_reason(o.request))
     return Wait(poll_seconds(age), "VolumeBusy", message)
 
 

@@ -41,6 +41,7 @@ MISSING_MEMBER = timedelta(minutes=2)
 """How long a set waits for a member that does not exist, or that cannot begin."""
 SILENT_LEADER = timedelta(minutes=10)
 """How long after the leader's deadline the others give it up."""
+TOO_LATE = "SnapshotTooLate"
 WOKEN_SECONDS = 30.0
 """The wait of a member that is woken when another one moves on."""
 
@@ -79,9 +80,12 @@ def _with_quota(o: BackupObserved, context: TickContext) -> BackupObserved:
 
 
 def is_snapshotting(o: BackupObserved) -> bool:
-    """True while the leader of this member waits for snapshots."""
+    """True while the leader of this member waits for snapshots. One that is stuck does not try its own: its next error
+    would come before the thaw again."""
     leader = _leader(o)
-    return leader is not None and leader.stage is Stage.SNAPSHOTTING and o.now <= known(leader.set).deadline
+    if leader is None or (leader.is_stuck and leader.backup_id == o.memory.backup_id):
+        return False
+    return leader.stage is Stage.SNAPSHOTTING and o.now <= known(leader.set).deadline
 
 
 def _leader(o: BackupObserved) -> Member | None:
@@ -107,7 +111,9 @@ def set_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved], Step])
         return _gather(o) or _begin(o)
     if state.stage is Stage.DONE:
         problem = known(problem_of(o.request, o.memory))
-        raise ResourceFailed(problem.message, reason=problem.reason)
+        error = o.memory.last_error if problem.reason == TOO_LATE else None
+        cause = "" if error is None else f". The last error was {error.reason}: {error.message}"
+        raise ResourceFailed(problem.message + cause, reason=problem.reason)
     return guarded(o) or _follow(o, state, snapshot)
 
 
@@ -225,6 +231,11 @@ def _is_ending(o: BackupObserved) -> bool:
     return o.memory.outcome is not None or o.request.cancel or o.identity.deleting
 
 
+def busy_reason(request: BackupRequest) -> str:
+    """Why a backup fails whose volume stays busy."""
+    return TOO_LATE if request.set is not None and _must_hold(request) else "VolumeBusy"
+
+
 def _must_hold(request: BackupRequest) -> bool:
     """True if a backup that is not consistent has to fail."""
     return any(each.on_error is OnError.FAIL for each in known(request.set).hooks)
@@ -280,4 +291,4 @@ def problem_of(request: BackupRequest, memory: BackupMemory) -> Problem | None:
     ):
         return state.problem
     message = "the snapshot was not available within spec.timeouts.snapshot, or within 80 % of a hook's maxFreeze"
-    return Problem("SnapshotTooLate", message, _must_hold(request))
+    return Problem(TOO_LATE, message, _must_hold(request))

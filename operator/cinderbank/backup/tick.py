@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from cinderbank.backup.freeze import holds_freeze, longest_wait_seconds
 from cinderbank.backup.room import with_quota_for, with_quota_to_begin
 from cinderbank.backup.rules import next_step, with_updated_memory
 from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
@@ -54,6 +55,8 @@ def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
     seen = replace(seen, memory=memory)
     if request.set is not None:
         seen = observe_set(seen, context)
+    if cleaning and holds_freeze(memory):
+        return seen  # the thaw comes before the clean-up
     if seen.set is not None and not cleaning:
         return _with_own_snapshot(seen, context, backup_id)
     return _with_resources(seen, context, backup_id, cleaning=cleaning)
@@ -207,7 +210,8 @@ def _suspects(seen: BackupObserved) -> Sequence[tuple[SnapshotFacts | VolumeFact
 
 def temporaries(o: BackupObserved) -> tuple[Temporary, ...]:
     taken = intents.find(o.memory, intents.SNAPSHOT)
-    if taken and taken.resource_id and o.memory.outcome is None and (o.set or o.no_room) and not o.snapshots:
+    is_unread = holds_freeze(o.memory) or (o.memory.outcome is None and (o.set or o.no_room))
+    if taken and taken.resource_id and is_unread and not o.snapshots:
         # The member of a set waits without a request to the cloud.
         return (Temporary("snapshot", taken.resource_id, intents.snapshot_name(known(o.memory.backup_id))),)
     return (
@@ -275,4 +279,5 @@ BACKUP = Kind(
     conditions=backup_conditions,
     temporaries=temporaries,
     progress=progress,
+    longest_wait_seconds=longest_wait_seconds,
 )

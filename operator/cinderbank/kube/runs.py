@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, ClassVar, cast
 
 from cinderbank.backup.api import VolumeBackupSpec, VolumeBackupStatus
+from cinderbank.backup.freeze import holds_freeze
 from cinderbank.backup.room import backup_standings
 from cinderbank.backup.set_rules import SetContext
 from cinderbank.backup.sets import Stage
@@ -233,7 +234,7 @@ class Reconciler(ABC):
 
     def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory) -> TickContext:
         """Opens the cloud and the bank. Raises CinderbankError with a reason if something is missing. A run that is
-        ending cleans up with the cloud that it had opened before, and without a bank if it has to."""
+        ending, or has an application to thaw, uses the cloud that it had opened before, and no bank if it has to."""
         context, credentials = self._context, spec.cloud_credentials_ref
         is_deleted = "deletionTimestamp" in raw["metadata"]
         is_ending = (is_deleted or bool(spec.cancel)) if memory.outcome is None else not memory.outcome.final
@@ -241,7 +242,7 @@ class Reconciler(ABC):
         try:
             cloud = context.clouds.open(key.namespace, credentials.secret_name, credentials.cloud_name)
         except CinderbankError:
-            if not is_ending or cloud is None:
+            if not (is_ending or holds_freeze(memory)) or cloud is None:
                 raise
         try:
             bank = context.open_bank(key.namespace, bank_name)

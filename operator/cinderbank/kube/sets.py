@@ -11,15 +11,19 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import datetime, timedelta
 
 from cinderbank.backup.api import SetStatus
 from cinderbank.backup.sets import Member, SetMemory, Stage
 from cinderbank.errors import InvalidSpec, OverQuota
 from cinderbank.kube.inventory import Key, Raw
 from cinderbank.policy.selection import POLICY_LABEL, RUN_LABEL
+from cinderbank.runs import intents
 from cinderbank.runs.room import QUOTA_TOO_SMALL
 
 STUCK_FAILURES = 3
+STUCK_BACK_OFF = timedelta(seconds=15)
+"""An application is not kept frozen for a retry that is further away."""
 
 
 @dataclass(slots=True, eq=False)
@@ -145,6 +149,12 @@ def _member(raw: Raw) -> Member:
     if error.get("reason") == QUOTA_TOO_SMALL:
         failures = 0  # that is about the whole set, so another leader would not help
     is_lasting = not error.get("retryable") or error.get("reason") == OverQuota.default_reason
+    with suppress(KeyError, TypeError, ValueError):
+        back_off = datetime.fromisoformat(status["nextTryTime"]) - datetime.fromisoformat(error["time"])
+        is_lasting = is_lasting or back_off > STUCK_BACK_OFF
+    if failures:  # each unanswered request is waited for, and that resets the count of failures
+        lost = (each for each in status.get("intents") or () if each.get("step") == intents.LOST + intents.SNAPSHOT)
+        is_lasting = is_lasting or any(each.get("tries", 0) > 1 for each in lost)
     return Member(
         name=metadata["name"],
         backup_id=status.get("backupID", ""),

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NoReturn
 
+from cinderbank.backup.freeze import holds_freeze
 from cinderbank.errors import CinderbankError
 from cinderbank.restore.handover import has_left_bank
 from cinderbank.restore.steps import RestoreMemory
@@ -27,7 +28,10 @@ class ClosedBank:
 
 
 def works_without_bank(memory: Memory, *, is_ending: bool) -> bool:
-    """True for a run that has resources to give back, and for a restore that has read all its data."""
+    """True for a run that has resources to give back or an application to thaw, and for a restore that has read all its
+    data."""
+    if holds_freeze(memory):
+        return True
     if is_ending:
         return intents.has_created(memory)
     return isinstance(memory, RestoreMemory) and has_left_bank(memory)

@@ -9,6 +9,7 @@ the effect in the cloud or in the bank. Between ticks nothing is kept except wha
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -63,6 +64,8 @@ class Kind(Generic[L]):
     progress: Callable[[L, Any], TransferProgress | None]
     may_be_in_use: Callable[[L], bool] = lambda o: False
     """True if somebody may use what the run has created. Then no delay ends it."""
+    longest_wait_seconds: Callable[[Any, datetime], float] = lambda memory, now: math.inf
+    """Limits the wait for the next tick, also during a back-off."""
 
 
 AFTER_EFFECT_SECONDS = 0.05
@@ -224,7 +227,9 @@ def _publish(
         _emit_events(kind, initial, context.records, memory)
     except CinderbankError as not_stored:
         return _not_stored(kind, initial, context, step, not_stored)
-    return TickResult(memory, report, _requeue_seconds(memory, step, error, initial.now), name, error)
+    if seconds := _requeue_seconds(memory, step, error, initial.now):
+        seconds = min(seconds, kind.longest_wait_seconds(memory, initial.now))
+    return TickResult(memory, report, seconds, name, error)
 
 
 def _not_stored(kind: Kind[L], initial: L, context: Offline, step: Step | None, error: CinderbankError) -> TickResult:
