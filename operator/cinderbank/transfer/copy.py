@@ -49,12 +49,13 @@ def run_copy(
     limits: Limits | None = None,
     uploads: UploadSlots | None = None,
 ) -> Manifest:
-    """Write and commit the copy, and return its manifest. Idempotent: an existing copy is compared.
+    """Write and commit the copy, and return its manifest. Idempotent: an existing copy is compared, and its chunks are
+    looked for.
 
     The hash of every chunk is checked before it is stored, and only a complete copy is sealed. Raises InvalidSpec
     (CopyToItself, CopySiteMismatch, CopyWouldBePlain), Forbidden (BankReadOnly), SourceGone (BackupNotFound;
-    SessionBroken when a session with this id has ended in the target), DataCorrupt when the original is damaged, and
-    what both banks raise.
+    SessionBroken when a session with this id has ended in the target), DataCorrupt when the original or an existing
+    copy is damaged, and what both banks raise.
     """
     refuse_wrong_pair(transfer.site, source, target)
     with source.pinned(partial(source.pin, transfer.site, transfer.backup_id)) as reader_uid:
@@ -104,7 +105,9 @@ class _Copy:
     def make(self) -> Manifest:
         done = self._sealed()
         if done is not None:
-            return self._told(done)
+            self._told(done)
+            self._require_readable()
+            return done
         try:
             return self._commit()
         except SourceGone as error:
@@ -121,6 +124,17 @@ class _Copy:
         if found is None or not found.is_ok or state.has_tomb(self._target.store, site, copy_id):
             return None
         return state.sealed_manifest(self._target.store, found, self._target.keys)
+
+    def _require_readable(self) -> None:
+        """Raise DataCorrupt if the committed copy is known not to be restorable."""
+        found = self._target.find_chunks(*self._session)
+        if found.problem or found.missing:
+            why = found.problem or f"{found.missing} of its chunks are missing"
+            raise DataCorrupt(
+                f"the bank at {self._target.store.where()} has the copy {self._session.backup_id}, but it cannot be"
+                f" restored: {why}. It is not changed; `cinderbank bank copy --new-id` creates another copy",
+                reason=found.problem_reason,
+            )
 
     def _told(self, done: Manifest) -> Manifest:
         self._compare(done)

@@ -169,6 +169,23 @@ def test_a_copy_that_is_there_is_compared_and_left() -> None:
     assert banks.progress.bytes_processed == len(CONTENT)
 
 
+@pytest.mark.parametrize("keys", ["plain", "encrypted"])
+@pytest.mark.parametrize(("harm", "reason"), [("lost", "BackupDamaged"), ("archived", "BankObjectArchived")])
+def test_a_copy_that_is_there_and_cannot_be_read_is_no_success(harm: str, reason: str, keys: str) -> None:
+    banks = pair(keys, keys)
+    banks.copy(len(CONTENT))
+    key = chunk_puts(banks.target)[0]
+    if harm == "lost":
+        del banks.target.objects[key]
+    else:
+        banks.target.archive(key)
+    with pytest.raises(DataCorrupt, match="--new-id") as refused:
+        banks.copy(len(CONTENT))
+    assert refused.value.reason == reason
+    banks.copy(len(CONTENT), copy_id=OTHER_BACKUP)
+    assert banks.read(OTHER_BACKUP) == CONTENT
+
+
 def test_what_is_there_under_its_id_and_is_not_it_is_left_and_told() -> None:
     banks = pair()
     back_up(banks.target, CHANGED)
