@@ -277,6 +277,14 @@ class TestCreates:
         assert (wanted["imageRef"], wanted["size"]) == (OTHER, 9)
         assert (wanted["volume_type"], wanted["availability_zone"]) == ("fast", "west")
 
+    @pytest.mark.parametrize("status", [400, 403])
+    def test_a_property_that_glance_refuses(self, cloud: Cloud, cinder: OpenStackCinder, status: int) -> None:
+        said = {"badRequest": {"code": status, "message": "HTTP 403 Forbidden: Attribute 'stores' is read-only."}}
+        cloud.cinder("POST", f"/volumes/{ID}/action", Answer(status, said))
+        with pytest.raises(ours.Unsupported, match="stores") as refused:
+            cinder.upload_to_image(VolumeId(ID), image_name="i", disk_format="vdi")
+        assert refused.value.reason == "ImagePropertyProtected"
+
     def test_an_upload_is_private_and_not_forced(self, cloud: Cloud, cinder: OpenStackCinder) -> None:
         body = {"os-volume_upload_image": {"image_id": OTHER, "status": "uploading"}}
         cloud.cinder("POST", f"/volumes/{ID}/action", Answer(202, body))
