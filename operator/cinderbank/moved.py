@@ -58,7 +58,7 @@ MOVED: dict[str, tuple[str, ...]] = {
 """The modules that are gone, and where their names are now. A package has no successor."""
 
 SPLIT: dict[str, tuple[str, ...]] = {
-    "kube.inventory": ("kube.objects",),
+    "kube.inventory": ("kube.objects", "kube.known"),
     "ports": ("ports.cloud", "ports.bank", "ports.jobs", "ports.clock"),
     "process": ("logs", "cache"),
 }

@@ -30,7 +30,8 @@ from cinderbank.api.recovery_point import RecoveryPointSpec, RecoveryPointStatus
 from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeBackupPolicyStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
-from cinderbank.model import ApiModel, Condition, Time
+from cinderbank.model import ApiModel, Condition, Conditions, Time
+from cinderbank.runs.record import Phase
 
 Model = TypeVar("Model", bound=ApiModel)
 Spec = TypeVar("Spec", bound=ApiModel)
@@ -90,8 +91,6 @@ class ObjectMeta(ApiModel):
 class Object(Generic[Spec, Status]):
     """A view of an object as the API server returns it. Its `kind` is not looked at: the items of a list have none."""
 
-    __slots__ = ("metadata", "raw", "spec", "status")
-
     spec_model: type[Spec]
     status_model: type[Status]
 
@@ -100,6 +99,12 @@ class Object(Generic[Spec, Status]):
         self.metadata = view(ObjectMeta, self.raw.get("metadata"))
         self.spec = view(self.spec_model, self.raw.get("spec"))
         self.status = view(self.status_model, self.raw.get("status"))
+        self._conditions: dict[str, Mapping[str, Any]] | None = None
+
+    @property
+    def is_deleting(self) -> bool:
+        """True even if the time of the deletion cannot be read."""
+        return "deletionTimestamp" in stored(self.metadata)
 
     def condition(self, type_: str) -> Condition:
         """Returns the condition of this type. If there is none, all its texts are empty."""
@@ -111,12 +116,28 @@ class Object(Generic[Spec, Status]):
         return status == "True" if status in ("True", "False") else None
 
     def _condition(self, type_: str) -> Mapping[str, Any]:
-        # Kubernetes fixes these names. A view of each condition would make this search several times slower.
-        conditions = stored(self.status).get("conditions")
-        for each in conditions if isinstance(conditions, (list, tuple)) else ():
-            if isinstance(each, _MAPPING) and each.get("type") == type_:
-                return each
-        return {}
+        if self._conditions is None:
+            # Kubernetes fixes these names. A view of each condition would make this several times slower.
+            listed = stored(self.status).get("conditions")
+            self._conditions = {
+                name: each
+                for each in (reversed(listed) if isinstance(listed, (list, tuple)) else ())
+                if isinstance(each, _MAPPING) and isinstance(name := each.get("type"), str)
+            }
+        return self._conditions.get(type_, {})
+
+
+class CommonStatus(ApiModel):
+    """What has the same name in the status of each kind that has it."""
+
+    phase: Phase | None = None
+    conditions: Conditions | None = None
+
+
+class AnyKind(Object[ApiModel, CommonStatus]):
+    """For what does not depend on the kind."""
+
+    spec_model, status_model = ApiModel, CommonStatus
 
 
 class BackupBank(Object[BackupBankSpec, BackupBankStatus]):
@@ -144,6 +165,8 @@ class VolumeRestore(Object[VolumeRestoreSpec, VolumeRestoreStatus]):
 
 
 Run = VolumeBackup | VolumeRestore
+Task = VolumeBackup | VolumeRestore | BankCheck
+"""The kinds that have a phase, and end."""
 Ours = BackupBank | BankCheck | RecoveryPoint | VolumeBackup | VolumeBackupPolicy | VolumeRestore
 
 _BY_KIND: dict[str, type[Ours]] = {each.__name__: each for each in get_args(Ours)}
@@ -174,6 +197,8 @@ class _Reader(NamedTuple):
     read: Callable[[Any], Any]
     """Returns None for a value of another type."""
     empty: Callable[[], Any]
+    plain: type | None = None
+    """A value of this type needs no reading. That saves a call for most fields."""
 
 
 @cache
@@ -184,7 +209,7 @@ def _view_class(model: type[ApiModel]) -> Any:
 
 def _property(name: str, field: FieldInfo) -> property:
     key = field.alias or name
-    read, empty = _reader(Annotated[(field.annotation, *field.metadata)] if field.metadata else field.annotation)
+    read, empty, plain = _reader(Annotated[(field.annotation, *field.metadata)] if field.metadata else field.annotation)
     default = None if field.is_required() else field.get_default(call_default_factory=True)
     if isinstance(default, ApiModel):
         default = view(type(default), default.model_dump(mode="json", by_alias=True, exclude_unset=True))
@@ -192,7 +217,7 @@ def _property(name: str, field: FieldInfo) -> property:
 
     def get(self: _View) -> Any:
         value = self.json.get(key)
-        if value is not None and (value := read(value)) is not None:
+        if type(value) is plain or (value is not None and (value := read(value)) is not None):
             return value
         return empty() if is_made_anew else default
 
@@ -206,7 +231,7 @@ def _reader(type_: Any) -> _Reader:
         return _validating(type_) if is_converted else _reader(arguments[0])
     if origin in (Union, UnionType):
         others = [each for each in arguments if each is not NoneType]
-        return _Reader(_reader(others[0]).read, NoneType) if len(others) == 1 else _validating(type_)
+        return _reader(others[0])._replace(empty=NoneType) if len(others) == 1 else _validating(type_)
     if origin is Literal:
         return _reader(type(arguments[0]))
     if origin is dict:
@@ -218,9 +243,9 @@ def _reader(type_: Any) -> _Reader:
 
 def _single(type_: Any) -> _Reader:
     if type_ is str:
-        return _Reader(lambda value: value if isinstance(value, str) else None, str)
+        return _Reader(lambda value: value if isinstance(value, str) else None, str, str)
     if type_ in (int, bool):
-        return _Reader(lambda value: value if type(value) is type_ else None, type_)
+        return _Reader(lambda value: value if type(value) is type_ else None, type_, type_)
     if type_ is AwareDatetime:
         return _Reader(time_of, lambda: EPOCH)
     if isinstance(type_, type) and issubclass(type_, Enum):

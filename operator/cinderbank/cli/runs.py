@@ -36,12 +36,12 @@ from cinderbank.client import points
 from cinderbank.client.advice import has_failed, is_ready, is_stalled
 from cinderbank.client.cluster import Cluster, at, kind_and_name, new, title
 from cinderbank.client.plan import Planned, plan, quota_warning, volumes_in, with_lost
+from cinderbank.client.runs_apart import with_runs_apart
 from cinderbank.client.specs import TIME_EXAMPLES, merged, past_time, with_fields
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec
 from cinderbank.facts import BackupSelector
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import parse_duration
-from cinderbank.people.runs_apart import with_runs_apart
 from cinderbank.runs import claim
 
 

@@ -14,9 +14,22 @@ from datetime import UTC, datetime, timedelta
 from functools import cache, partial
 from importlib.resources import files
 
-from cinderbank.client.cluster import WORDS, at, condition, credentials_of
+from cinderbank.api.backup_bank import BackupBankStatus, CatalogStatus, MaintenanceStatus
+from cinderbank.api.view import (
+    AnyKind,
+    BackupBank,
+    Ours,
+    RecoveryPoint,
+    Run,
+    VolumeBackupPolicy,
+    VolumeRestore,
+    or_empty,
+    typed,
+)
+from cinderbank.api.volume_restore import BankSource, Resolved
+from cinderbank.client.cluster import WORDS, credentials_of
 from cinderbank.client.reasons import Verdict, of_condition, of_outcome, of_trouble
-from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, Raw, time_of
+from cinderbank.kube.objects import Raw
 from cinderbank.runs.conditions import PHASE_MESSAGES
 
 UNSEEN_LIMIT = timedelta(seconds=30)
@@ -74,46 +87,62 @@ def explained(reason: str, message: str, of: str = "") -> Problem:
 
 def problems(raw: Raw, now: datetime | None = None) -> list[Problem]:
     """Returns why this object has failed, waits, or needs attention: each reason once, that of Ready first."""
-    of = "drill" if at(raw, "spec.drill") is True else WORDS[raw["kind"]]
+    subject = typed(raw)
     found: dict[str, Problem] = {}
-    for verdict, reason, message in _reasons(raw, now or datetime.now(UTC)):
+    for verdict, reason, message in _reasons(subject, now or datetime.now(UTC)):
         if verdict is not Verdict.WELL:
-            first = found.get(reason) or explained(reason, message, of)
+            first = found.get(reason) or explained(reason, message, word_for(subject))
             passes = first.passes and verdict is Verdict.WAITS
             found[reason] = replace(first, message=first.message or message, passes=passes)
     return [replace(each, action=_INIT.sub(partial(_aimed_at, raw), each.action)) for each in found.values()]
 
 
+def word_for(subject: Ours) -> str:
+    """What people call this object: the word for its kind, or drill."""
+    return "drill" if isinstance(subject, VolumeRestore) and subject.spec.drill else WORDS[subject.raw["kind"]]
+
+
 def _aimed_at(raw: Raw, command: re.Match[str]) -> str:
     """Completes an `init` command, so that it changes the bank or the Secret of this object and no other."""
-    paths = (
-        "spec.bankRef.name",
-        "spec.template.spec.bankRef.name",
-        "spec.source.bank.bankRef.name",
-        "status.resolved.bank",
-    )
-    banks = [at(raw, path) for path in (("metadata.name",) if raw["kind"] == BACKUP_BANK else paths)]
-    cloud = "--clouds" in command[0] and credentials_of(raw)
-    given = {"--bank": next(filter(None, banks), None), "--credentials": cloud, "-n": at(raw, "metadata.namespace")}
+    subject = typed(raw)
+    cloud = credentials_of(raw) if "--clouds" in command[0] else ""
+    given = {"--bank": _bank_of(subject), "--credentials": cloud, "-n": subject.metadata.namespace}
     return " ".join([command[0], *(f"{name} {shlex.quote(value)}" for name, value in given.items() if value)])
 
 
-def _reasons(raw: Raw, now: datetime) -> Iterator[tuple[Verdict, str, str]]:
+def _bank_of(subject: Ours) -> str:
+    if isinstance(subject, BackupBank):
+        return subject.metadata.name
+    if isinstance(subject, VolumeBackupPolicy):
+        return subject.spec.template.spec.bank_ref.name
+    if isinstance(subject, VolumeRestore):
+        named = or_empty(subject.spec.source.bank, BankSource).bank_ref.name
+        return named or or_empty(subject.status.resolved, Resolved).bank_name
+    return subject.spec.bank_ref.name
+
+
+def _reasons(subject: Ours, now: datetime) -> Iterator[tuple[Verdict, str, str]]:
     """Yields each reason in the status, with its message."""
-    age = now - (time_of(at(raw, "metadata.creationTimestamp")) or now)
-    ready = condition(raw, "Ready")
-    is_seen = at(raw, "status.observedGeneration") or ready.get("observedGeneration")
-    if raw["kind"] != RECOVERY_POINT and not is_seen and age > UNSEEN_LIMIT:
+    ready = subject.condition("Ready")
+    is_seen = isinstance(subject, RecoveryPoint) or subject.status.observed_generation or ready.observed_generation
+    if not is_seen and now - (subject.metadata.creation_timestamp or now) > UNSEEN_LIMIT:
         yield Verdict.PROBLEM, "NotSeen", "no operator has written a status for this object"
-    for each in filter(None, (ready, *(at(raw, "status.conditions") or ()))):
-        reason = at(each, "reason") or "Unknown"
-        yield of_condition(at(each, "type"), at(each, "status"), reason), reason, at(each, "message") or ""
-    if reason := at(raw, "status.outcome.reason"):
-        yield of_outcome(at(raw, "status.outcome.phase"), reason), reason, at(raw, "status.outcome.message") or ""
+    for each in (ready, *(subject.status.conditions or ())):
+        if type_ := each.type:
+            reason = each.reason or "Unknown"
+            yield of_condition(type_, each.status, reason), reason, each.message
+    if isinstance(subject, Run) and (outcome := subject.status.outcome) and outcome.reason:
+        yield of_outcome(outcome.phase, outcome.reason), outcome.reason, outcome.message
+    if isinstance(subject, BackupBank):
+        yield from _troubles(subject.status)
+
+
+def _troubles(status: BackupBankStatus) -> Iterator[tuple[Verdict, str, str]]:
+    catalog, maintenance = or_empty(status.catalog, CatalogStatus), or_empty(status.maintenance, MaintenanceStatus)
     for reason, message in (
-        (at(raw, "status.catalog.reason"), at(raw, "status.catalog.message")),
-        (at(raw, "status.maintenance.refusedReason"), at(raw, "status.maintenance.refusedMessage")),
-        ("VolumesKept", at(raw, "status.maintenance.keptMessage")),
+        (catalog.reason, catalog.message),
+        (maintenance.refused_reason, maintenance.refused_message),
+        ("VolumesKept", maintenance.kept_message),
     ):
         if reason and message:
             yield of_trouble(reason), reason, message
@@ -121,17 +150,19 @@ def _reasons(raw: Raw, now: datetime) -> Iterator[tuple[Verdict, str, str]]:
 
 def activity(raw: Raw) -> str:
     """Says what the operator does with the object now, or how it has ended."""
-    return condition(raw, "Ready").get("message") or PHASE_MESSAGES.get(at(raw, "status.phase"), "")
+    subject = AnyKind(raw)
+    phase = subject.status.phase
+    return subject.condition("Ready").message or (PHASE_MESSAGES.get(phase, "") if phase else "")
 
 
 def is_ready(raw: Raw) -> bool:
-    return condition(raw, "Ready").get("status") == "True"
+    return AnyKind(raw).holds("Ready") is True
 
 
 def is_stalled(raw: Raw) -> bool:
-    return condition(raw, "Stalled").get("status") == "True"
+    return AnyKind(raw).holds("Stalled") is True
 
 
 def has_failed(raw: Raw) -> bool:
     """True if the object has ended without a result, and never continues."""
-    return at(raw, "status.phase") in ("Failed", "Canceled")
+    return AnyKind(raw).status.phase in ("Failed", "Canceled")

@@ -12,6 +12,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.view import AnyKind, BackupBank, Run, VolumeBackup, VolumeBackupPolicy, stored, typed
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.client import KubeApi
@@ -61,7 +62,8 @@ def title(raw: Raw) -> str:
 
 
 def at(raw: Mapping[str, Any] | None, path: str) -> Any:
-    """Returns the value at a path such as status.source.name, or None."""
+    """Returns the value at a path such as spec.template.spec.containers, or None. It is for objects that are not ours,
+    and for paths that are data. `api.view` reads our objects through their types."""
     found: Any = raw
     for name in path.split("."):
         found = found.get(name) if isinstance(found, Mapping) else None
@@ -70,7 +72,13 @@ def at(raw: Mapping[str, Any] | None, path: str) -> Any:
 
 def condition(raw: Raw, name: str) -> Raw:
     """Returns the condition of this type, or an empty dict."""
-    return next((each for each in at(raw, "status.conditions") or () if each["type"] == name), {})
+    return dict(stored(AnyKind(raw).condition(name)))
+
+
+def is_over(raw: Raw) -> bool:
+    """True for a backup or a restore that has ended."""
+    found = typed(raw)
+    return isinstance(found, Run) and found.status.completed_at is not None
 
 
 def new(kind: str, label: str, spec: Mapping[str, Any]) -> Raw:
@@ -135,7 +143,7 @@ class Cluster:
     def credentials(self, bank: Raw) -> dict[str, str]:
         """Returns the default cloudCredentialsRef: the one that `init` has noted on the bank, else the one that the
         objects of the namespace use, else that of the samples. Raises InvalidSpec if the objects use several."""
-        if noted := (at(bank, "metadata.annotations") or {}).get(CLOUD_ANNOTATION):
+        if noted := BackupBank(bank).metadata.annotations.get(CLOUD_ANNOTATION):
             return credentials_named(noted)
         for kind in (VOLUME_BACKUP_POLICY, VOLUME_BACKUP, VOLUME_RESTORE):
             used = sorted(set(map(credentials_of, self.all(kind))))
@@ -167,7 +175,7 @@ class Cluster:
             yield current
             time.sleep(POLL_SECONDS)
             with suppress(Unavailable):
-                current = [raw if at(raw, "status.completionTime") else self._again(raw) for raw in current]
+                current = [raw if is_over(raw) else self._again(raw) for raw in current]
 
     def _again(self, raw: Raw) -> Raw:
         found = self.get(raw["kind"], raw["metadata"]["name"])
@@ -187,8 +195,8 @@ _CREDENTIALS = ("secretName", "cloudName", "nodesCloudName")
 
 def credentials_of(raw: Raw) -> str:
     """Returns the cloudCredentialsRef of an object as text; empty if its kind has none."""
-    found = at(raw, "spec.cloudCredentialsRef") or at(raw, "spec.template.spec.cloudCredentialsRef") or {}
-    return credentials_text(found)
+    own, of_template = VolumeBackup(raw).spec, VolumeBackupPolicy(raw).spec.template.spec
+    return credentials_text(stored(own.cloud_credentials_ref) or stored(of_template.cloud_credentials_ref))
 
 
 def credentials_text(reference: Mapping[str, str]) -> str:

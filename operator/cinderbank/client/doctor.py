@@ -9,9 +9,10 @@ from typing import Literal
 
 from cinderbank.api.crds import HASH_ANNOTATION, schema_hash
 from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.view import BackupBank
 from cinderbank.client.advice import Problem, explained, is_ready, problems
 from cinderbank.client.clouds import connected
-from cinderbank.client.cluster import WORDS, Cluster, at, title
+from cinderbank.client.cluster import WORDS, Cluster, at, is_over, title
 from cinderbank.client.operators import absence, has_worked_lately, operators, setting
 from cinderbank.errors import CinderbankError, Forbidden, Permanent, Unavailable, needs_human
 from cinderbank.facts import QuotaLeft, VolumeFacts
@@ -116,13 +117,14 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
     """Objects of one kind with the same reason share a finding. What has ended is only a warning."""
     by_reason: dict[tuple[Level, str, str], list[tuple[str, Problem]]] = defaultdict(list)
     for raw in objects:
-        level: Level = "warning" if at(raw, "status.completionTime") else "problem"
+        level: Level = "warning" if is_over(raw) else "problem"
         for problem in problems(raw):
             if not problem.passes and problem.reason != "Canceled":
                 by_reason[level, WORDS[raw["kind"]], problem.reason].append((title(raw), problem))
         if raw["kind"] == BACKUP_BANK and is_ready(raw):
-            how = "encrypted" if at(raw, "status.encryption.encrypted") else "not encrypted"
-            yield Finding("ok", "bank", f"{title(raw)} is ready: {at(raw, 'spec.accessMode')}, {how}.")
+            bank = BackupBank(raw)
+            how = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
+            yield Finding("ok", "bank", f"{title(raw)} is ready: {bank.spec.access_mode}, {how}.")
     for (level, word, _), found in by_reason.items():
         yield Finding(level, word, f"{_some([name for name, _ in found])}: {_text(found[0][1])}")
 

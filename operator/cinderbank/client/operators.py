@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
+from cinderbank.api.view import BackupBank
 from cinderbank.client.advice import UNSEEN_LIMIT
 from cinderbank.client.cluster import Cluster, at
-from cinderbank.kube.objects import BACKUP_BANK, Raw, time_of
+from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.model import parse_duration
 
 OURS = "app.kubernetes.io/name=cinderbank"
@@ -39,7 +40,7 @@ def absence(cluster: Cluster) -> str | None:
 def has_worked_lately(cluster: Cluster) -> bool:
     """True if a bank was validated in time. An operator outside of the cluster leaves no other trace."""
     return any(
-        datetime.now(UTC) - last < parse_duration(at(raw, "spec.validation.interval"), "interval") + UNSEEN_LIMIT
-        for raw in cluster.all(BACKUP_BANK)
-        if (last := time_of(at(raw, "status.lastValidationTime")))
+        datetime.now(UTC) - last < parse_duration(bank.spec.validation.interval, "interval") + UNSEEN_LIMIT
+        for bank in map(BackupBank, cluster.all(BACKUP_BANK))
+        if (last := bank.status.last_validation_time)
     )

@@ -12,14 +12,17 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
-from cinderbank.api.volume_restore import Selector
+from cinderbank.api.backup_bank import CatalogStatus
+from cinderbank.api.run_status import SourceVolume
+from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, VolumeRestore, or_empty, stored
+from cinderbank.api.volume_restore import BankSource, Placement, Plan, Quota, Resolved, Selector
 from cinderbank.bank.choice import Point, bounded, has_tags, is_in_time, passed_over
 from cinderbank.client.advice import Problem, explained, is_ready, problems
-from cinderbank.client.cluster import Cluster, at, new, title
+from cinderbank.client.cluster import Cluster, new, title
 from cinderbank.client.points import point_of
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import BackupSelector, Warned
-from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 
 PATIENCE_SECONDS = 150.0
 """Dry runs are given up if none of them changes for this long. The search and the check of chunks take a minute each at
@@ -39,9 +42,18 @@ class Planned:
         return replace(self, noted=bounded((*self.noted, *warnings)))
 
     @property
+    def restore(self) -> VolumeRestore:
+        return VolumeRestore(self.dry_run)
+
+    @property
+    def resolved(self) -> Resolved:
+        """The backup that was chosen. Its texts are empty if there is none."""
+        return or_empty(self.restore.status.resolved, Resolved)
+
+    @property
     def volume(self) -> tuple[str, str]:
         """Site and id of the backed-up volume. Only without a problem."""
-        return at(self.dry_run, "status.resolved.site"), at(self.dry_run, "status.source.volumeID")
+        return self.resolved.site, or_empty(self.restore.status.source, SourceVolume).id
 
     @property
     def problem(self) -> Problem | None:
@@ -52,34 +64,35 @@ class Planned:
 
     @property
     def warnings(self) -> list[str]:
-        planned = (each["message"] for each in at(self.dry_run, "status.plan.warnings") or ())
-        return [*(each.message for each in self.noted), *planned]
+        planned = or_empty(self.restore.status.plan, Plan).warnings
+        return [*(each.message for each in self.noted), *(each.message for each in planned)]
 
     @property
     def row(self) -> dict[str, Any]:
         """What the restore would do. Only without a problem."""
-        status, target = self.dry_run["status"], at(self.dry_run, "spec.target")
-        claim = at(target, "persistentVolumeClaim.name")
+        status, target, resolved = self.restore.status, self.restore.spec.target, self.resolved
+        source, placement = or_empty(status.source, SourceVolume), or_empty(status.placement, Placement)
+        claim, planned = target.persistent_volume_claim, or_empty(status.plan, Plan)
         return {
-            "volume": at(status, "source.name") or at(status, "source.volumeID"),
-            "site": at(status, "resolved.site"),
-            "snapshotAt": time_of(at(status, "resolved.snapshotTime")),
-            "backupID": at(status, "resolved.backupID"),
-            "target": at(target, "name") or ("(generated)" if claim else at(status, "source.name")),
-            "claim": claim,
-            "type": at(status, "placement.volumeType") or "(default)",
-            "zone": at(status, "placement.availabilityZone") or "(default)",
-            "sizeBytes": at(status, "plan.sizeGiB") << 30,
-            "transferBytes": at(status, "plan.bytesToMove"),
+            "volume": source.name or source.id,
+            "site": resolved.site,
+            "snapshotAt": resolved.snapshot_at,
+            "backupID": resolved.backup_id,
+            "target": target.name or ("(generated)" if claim else source.name),
+            "claim": claim.name if claim else None,
+            "type": placement.volume_type or "(default)",
+            "zone": placement.availability_zone or "(default)",
+            "sizeBytes": planned.size_gib << 30,
+            "transferBytes": planned.bytes_to_move,
         }
 
     @property
     def body(self) -> Raw:
         """The VolumeRestore to create. It names the backup of the plan, even if a newer one exists by then, and
         keeps the warnings about that choice."""
-        resolved = self.dry_run["status"]["resolved"]
-        bank = {"bankRef": {"name": resolved["bank"]}, "backupID": resolved["backupID"], "site": resolved["site"]}
-        if warnings := bounded((*self.noted, *(Warned(**each) for each in resolved.get("warnings", ())))):
+        resolved = self.resolved
+        bank: Raw = {"bankRef": {"name": resolved.bank_name}, "backupID": resolved.backup_id, "site": resolved.site}
+        if warnings := bounded((*self.noted, *(Warned(each.reason, each.message) for each in resolved.warnings))):
             bank["warnings"] = list(map(asdict, warnings))
         spec = {name: value for name, value in self.dry_run["spec"].items() if name != "dryRun"}
         return new(VOLUME_RESTORE, self.row["claim"] or self.row["target"] or "", {**spec, "source": {"bank": bank}})
@@ -105,7 +118,7 @@ def plan(cluster: Cluster, specs: Mapping[str, Raw]) -> list[Planned]:
 
 
 def _are_answered(runs: Sequence[Raw]) -> bool:
-    seen = [bool(at(raw, "status.observedGeneration")) for raw in runs]
+    seen = [bool(VolumeRestore(raw).status.observed_generation) for raw in runs]
     if any(seen) and not all(seen):  # the operator runs, and has many to do
         return False
     return all(is_ready(raw) or any(map(_is_answer, problems(raw))) for raw in runs)
@@ -118,13 +131,13 @@ def _is_answer(problem: Problem) -> bool:
 def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:
     """Adds a warning for each of these backups that the selector would have preferred. Only their VolumeBackups tell of
     them: the bank has no trace."""
-    selector, taken = (
-        at(planned.dry_run, "spec.source.bank.selector"),
-        time_of(at(planned.dry_run, "status.resolved.snapshotTime")),
+    selector, resolved = (
+        or_empty(planned.restore.spec.source.bank, BankSource).selector,
+        planned.restore.status.resolved,
     )
-    if not selector or taken is None:
+    if not stored(selector) or resolved is None:
         return planned
-    wanted = Selector.read(selector, "selector").to(BackupSelector)
+    wanted, taken = Selector.read(stored(selector), "selector").to(BackupSelector), resolved.snapshot_at
     return planned.noting(
         passed_over(
             (each, each.fault)
@@ -138,14 +151,14 @@ def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:
 
 def quota_warning(plans: Sequence[Planned]) -> str | None:
     """Each dry run compares only its own volume with the quota. This compares all of them together."""
-    found = [each.dry_run["status"]["plan"] for each in plans if each.problem is None]
+    found = [or_empty(each.restore.status.plan, Plan) for each in plans if each.problem is None]
     if len(found) < 2:
         return None
-    for field, needed, unit in (
-        ("volumeGiB", sum(each["sizeGiB"] for each in found), "GiB"),
-        ("volumes", len(found), "volumes"),
+    quota = or_empty(found[0].quota_left, Quota)
+    for left, needed, unit in (
+        (quota.gib, sum(each.size_gib for each in found), "GiB"),
+        (quota.volumes, len(found), "volumes"),
     ):
-        left = at(found[0], f"quotaLeft.{field}")
         if left is not None and left < needed:
             return f"the restores need {needed} {unit}, and the quota has {left} left; some wait until it is raised"
     return None
@@ -157,23 +170,23 @@ def volumes_in(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str,
 
     Raises InvalidSpec if the catalogue is not complete, as volumes would be left out unnoticed.
     """
-    name, catalog = bank["metadata"]["name"], at(bank, "status.catalog") or {}
-    if catalog.get("leftOut"):
+    name, catalog = bank["metadata"]["name"], or_empty(BackupBank(bank).status.catalog, CatalogStatus)
+    if catalog.left_out:
         raise InvalidSpec(
-            f"the catalogue of {title(bank)} leaves out {catalog['leftOut']} backups, so it may lack volumes. Run"
+            f"the catalogue of {title(bank)} leaves out {catalog.left_out} backups, so it may lack volumes. Run"
             f" `cinderbank init --bank {name} --set catalog.maxEntries=10000`, or name the volumes"
         )
-    if not catalog.get("lastSyncTime") or catalog.get("pending") or catalog.get("reason"):
+    if not catalog.last_sync_time or catalog.pending or catalog.reason:
         raise InvalidSpec(
             f"the catalogue of {title(bank)} is not complete yet; `cinderbank describe {title(bank)}` shows its state."
             " Try again later, or name the volumes"
         )
-    found = {
-        (at(raw, "spec.site") or at(raw, "status.site"), at(raw, "spec.volumeID") or at(raw, "status.source.volumeID"))
-        for kind in (RECOVERY_POINT, VOLUME_BACKUP)
-        for raw in cluster.all(kind)
-        if at(raw, "spec.bankRef.name") == name and (kind == RECOVERY_POINT or is_ready(raw) or point_of(raw))
-    }
+    points = (RecoveryPoint(raw).spec for raw in cluster.all(RECOVERY_POINT))
+    found = {(each.site, each.volume_id) for each in points if each.bank_ref.name == name}
+    for raw in cluster.all(VOLUME_BACKUP):
+        backup = VolumeBackup(raw)
+        if backup.spec.bank_ref.name == name and (is_ready(raw) or point_of(raw)):
+            found.add((backup.status.site or "", or_empty(backup.status.source, SourceVolume).id))
     sites = sorted({each for each, _ in found})
     if site not in sites and (site or len(sites) != 1):
         raise InvalidSpec(f"choose a site with --site; {title(bank)} has backups of: {', '.join(sites) or 'none'}")

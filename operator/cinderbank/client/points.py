@@ -9,17 +9,21 @@ from functools import partial
 from typing import NamedTuple
 
 from cinderbank import lineage
+from cinderbank.api.backup_bank import CatalogStatus
 from cinderbank.api.recovery_point import BANK_LABEL
+from cinderbank.api.run_status import SourceVolume
+from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, or_empty, stored
 from cinderbank.backup.server import Server
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.bank import StoredBank, StoredCatalog
 from cinderbank.bank.catalog import READERS, begun_at
 from cinderbank.bank.choice import DAMAGED, NOT_ALL_SEARCHED, Point, by_volume, has_tags, is_in_time
 from cinderbank.bank.store import side_by_side
-from cinderbank.client.cluster import Cluster, at, condition, title
-from cinderbank.facts import BackupSelector, PointKey, Warned
-from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw, time_of
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.facts import BackupId, BackupSelector, PointKey, VolumeId, Warned
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw
 from cinderbank.ports.bank import Choice, Described, Unreadable
+from cinderbank.runs.record import Phase
 
 
 class Listed(NamedTuple):
@@ -30,45 +34,53 @@ class Listed(NamedTuple):
 
 def point_of(raw: Raw) -> Point | None:
     """The backup that a RecoveryPoint or a VolumeBackup shows. None if it shows none."""
-    spec, status = raw["spec"], raw.get("status") or {}
-    taken, ready = time_of(status.get("snapshotTime")), condition(raw, "Ready")
-    if raw["kind"] == RECOVERY_POINT:
-        key = PointKey(spec["site"], spec["backupID"], spec["volumeID"])
-        if taken is None:
-            why = Unreadable(ready.get("reason", "Pending"), ready.get("message", ""))
-            return Point(key, begun_at(key.backup_id), unreadable=why)
-        fault, name = "" if ready.get("status") == "True" else DAMAGED, status.get("volumeName", "")
-        tags, metadata = status.get("tags", {}), status.get("lineage", {})
-        return Point(key, taken, name, status.get("backupName", ""), tags, metadata, fault=fault)
-    is_made = status.get("phase") == "Completed" or ready.get("status") == "True"
-    if taken is None or not is_made or at(raw, "metadata.deletionTimestamp"):
+    return _mirrored(RecoveryPoint(raw)) if raw["kind"] == RECOVERY_POINT else _made(raw)
+
+
+def _mirrored(point: RecoveryPoint) -> Point | None:
+    spec, status, ready = point.spec, point.status, point.condition("Ready")
+    key, taken = PointKey(spec.site, BackupId(spec.backup_id), VolumeId(spec.volume_id)), status.snapshot_time
+    if not all(key):
         return None
-    source, banked = status["source"], condition(raw, "Banked")
-    key = PointKey(status["site"], status["backupID"], source["volumeID"])
-    fault = f"{title(raw)} says: {banked.get('message')}" if banked.get("status") == "False" else ""
-    name = spec.get("backupName") or raw["metadata"]["name"]
-    return Point(key, taken, source.get("name", ""), name, _tags(raw), source.get("metadata", {}), fault=fault)
+    if taken is None:
+        return Point(key, begun_at(key.backup_id), unreadable=Unreadable(ready.reason or "Pending", ready.message))
+    fault, name = "" if ready.status == "True" else DAMAGED, status.volume_name or ""
+    return Point(key, taken, name, status.backup_name or "", status.tags, status.lineage or {}, fault=fault)
+
+
+def _made(raw: Raw) -> Point | None:
+    backup = VolumeBackup(raw)
+    status = backup.status
+    taken, source, site, backup_id = status.snapshot_taken_at, status.source, status.site, status.backup_id
+    is_made = status.phase is Phase.COMPLETED or backup.holds("Ready")
+    if not (is_made and taken and source and site and backup_id) or backup.is_deleting:
+        return None
+    key, banked = PointKey(site, BackupId(backup_id), VolumeId(source.id)), backup.condition("Banked")
+    fault = f"{title(raw)} says: {banked.message}" if banked.status == "False" else ""
+    name = backup.spec.backup_name or backup.metadata.name
+    return Point(key, taken, source.name, name, _tags(backup), source.metadata, fault=fault)
 
 
 def claim_in(raw: Raw) -> str:
     """NAMESPACE/NAME of the claim that a RecoveryPoint or a VolumeBackup is of; empty for none."""
     if raw["kind"] != VOLUME_BACKUP:
-        return at(raw, "status.claim") or ""
-    return "/".join(lineage.claim_of(_tags(raw), at(raw, "status.source.metadata") or {}) or ())
+        return RecoveryPoint(raw).status.claim or ""
+    backup = VolumeBackup(raw)
+    return "/".join(lineage.claim_of(_tags(backup), or_empty(backup.status.source, SourceVolume).metadata) or ())
 
 
-def _tags(backup: Raw) -> dict[str, str]:
+def _tags(backup: VolumeBackup) -> dict[str, str]:
     """The tags that a VolumeBackup has written, as far as a choice depends on them."""
-    results = {TOGETHER_TAG: condition(backup, "Together"), CONSISTENT_TAG: condition(backup, "Consistent")}
-    tags = {**(at(backup, "spec.tags") or {}), **(at(backup, "status.sourceTags") or {})}
-    if name := at(backup, "status.persistentVolumeClaim.name"):
-        tags |= {lineage.CLAIM_NAMESPACE_TAG: backup["metadata"]["namespace"], lineage.CLAIM_NAME_TAG: name}
-    return tags | {tag: each["status"].lower() for tag, each in results.items() if each}
+    results = {TOGETHER_TAG: backup.condition("Together"), CONSISTENT_TAG: backup.condition("Consistent")}
+    tags = {**backup.spec.tags, **(backup.status.source_tags or {})}
+    if (claim := backup.status.claim) and claim.name:
+        tags |= {lineage.CLAIM_NAMESPACE_TAG: backup.metadata.namespace, lineage.CLAIM_NAME_TAG: claim.name}
+    return tags | {tag: each.status.lower() for tag, each in results.items() if each.type}
 
 
 def made_in(cluster: Cluster, bank: str) -> Iterator[Listed]:
     """The backups that the VolumeBackups of the namespace have made in this BackupBank."""
-    return _listed(raw for raw in cluster.all(VOLUME_BACKUP) if at(raw, "spec.bankRef.name") == bank)
+    return _listed(raw for raw in cluster.all(VOLUME_BACKUP) if VolumeBackup(raw).spec.bank_ref.name == bank)
 
 
 def made_elsewhere(cluster: Cluster, bank: str, wanted: BackupSelector) -> list[Point]:
@@ -76,7 +88,7 @@ def made_elsewhere(cluster: Cluster, bank: str, wanted: BackupSelector) -> list[
     BackupBank. Its fault says where it is."""
     found = []
     for raw in cluster.all(VOLUME_BACKUP):
-        other = at(raw, "spec.bankRef.name")
+        other = VolumeBackup(raw).spec.bank_ref.name
         if other != bank and (point := point_of(raw)) and not point.fault:
             found.append(replace(point, fault=f"it was made in BackupBank {other}; add --bank {other}"))
     fitting = (each for each in found if is_in_time(each, wanted) and has_tags(each, wanted))
@@ -97,21 +109,33 @@ def in_cluster(cluster: Cluster, bank: str) -> list[Listed]:
 def _listed(objects: Iterable[Raw]) -> Iterator[Listed]:
     for raw in objects:
         if point := point_of(raw):
-            given = at(raw, "spec.server") or at(raw, "status.server")
-            found = Server.from_text(at(raw, "status.serverDescription"))
-            bootable = False not in (at(raw, "status.bootable"), at(raw, "status.source.bootable"))
-            yield Listed(point, Server.read(given, "server") if given else found, bootable)
+            yield Listed(point, *_server_and_bootable(raw))
+
+
+def _server_and_bootable(raw: Raw) -> tuple[Server | None, bool]:
+    if raw["kind"] == RECOVERY_POINT:
+        status = RecoveryPoint(raw).status
+        return _validated(status.server), status.bootable is not False
+    backup = VolumeBackup(raw)
+    server = _validated(backup.spec.server) or Server.from_text(backup.status.server_description)
+    return server, or_empty(backup.status.source, SourceVolume).bootable
+
+
+def _validated(server: Server | None) -> Server | None:
+    """A restore acts on it, so a view is not enough. Raises InvalidSpec."""
+    return Server.read(stored(server), "server") if stored(server) else None
 
 
 def catalogue_gaps(bank: Raw) -> list[Warned]:
     """Warns if the RecoveryPoints of this BackupBank may lack newer backups."""
-    spec, status = at(bank, "spec.catalog") or {}, at(bank, "status.catalog") or {}
+    found = BackupBank(bank)
+    spec, status = found.spec.catalog, or_empty(found.status.catalog, CatalogStatus)
     causes = {
-        "it is not complete yet": not status.get("lastSyncTime") or status.get("pending"),
-        f"its last sync failed ({status.get('reason')})": status.get("reason"),
-        "it is suspended": spec.get("suspend"),
-        "it has a selector": any((spec.get("selector") or {}).values()),
-        "it leaves out backups": status.get("leftOut") or status.get("namesTaken"),
+        "it is not complete yet": not status.last_sync_time or status.pending,
+        f"its last sync failed ({status.reason})": status.reason,
+        "it is suspended": spec.suspend,
+        "it has a selector": any(stored(spec.selector).values()),
+        "it leaves out backups": status.left_out or status.names_taken,
     }
     why = ", and ".join(text for text, holds in causes.items() if holds)
     return [Warned(NOT_ALL_SEARCHED, f"the catalogue of {title(bank)} may lack backups: {why}")] if why else []

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
-from cinderbank.client.cluster import at
+from cinderbank.api.view import VolumeBackup
 from cinderbank.client.plan import Planned
 from cinderbank.facts import Warned
-from cinderbank.kube.inventory import child_of
+from cinderbank.kube.known import child_of
 from cinderbank.kube.objects import Raw
 from cinderbank.policy.selection import POLICY_LABEL, Child
 from cinderbank.policy.together import BOUND, complete_groups
@@ -24,10 +24,8 @@ def with_runs_apart(plans: Sequence[Planned], backups: Iterable[Raw]) -> list[Pl
     policies: dict[str, list[Child]] = defaultdict(list)
     for raw in backups:
         if child := child_of(raw):
-            policies[raw["metadata"]["labels"][POLICY_LABEL]].append(child)
-    stored = [
-        (at(each.dry_run, "status.resolved.site"), at(each.dry_run, "status.resolved.backupID")) for each in plans
-    ]
+            policies[VolumeBackup(raw).metadata.labels[POLICY_LABEL]].append(child)
+    stored = [(each.resolved.site, each.resolved.backup_id) for each in plans]
     wanted, warnings = set(stored), dict[object, Warned]()
     for policy, children in policies.items():
         for unit in _units([each for each in children if each.stored in wanted]):

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 
 from cinderbank.controllers.context import Context
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, Retryable, SourceGone
-from cinderbank.kube.inventory import known_of
+from cinderbank.kube.known import known_of
 from cinderbank.kube.objects import BACKUP_BANK, Key, Raw, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.queue import Work

@@ -21,7 +21,8 @@ from cinderbank.controllers.policy_proofs import holds_backup as holds_backup
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.claims import persistent_volume_facts
-from cinderbank.kube.inventory import Project, child_of
+from cinderbank.kube.inventory import Project
+from cinderbank.kube.known import child_of
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import claim_path, collection_path, object_path, persistent_volume_path
 from cinderbank.model import API_VERSION, FINALIZER

@@ -21,7 +21,8 @@ from cinderbank.controllers.context import merged
 from cinderbank.controllers.policy_objects import Standing
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
-from cinderbank.kube.inventory import Project, is_late
+from cinderbank.kube.inventory import Project
+from cinderbank.kube.known import is_late
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.model import clipped, condition_of
 from cinderbank.policy.coverage import Coverage

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Any
+
+from cinderbank.api.view import time_of as time_of
 
 VOLUME_BACKUP = "VolumeBackup"
 VOLUME_RESTORE = "VolumeRestore"
@@ -38,13 +39,3 @@ class Key:
 def key_of(raw: Mapping[str, Any]) -> Key:
     metadata = raw["metadata"]
     return Key(raw["kind"], metadata["namespace"], metadata["name"], metadata["uid"])
-
-
-def time_of(value: object) -> datetime | None:
-    if not isinstance(value, str):
-        return None
-    try:
-        found = datetime.fromisoformat(value)
-    except ValueError:
-        return None
-    return found.astimezone(UTC) if found.tzinfo is not None else None

@@ -5,16 +5,28 @@ from __future__ import annotations
 import math
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NamedTuple
 
+from cinderbank.api.backup_bank import CatalogStatus
+from cinderbank.api.view import (
+    BackupBank,
+    BankCheck,
+    Task,
+    VolumeBackup,
+    VolumeBackupPolicy,
+    VolumeRestore,
+    or_empty,
+    stored,
+    typed,
+)
+from cinderbank.api.volume_backup_policy import Unprotected
 from cinderbank.bank.choice import Point, bounded, passed_over, superseded
-from cinderbank.client.advice import activity, problems
-from cinderbank.client.cluster import WORDS, at
-from cinderbank.errors import InvalidSpec
+from cinderbank.client.advice import activity, problems, word_for
+from cinderbank.client.cluster import WORDS
 from cinderbank.facts import Warned
+from cinderbank.kube.known import rpo_seconds
 from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
@@ -24,7 +36,6 @@ from cinderbank.kube.objects import (
     VOLUME_RESTORE,
     Name,
 )
-from cinderbank.model import parse_duration
 from cinderbank.runs.record import TERMINAL_PHASES
 from cinderbank.ui.mirror import Item, unix_time
 
@@ -70,15 +81,15 @@ class Lists:
 def lists_of(items: Iterable[Item], now: float) -> Lists:
     of: dict[str, list[Item]] = defaultdict(list)
     for item in items:
-        if not (item.raw and at(item.raw, "spec.dryRun")):
+        if not (item.kind == VOLUME_RESTORE and VolumeRestore(item.raw).spec.dry_run):
             of[item.kind].append(item)
     backups, points = _backups(of)
     warnings = dict(_warnings(points))
-    volumes = [_volume_row(key, volume, now) for key, volume in _volumes(of, backups).items()]
+    volumes = [_volume_row(key, volume, now) for key, volume in _volumes(of, backups, now).items()]
     for row in volumes:
-        newest = tuple(at(row, f"newest.{each}") for each in ("namespace", "bank", "site", "backupID"))
+        newest = tuple(row["newest"][each] for each in ("namespace", "bank", "site", "backupID") if row["newest"])
         row["warnings"] = [each.message for each in warnings.get(newest, ())]
-    volumes.sort(key=lambda row: (list(STATES).index(row["state"]), at(row, "newest.time") or 0, row["volume"]))
+    volumes.sort(key=_volume_order)
     runs = sorted((_run_row(item) for kind in RUN_KINDS for item in of[kind]), key=_run_order)
     rows = {
         "volumes": volumes,
@@ -89,7 +100,7 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         "banks": [_bank_row(item) for item in of[BACKUP_BANK]],
     }
     severities = Counter(row["severity"] for row in volumes)
-    without_policy = sum(at(policy.raw, "status.unprotected.count") or 0 for policy in of[VOLUME_BACKUP_POLICY])
+    without_policy = sum(_unprotected(policy).count for policy in of[VOLUME_BACKUP_POLICY])
     counts = {
         "protected": severities["good"],
         "atRisk": max(severities["bad"] + severities["warning"], without_policy),
@@ -160,11 +171,12 @@ def _complete_catalogues(banks: Sequence[Item], points: Iterable[Item]) -> Itera
     """Yields each bank that has a RecoveryPoint for every backup, and up to which time that holds."""
     seen = Counter((point.namespace, point.bank) for point in points)
     for bank in banks:
-        name, spec = (bank.namespace, bank.name), at(bank.raw, "spec.catalog") or {}
-        is_limited = spec.get("maxEntries") == 0 or any((spec.get("selector") or {}).values())
-        is_current = at(bank.raw, "status.catalog.observedGeneration") == at(bank.raw, "metadata.generation")
-        if is_current and not is_limited and at(bank.raw, "status.catalog.backups") == seen[name]:
-            yield name, unix_time(at(bank.raw, "status.catalog.lastSyncTime")) - LATE_SECONDS
+        name, found = (bank.namespace, bank.name), BackupBank(bank.raw)
+        spec, status = found.spec.catalog, or_empty(found.status.catalog, CatalogStatus)
+        is_limited = spec.max_entries == 0 or any(stored(spec.selector).values())
+        is_current = status.observed_generation == found.metadata.generation
+        if is_current and not is_limited and status.backups == seen[name]:
+            yield name, unix_time(status.last_sync_time) - LATE_SECONDS
 
 
 # Volumes
@@ -177,13 +189,13 @@ class Volume:
     """The newest first."""
     made_by: dict[str, float] = field(default_factory=dict)
     """Each policy that has tried to back it up, with the time of its newest completed backup or 0."""
-    policies: list[Item] = field(default_factory=list)
+    policies: list[_Promise] = field(default_factory=list)
     """The policies that select it now."""
     failed_at: float = 0
     """When the newest failed backup was created."""
 
 
-def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row]) -> dict[Name, Volume]:
+def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row], now: float) -> dict[Name, Volume]:
     """Returns each volume that any object names, by namespace and id."""
     volumes: dict[Name, Volume] = defaultdict(Volume)
     for item in sorted((each for each in of[VOLUME_BACKUP] if each.volume_id), key=lambda each: each.created_at):
@@ -197,22 +209,26 @@ def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row]) -> dict[Name,
         volume.name = volume.name or row["volume"]
         volume.backups.append(row)
     for policy in of[VOLUME_BACKUP_POLICY]:
-        for path in ("status.volumes", "status.unprotected.volumes"):
-            for each in at(policy.raw, path) or ():
-                volume = volumes[policy.namespace, each["volumeID"]]
-                volume.name = volume.name or each.get("name", "")
+        for each in (*VolumeBackupPolicy(policy.raw).status.volumes, *_unprotected(policy).volumes):
+            volume = volumes[policy.namespace, each.volume_id]
+            volume.name = volume.name or each.name or ""
+        promise = _promise(policy, now)
         for key in _selected(policy, volumes):
-            volumes[key].policies.append(policy)
+            volumes[key].policies.append(promise)
     return volumes
+
+
+def _unprotected(policy: Item) -> Unprotected:
+    return or_empty(VolumeBackupPolicy(policy.raw).status.unprotected, Unprotected)
 
 
 def _selected(policy: Item, volumes: Mapping[Name, Volume]) -> set[Name]:
     """A status names only the 20 volumes with the oldest backups. So the other selected volumes are those whose newest
     backup by this policy is at least as new as that of the 20th."""
-    listed = at(policy.raw, "status.volumes") or []
-    found = {(policy.namespace, each["volumeID"]) for each in listed}
-    if 0 < len(listed) < (at(policy.raw, "status.volumesSelected") or 0):
-        since = unix_time(listed[-1].get("recoveryPoint"))
+    status = VolumeBackupPolicy(policy.raw).status
+    found = {(policy.namespace, each.volume_id) for each in status.volumes}
+    if 0 < len(status.volumes) < status.volumes_selected:
+        since = unix_time(status.volumes[-1].recovery_point)
         ours = ((key, volume) for key, volume in volumes.items() if key[0] == policy.namespace)
         found |= {key for key, volume in ours if volume.made_by.get(policy.name, -1) >= since}
     return found
@@ -227,14 +243,14 @@ def _volume_row(key: Name, volume: Volume, now: float) -> Row:
         state = "No backup"
     elif not is_own:
         state = "Other site"
-    elif any(now - good[0]["time"] > _rpo_seconds(policy) for policy in volume.policies):
+    elif any(now - good[0]["time"] > policy.rpo_seconds for policy in volume.policies):
         state = "Too old"
     elif max(volume.failed_at, backups[0]["time"]) > good[0]["time"]:
         state = "Last backup failed"
     elif not volume.policies:
         state = "No policy"
     else:
-        state = "Protected" if any(_is_running(policy, now) for policy in volume.policies) else "Policy not running"
+        state = "Protected" if any(policy.is_running for policy in volume.policies) else "Policy not running"
     return {
         "namespace": key[0],
         "volumeID": key[1],
@@ -249,32 +265,40 @@ def _volume_row(key: Name, volume: Volume, now: float) -> Row:
     }
 
 
-def _rpo_seconds(policy: Item) -> float:
-    with suppress(InvalidSpec):  # the policy has none, or reports the wrong value itself
-        return parse_duration(at(policy.raw, "spec.rpo") or "", "spec.rpo").total_seconds()
-    return math.inf
+def _volume_order(row: Row) -> tuple[Any, ...]:
+    return list(STATES).index(row["state"]), row["newest"]["time"] if row["newest"] else 0, row["volume"]
 
 
-def _is_running(policy: Item, now: float) -> bool:
-    is_late = unix_time(at(policy.raw, "status.nextRunTime")) < now - LATE_SECONDS
-    return policy.ready and not at(policy.raw, "spec.suspend") and not is_late
+class _Promise(NamedTuple):
+    """What a policy promises to the volumes that it selects."""
+
+    name: str
+    rpo_seconds: float
+    is_running: bool
+
+
+def _promise(policy: Item, now: float) -> _Promise:
+    found = VolumeBackupPolicy(policy.raw)
+    is_late = unix_time(found.status.next_run_time) < now - LATE_SECONDS
+    is_running = policy.ready and not found.spec.suspend and not is_late
+    return _Promise(policy.name, rpo_seconds(found) or math.inf, is_running)
 
 
 def _notes(of: Mapping[str, list[Item]]) -> Iterator[str]:
     for policy in of[VOLUME_BACKUP_POLICY]:
-        name, status = f"{policy.namespace}/{policy.name}", at(policy.raw, "status") or {}
-        uncovered = status.get("volumesSelected", 0) - status.get("volumesCovered", 0)
+        name, status = f"{policy.namespace}/{policy.name}", VolumeBackupPolicy(policy.raw).status
+        unprotected = _unprotected(policy)
         for count, listed, lack in (
-            (at(status, "unprotected.count") or 0, at(status, "unprotected.volumes") or (), "a policy"),
-            (uncovered, status.get("volumes", ()), "a backup"),
+            (unprotected.count, unprotected.volumes, "a policy"),
+            (status.volumes_selected - status.volumes_covered, status.volumes, "a backup"),
         ):
             if count > len(listed):
                 yield f"Policy {name} has found {count} volumes without {lack}, and names only {len(listed)} of them."
     for bank in of[BACKUP_BANK]:
-        name = f"{bank.namespace}/{bank.name}"
-        if at(bank.raw, "status.catalog.pending"):
+        name, catalog = f"{bank.namespace}/{bank.name}", or_empty(BackupBank(bank.raw).status.catalog, CatalogStatus)
+        if catalog.pending:
             yield f"The catalogue of bank {name} is still being read."
-        elif count := at(bank.raw, "status.catalog.leftOut"):
+        elif count := catalog.left_out:
             yield (
                 f"The catalogue of bank {name} leaves out the {count} oldest backups. They are missing here unless"
                 " they have a VolumeBackup. Raise `spec.catalog.maxEntries` to see them."
@@ -289,7 +313,7 @@ def _notes(of: Mapping[str, list[Item]]) -> Iterator[str]:
 
 
 def _word(item: Item) -> str:
-    return "drill" if item.raw and at(item.raw, "spec.drill") is True else WORDS[item.kind]
+    return word_for(VolumeRestore(item.raw)) if item.kind == VOLUME_RESTORE else WORDS[item.kind]
 
 
 def _run_row(item: Item) -> Row:
@@ -305,8 +329,9 @@ def _run_row(item: Item) -> Row:
     }
     if item.raw:
         row["message"] = activity(item.raw)
-        row["percent"] = at(item.raw, "status.progress.percent")
-        row["progress"] = at(item.raw, "status.progress.summary")
+        progress = task.status.progress if isinstance(task := typed(item.raw), Task) else None
+        row["percent"] = progress.percent if progress else None
+        row["progress"] = progress.summary if progress else None
     return row
 
 
@@ -338,9 +363,9 @@ def _problems(of: Mapping[str, list[Item]], now: float) -> Iterator[Row]:
 def _tasks(item: Item) -> list[tuple[Any, ...]]:
     """Returns the descriptions of what a run does, the most exact first. A repeated run has the same."""
     if item.kind == VOLUME_BACKUP:
-        subjects = [item.volume_id or at(item.raw, "spec.source.volumeID"), item.volume_name]
+        subjects: list[object] = [item.volume_id or VolumeBackup(item.raw).spec.source.volume_id, item.volume_name]
     elif item.kind == BANK_CHECK:
-        subjects = [(item.backup_id, at(item.raw, "spec.level"))]
+        subjects = [(item.backup_id, BankCheck(item.raw).spec.level)]
     else:
         subjects = [item.backup_id]
     return [(item.namespace, _word(item), item.bank, each) for each in list(filter(None, subjects)) or [item.name]]
@@ -358,13 +383,15 @@ def _grouped(rows: Iterable[Row], most_objects: int) -> list[Row]:
 
 
 def _bank_row(item: Item) -> Row:
+    bank = BackupBank(item.raw)
+    counts, copy_to, copies = bank.status.counts, bank.spec.copy_to, bank.status.copies
     return {
         "namespace": item.namespace,
         "name": item.name,
         "site": item.site,
         "fault": "" if item.ready else item.reason,
-        "backups": at(item.raw, "status.counts.backups"),
-        "stored": at(item.raw, "status.counts.stored"),
-        "copyTo": at(item.raw, "spec.copyTo.name"),
-        "uncopied": at(item.raw, "status.copies.missing"),
+        "backups": counts.backups if counts else None,
+        "stored": counts.stored if counts else None,
+        "copyTo": copy_to.name if copy_to else None,
+        "uncopied": copies.missing if copies else None,
     }

@@ -10,15 +10,31 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import datetime
+from typing import NamedTuple
 
 from cinderbank.api.kinds import PLURALS
+from cinderbank.api.run_status import ClaimStatus, RunStatus, SourceVolume
+from cinderbank.api.view import (
+    BackupBank,
+    BankCheck,
+    Ours,
+    RecoveryPoint,
+    Task,
+    VolumeBackup,
+    VolumeRestore,
+    or_empty,
+    time_of,
+    typed,
+)
+from cinderbank.api.volume_backup import ClaimSource
 from cinderbank.bank.choice import Point, lean
-from cinderbank.client.advice import is_ready, problems
-from cinderbank.client.cluster import NOT_INSTALLED, Cluster, at, condition
+from cinderbank.client.advice import problems
+from cinderbank.client.cluster import NOT_INSTALLED, Cluster
 from cinderbank.client.points import claim_in, point_of
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
-from cinderbank.kube.inventory import child_of
-from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw, time_of
+from cinderbank.kube.known import child_of
+from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import collection_path
 from cinderbank.policy.selection import POLICY_LABEL
 
@@ -56,45 +72,95 @@ class Item:
 
 
 def unix_time(value: object) -> float:
-    found = time_of(value)
+    """Takes a time or its text; returns 0 for anything else."""
+    found = value if isinstance(value, datetime) else time_of(value)
     return found.timestamp() if found else 0
 
 
 def item_of(raw: Raw) -> Item:
-    def first(*paths: str) -> str:
-        return next((found for path in paths if (found := at(raw, path))), "")
-
-    kind, metadata = raw["kind"], raw["metadata"]
-    metadata.pop("managedFields", None)
-    child = child_of(raw) if kind == VOLUME_BACKUP else None
-    is_good = kind in (VOLUME_BACKUP, RECOVERY_POINT) and is_ready(raw) and not problems(raw)
-    point = point_of(raw) if kind in (VOLUME_BACKUP, RECOVERY_POINT) else None
+    raw["metadata"].pop("managedFields", None)
+    found = typed(raw)
+    metadata, ready = found.metadata, found.condition("Ready")
+    phase = found.status.phase if isinstance(found, Task) else None
+    is_backup = isinstance(found, VolumeBackup | RecoveryPoint)
+    is_good = is_backup and ready.status == "True" and not problems(raw)
+    point = point_of(raw) if is_backup else None
     return Item(
-        kind=kind,
-        namespace=metadata["namespace"],
-        name=metadata["name"],
-        phase="Deleting" if "deletionTimestamp" in metadata else first("status.phase") or "Pending",
-        ready=is_ready(raw),
-        reason=condition(raw, "Ready").get("reason", "Pending"),
-        created_at=unix_time(metadata.get("creationTimestamp")),
-        ended_at=unix_time(first("status.completionTime", "status.completedTime")),
-        snapshot_at=child.point_at.timestamp() if child else unix_time(first("status.snapshotTime")),
-        volume_id=first("status.source.volumeID", "spec.volumeID") or (child.volume_id if child else ""),
-        volume_name=first(
-            "status.persistentVolumeClaim.name",
-            "status.source.name",
-            "status.volumeName",
-            "spec.source.volumeName",
-            "spec.source.persistentVolumeClaim.name",
-        ),
-        size_gib=int(first("status.source.sizeGiB", "status.sizeGiB") or 0),
-        bank=first("spec.bankRef.name"),
-        site=first("status.site", "spec.site"),
-        backup_id=first("status.backupID", "spec.backupID"),
-        policy=metadata["labels"][POLICY_LABEL] if child else "",
+        kind=raw["kind"],
+        namespace=metadata.namespace,
+        name=metadata.name,
+        phase="Deleting" if found.is_deleting else str(phase or "Pending"),
+        ready=ready.status == "True",
+        reason=ready.reason or "Pending",
+        created_at=unix_time(metadata.creation_timestamp),
+        **_subject_of(found)._asdict(),
         raw=None if is_good else raw,
         claim=claim_in(raw),
         point=point and lean(point),
+    )
+
+
+class _Subject(NamedTuple):
+    """The fields of an Item that each kind keeps in another place."""
+
+    ended_at: float = 0
+    snapshot_at: float = 0
+    volume_id: str = ""
+    volume_name: str = ""
+    size_gib: int = 0
+    bank: str = ""
+    site: str = ""
+    backup_id: str = ""
+    policy: str = ""
+
+
+def _subject_of(found: Ours) -> _Subject:
+    match found:
+        case VolumeBackup():
+            return _of_backup(found)
+        case VolumeRestore():
+            return _of_run(found.status)
+        case RecoveryPoint(spec=spec, status=status):
+            return _Subject(
+                snapshot_at=unix_time(status.snapshot_time),
+                volume_id=spec.volume_id,
+                volume_name=status.volume_name or "",
+                size_gib=status.size_gib or 0,
+                bank=spec.bank_ref.name,
+                site=spec.site,
+                backup_id=spec.backup_id,
+            )
+        case BankCheck():
+            ended_at = unix_time(found.status.completed_time)
+            return _Subject(ended_at, bank=found.spec.bank_ref.name, backup_id=found.spec.backup_id or "")
+        case BackupBank():
+            return _Subject(site=found.spec.site)
+    return _Subject()
+
+
+def _of_run(status: RunStatus) -> _Subject:
+    source = or_empty(status.source, SourceVolume)
+    return _Subject(
+        ended_at=unix_time(status.completed_at),
+        snapshot_at=unix_time(status.snapshot_taken_at),
+        volume_id=source.id,
+        volume_name=or_empty(status.claim, ClaimStatus).name or source.name,
+        size_gib=source.size_gib,
+        site=status.site or "",
+        backup_id=status.backup_id or "",
+    )
+
+
+def _of_backup(backup: VolumeBackup) -> _Subject:
+    """Its spec and its policy name the volume before its status does."""
+    found, wanted, child = _of_run(backup.status), backup.spec.source, child_of(backup.raw)
+    name = found.volume_name or wanted.volume_name or or_empty(wanted.persistent_volume_claim, ClaimSource).name
+    return found._replace(
+        snapshot_at=child.point_at.timestamp() if child else found.snapshot_at,
+        volume_id=found.volume_id or (child.volume_id if child else ""),
+        volume_name=name,
+        bank=backup.spec.bank_ref.name,
+        policy=backup.metadata.labels[POLICY_LABEL] if child else "",
     )
 
 

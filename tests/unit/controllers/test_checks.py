@@ -11,7 +11,7 @@ from cinderbank.api.bank_check import BankCheckStatus
 from cinderbank.controllers.bank import CheckReconciler, seed_of
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning
-from cinderbank.kube.inventory import known_of
+from cinderbank.kube.known import known_of
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.ports.jobs import CheckEnded, CheckProgress, CheckRequest, DamagedBackup
 from tests.fakes.backups import BACKUP, SITE, VOLUME

@@ -25,7 +25,7 @@ from cinderbank.facts import (
     TransferProgress,
     TransferSucceeded,
 )
-from cinderbank.kube.inventory import known_of
+from cinderbank.kube.known import known_of
 from cinderbank.kube.objects import BACKUP_BANK, Raw, key_of
 from cinderbank.ports.jobs import CopyTransfer, Transfer
 from tests.fakes.backups import SITE, VOLUME, back_up, sample

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from cinderbank.facts import VolumeId
-from cinderbank.kube.inventory import Inventory, known_of
+from cinderbank.kube.inventory import Inventory
+from cinderbank.kube.known import known_of
 from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, key_of
 from cinderbank.policy.selection import child_name, labels_of
 from tests.fakes.clock import START

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank import lineage
+from cinderbank.kube.known import known_of
 from cinderbank.ui.lists import Lists, lists_of
 from cinderbank.ui.mirror import item_of
 from tests.stage.namespace import Object
@@ -118,3 +119,36 @@ def test_a_replaced_volume_points_to_the_restored_one():
     restored["status"]["lineage"] = lineage.marks_of_restored(GOOD["status"]["source"]["volumeID"], {}, NOW)
     said = {row["volume"]: " ".join(row["warnings"]) for row in lists(GOOD, restored).rows["volumes"]}
     assert restored["spec"]["backupID"] in said["db"] and not said["restored-1"]
+
+
+def spoiled(value):
+    """Yields a copy for each field and entry, with a value of another type in its place."""
+    yield 7 if isinstance(value, str) else "junk"
+    if isinstance(value, dict):
+        yield from (value | {name: junk} for name, each in value.items() for junk in spoiled(each))
+    elif isinstance(value, list):
+        yield from ([junk, *value[1:]] for each in value[:1] for junk in spoiled(each))
+
+
+SPOILED = {
+    "bank": ("banks", bank(counts={"backups": 2}, catalog={"leftOut": 9}, copies={"missing": 1})),
+    "good backup": ("activity", GOOD),
+    "running backup": ("activity", running("db", 5)),
+    "check": ("activity", check(2, "Full", intact=False)),
+    "restore": ("activity", sample("VolumeRestore", "r", 1, {"drill": True}, {"phase": "Failed"}, "SecretNotFound")),
+    "policy": ("problems", policy({"db": 2}, fault="SecretNotFound")),
+    "point": ("problems", point("db", 2, fault="DamageFound")),
+}
+
+
+@pytest.mark.parametrize("case", SPOILED)
+def test_an_object_with_junk_in_any_field_is_listed(case):
+    name, good = SPOILED[case]
+    for part in ("spec", "status"):
+        for junk in spoiled(good[part]):
+            raw = good | {part: junk}
+            rows = lists(raw, policy({"db": 2}), backup("db", 3)).rows
+            # A problem is shown as long as its condition can be read.
+            if name != "problems" or raw["status"] == good["status"]:
+                assert good["metadata"]["name"] in [row["name"] for row in rows[name]], raw
+            assert known_of(raw).generation == 1
