@@ -1,5 +1,5 @@
 # A tag such as v0.1.0 makes a release of the repository that this runs in: image and chart in its own registry,
-# the manifests that name this image, and the command as one file.
+# the manifests that name this image, and the command as one file. Nothing is pushed or signed unless `make test` passes.
 name: release
 on:
   push:
@@ -8,7 +8,13 @@ on:
 permissions: {}
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yaml
+    permissions:
+      contents: read
+
   release:
+    needs: test
     runs-on: ubuntu-24.04
     permissions:
       contents: write   # the release
@@ -33,8 +39,9 @@ jobs:
       run: |
         for python in 3.11 3.12 3.13 3.14; do
           UV_PYTHON=$python deploy/executable.sh
+          uv run --no-project --python "$python" python "dist/cinderbank-linux-x86_64-python$python" version |
+            grep -x "cinderbank $VERSION"
         done
-        dist/cinderbank-linux-x86_64-python3.12 version | grep -x "cinderbank $VERSION"
     - uses: docker/setup-qemu-action@v3
     - uses: docker/setup-buildx-action@v3
     - uses: docker/login-action@v3
@@ -59,11 +66,16 @@ jobs:
       run: |
         sed -i "s|^  repository: localhost/cinderbank |  repository: $IMAGE |" deploy/chart/values.yaml
         sed -i "s|runbook: |runbook_url: $GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/|" deploy/chart/alerts.yaml
+        sed -i "s|newName: localhost/cinderbank |newName: $IMAGE |" deploy/base/kustomization.yaml
         python3 deploy/render.py
         grep -q "image: $IMAGE:$VERSION" deploy/cinderbank.yaml
         mkdir -p dist
-        cp deploy/cinderbank.yaml deploy/persistent-volumes.yaml deploy/chart/alerts.yaml dist/
+        find deploy -maxdepth 1 -name '*.yaml' ! -name kustomization.yaml -exec cp {} dist/ \;
+        cp deploy/chart/alerts.yaml dist/
+        tar --create --gzip --file "dist/cinderbank-manifests-$VERSION.tar.gz" crds deploy
         helm package deploy/chart --destination dist
+    - name: Bill of materials
+      run: |
         docker buildx imagetools inspect "$IMAGE:$VERSION" --format '{{ json .SBOM }}' >dist/sbom.spdx.json
     - name: Push the chart
       id: chart
