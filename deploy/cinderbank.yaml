@@ -20,6 +20,17 @@ metadata:
     app.kubernetes.io/part-of: cinderbank
 automountServiceAccountToken: false  # the Pod asks for it; nothing else that runs as this account gets one
 ---
+# Source: cinderbank/templates/running.yaml
+# The operator writes here how many backups and restores are not finished.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: cinderbank-running
+  namespace: cinderbank-system
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+---
 # Source: cinderbank/templates/rights.yaml
 # What the operator may do in the namespaces that it serves, and why.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -148,6 +159,10 @@ rules:
 - apiGroups: [""]  # what deleted namespaces have left in a cloud
   resources: ["configmaps"]
   verbs: ["list", "create", "delete"]
+- apiGroups: [""]  # how many backups and restores are not finished
+  resources: ["configmaps"]
+  resourceNames: ["cinderbank-running"]
+  verbs: ["patch"]
 - apiGroups: ["events.k8s.io"]  # list: why a Job gets no Pod
   resources: ["events"]
   verbs: ["create", "list"]

@@ -109,4 +109,3 @@ metadata:
 spec:
   policyName: cinderbank-devices.cinderbank-system
   validationActions: ["Deny"]
-

@@ -3,3 +3,8 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - cinderbank.yaml
+# The namespace is removed and set again. So a patch of yours finds these objects, whether it names their namespace or not.
+namespace: cinderbank-system
+patches:
+- target: {kind: Deployment|Service|ServiceAccount}
+  patch: '[{"op": "remove", "path": "/metadata/namespace"}]'

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Renders the chart into the files for `kubectl apply -f`: cinderbank.yaml, and the optional rights beside it.
+"""Renders the chart into the files for kubectl: cinderbank.yaml, the optional rights beside it, and the resources of the
+kustomizations in base/, rbac-cluster/, overlays/ and persistent-volumes/.
 
 `make manifest` runs it. Needs `helm`: the one that the variable HELM names, else the one on PATH.
 With --check nothing is written, and it exits with 1 when a file is not what the chart makes.
@@ -13,16 +14,15 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
+from typing import NamedTuple
 
 DEPLOY = Path(__file__).resolve().parent
 CHART = DEPLOY / "chart"
 NAMESPACE = "cinderbank-system"
-OBJECT = "---\n# Source: cinderbank/"
+OBJECT = "---\n# Source: cinderbank/templates/"
+RENDERED = "# Rendered from deploy/chart by `make manifest`. Do not edit.\n"
 
-HEADERS = {
-    "cinderbank.yaml": f"""\
-# The whole operator, for all namespaces: kubectl apply -f cinderbank.yaml
-# Rendered from deploy/chart by `make manifest`. Do not edit.
+NAMESPACE_OBJECT = f"""\
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -31,43 +31,79 @@ metadata:
     # The strictest of the Pod Security Standards.
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/warn: restricted
-""",
-    "devices.yaml": """\
-# Beside cinderbank.yaml, so that Jobs can read and write volumes as block devices (docs/transport.md).
-# Rendered from deploy/chart by `make manifest`. Do not edit.
-""",
-    "persistent-volumes.yaml": """\
-# Beside cinderbank.yaml, for backups and restores of PersistentVolumeClaims (docs/kubernetes-volumes.md).
-# Rendered from deploy/chart by `make manifest`. Do not edit.
-""",
-}
+"""
+
+
+class Chart(NamedTuple):
+    """The text of each object that the chart makes with some values."""
+
+    objects: list[str]
+
+    def of(self, *templates: str, kind: str = "") -> str:
+        sources = tuple(f"{OBJECT}{each}.yaml\n" for each in templates)
+        found = (each for each in self.objects if not sources or each.startswith(sources))
+        return "".join(each for each in found if not kind or f"\nkind: {kind}\n" in each)
 
 
 def main(check: bool) -> None:
     helm = os.environ.get("HELM") or shutil.which("helm")
     if helm is None:
         sys.exit("render.py: needs helm, on PATH or named by the variable HELM")
-    for name, header in HEADERS.items():
-        path, text = DEPLOY / name, header + objects(helm, name)
+    for name, text in (manifests(helm) | kustomize_resources(helm)).items():
+        path = DEPLOY / name
         if not check:
             path.write_text(text, "utf-8")
-        elif path.read_text("utf-8") != text:
+        elif not path.is_file() or path.read_text("utf-8") != text:
             sys.exit(f"deploy/{name} is not what the chart makes: run `make manifest`")
 
 
-def objects(helm: str, name: str) -> str:
+def manifests(helm: str) -> dict[str, str]:
     """The CRDs come last, and as they are in crds/, so that `make crds` can write them without Helm."""
-    only = f"templates/{name}"
-    if (CHART / only).exists():
-        return rendered(helm, "--set", "persistentVolumes=true,devices.enabled=true", "--show-only", only)
-    found = [OBJECT + each for each in rendered(helm).split(OBJECT)[1:] if not each.startswith("templates/crds.yaml")]
-    return "".join([*found, *(path.read_text("utf-8") for path in sorted((DEPLOY.parent / "crds").iterdir()))])
+    crds = "".join(path.read_text("utf-8") for path in sorted(DEPLOY.parent.glob("crds/*.cinderbank.io.yaml")))
+    optional = rendered(helm, "persistentVolumes=true", "devices.enabled=true")
+    beside = "# Beside cinderbank.yaml,"
+    return {
+        "cinderbank.yaml": "# The whole operator, for all namespaces: kubectl apply -f cinderbank.yaml\n"
+        f"{RENDERED}{NAMESPACE_OBJECT}{rendered(helm).of()}{crds}",
+        "devices.yaml": f"{beside} so that Jobs can read and write volumes as block devices (docs/transport.md).\n"
+        f"{RENDERED}{optional.of('devices')}",
+        "persistent-volumes.yaml": f"{beside} for backups and restores of PersistentVolumeClaims"
+        f" (docs/kubernetes-volumes.md).\n{RENDERED}{optional.of('persistent-volumes')}",
+    }
 
 
-def rendered(helm: str, *options: str) -> str:
-    command = [helm, "template", "cinderbank", str(CHART), "--namespace", NAMESPACE, *options]
+def kustomize_resources(helm: str) -> dict[str, str]:
+    """kustomize lets a folder use neither a file nor a kustomization above it, so each folder has its objects."""
+    chart = rendered(helm, "persistentVolumes=true", "image.repository=cinderbank")
+    whole = "deploy/cinderbank.yaml, or the chart"
+    files = {
+        "base/namespace.yaml": (whole, NAMESPACE_OBJECT),
+        "base/service-account.yaml": (whole, chart.of("operator", kind="ServiceAccount")),
+        "base/service.yaml": (whole, chart.of("operator", kind="Service")),
+        "base/deployment.yaml": (whole, chart.of("operator", kind="Deployment")),
+        "base/jobs-and-lease.yaml": (whole, chart.of("jobs", "replicas", "running")),
+        "rbac-cluster/operator.yaml": (whole, chart.of("rights")),
+        "rbac-cluster/users.yaml": (whole, chart.of("users")),
+        "overlays/namespaced/role.yaml": (
+            "the chart with namespaces={...}",
+            chart.of("rights").replace("kind: ClusterRole", "kind: Role"),
+        ),
+        "persistent-volumes/operator.yaml": ("deploy/persistent-volumes.yaml", chart.of("persistent-volumes")),
+    }
+    return {name: f"{RENDERED}# Successor: {to}.\n{without_namespace(text)}" for name, (to, text) in files.items()}
+
+
+def without_namespace(text: str) -> str:
+    """A kustomization or `kubectl -n` says where an object goes. Roles lose the namespace in their names: installations
+    of these folders have them without it, and the role of a binding cannot be changed."""
+    return re.sub(rf":{NAMESPACE}\b.*", "", re.sub(rf"(?m)^  namespace: {NAMESPACE}\n(?=  labels:)", "", text))
+
+
+def rendered(helm: str, *values: str) -> Chart:
+    """Without the CRDs, and without the empty lines that Helm 4 leaves and Helm 3 does not."""
+    command = [helm, "template", "cinderbank", str(CHART), "--namespace", NAMESPACE, *(f"--set={v}" for v in values)]
     said = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
-    return re.sub(r"\n+---\n", "\n---\n", said)  # Helm 4 leaves empty lines that Helm 3 does not
+    return Chart([f"{OBJECT}{each.rstrip()}\n" for each in said.split(OBJECT)[1:] if not each.startswith("crds.yaml")])
 
 
 if __name__ == "__main__":

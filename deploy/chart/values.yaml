@@ -43,6 +43,9 @@ devices:
 # Uninstalling the chart leaves the CustomResourceDefinitions, and so all objects.
 crds: true
 
+# `helm uninstall` warns while backups or restores run. It needs Kubernetes 1.30, for a ValidatingAdmissionPolicy.
+uninstallWarning: true
+
 # A ConfigMap in the operator's namespace. Its key `ca-bundle.crt` has the certificate authorities (PEM) to trust.
 # They replace those of the image.
 caBundleConfigMap: ""

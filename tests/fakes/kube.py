@@ -83,9 +83,9 @@ class FakeKube:
     def merge_patch(self, path: str, body: Mapping[str, Any]) -> Object:
         self._wrote("patch", path)
         found = self._changeable(path, body.get("metadata", {}))
-        before = copy.deepcopy(found["spec"])
+        before = copy.deepcopy(found.get("spec"))
         _merge(found, body)
-        if found["spec"] != before:
+        if found.get("spec") != before:
             found["metadata"]["generation"] += 1
         return self._changed(path, found)
 

@@ -60,6 +60,10 @@ rules:
 - apiGroups: [""]  # what deleted namespaces have left in a cloud
   resources: ["configmaps"]
   verbs: ["list", "create", "delete"]
+- apiGroups: [""]  # how many backups and restores are not finished
+  resources: ["configmaps"]
+  resourceNames: ["cinderbank-running"]
+  verbs: ["patch"]
 - apiGroups: ["events.k8s.io"]  # list: why a Job gets no Pod
   resources: ["events"]
   verbs: ["create", "list"]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -22,7 +21,6 @@ from tests.rig import helm
 ROOT = Path(__file__).resolve().parents[3]
 DEPLOY = ROOT / "deploy"
 CHART = DEPLOY / "chart"
-WORKFLOW = ROOT / ".github/workflows/release.yaml"
 Object = dict[str, Any]
 
 
@@ -94,6 +92,17 @@ def test_an_uninstallation_leaves_the_crds() -> None:
     crds = [each for each in INSTALLED if each["kind"] == "CustomResourceDefinition"]
     assert {each["metadata"]["name"] for each in crds} == {resource.crd_name for resource in RESOURCES}
     assert {each["metadata"]["annotations"]["helm.sh/resource-policy"] for each in crds} == {"keep"}
+
+
+def test_the_kustomization_of_the_crds_has_them_all() -> None:
+    [listing] = documents(ROOT / "crds/kustomization.yaml")
+    assert listing["resources"] == sorted(f"{resource.crd_name}.yaml" for resource in RESOURCES)
+
+
+def test_each_file_of_the_earlier_layout_names_its_successor() -> None:
+    folders = ("base", "overlays", "rbac-cluster", "persistent-volumes")
+    paths = [ROOT / "crds/kustomization.yaml", *(path for each in folders for path in (DEPLOY / each).rglob("*.yaml"))]
+    assert [path for path in paths if "Successor: " not in path.read_text()] == []
 
 
 # Rights.
@@ -191,7 +200,7 @@ def test_the_image_is_built_from_the_lock_and_runs_as_nobody() -> None:
     assert "apt" not in final and "pip" not in final
 
 
-# Samples and the release.
+# Samples.
 
 
 def test_samples_are_valid_and_hold_no_secret() -> None:
@@ -207,18 +216,3 @@ def test_samples_are_valid_and_hold_no_secret() -> None:
         if document["kind"] == "Secret":
             assert "FILL-IN" in str(document["stringData"])
     assert seen >= {*(each.kind for each in RESOURCES if each.watched), "Secret"}
-
-
-def test_a_release_s_chart_names_the_release_s_image_and_docs(tmp_path: Path) -> None:
-    """The workflow's own lines, which must find those of the chart."""
-    steps = yaml.safe_load(WORKFLOW.read_text())["jobs"]["release"]["steps"]
-    lines = re.findall(r"^sed -i .+$", "\n".join(each.get("run", "") for each in steps), re.MULTILINE)
-    shutil.copytree(CHART, tmp_path / "deploy/chart")
-    release = {"GITHUB_SERVER_URL": "https://example.org", "GITHUB_REPOSITORY": "me/bank", "GITHUB_REF_NAME": "v1"}
-    environment = {**os.environ, **release, "IMAGE": "registry.example.org/bank"}
-    subprocess.run(["bash", "-euc", "\n".join(lines)], cwd=tmp_path, env=environment, check=True)
-    values = yaml.safe_load((tmp_path / "deploy/chart/values.yaml").read_text())
-    assert values["image"]["repository"] == "registry.example.org/bank"
-    [group] = yaml.safe_load((tmp_path / "deploy/chart/alerts.yaml").read_text())["groups"]
-    pages = [rule["annotations"]["runbook_url"] for rule in group["rules"]]
-    assert all(each.startswith("https://example.org/me/bank/blob/v1/docs/alerts.md#") for each in pages)

@@ -1,0 +1,11 @@
+# The CustomResourceDefinitions alone: kubectl apply -k crds/
+# Successor: deploy/cinderbank.yaml and the chart, which both include them.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+- backupbanks.cinderbank.io.yaml
+- bankchecks.cinderbank.io.yaml
+- recoverypoints.cinderbank.io.yaml
+- volumebackuppolicies.cinderbank.io.yaml
+- volumebackups.cinderbank.io.yaml
+- volumerestores.cinderbank.io.yaml

@@ -1,0 +1,159 @@
+# Rendered from deploy/chart by `make manifest`. Do not edit.
+# Successor: deploy/cinderbank.yaml, or the chart.
+---
+# Source: cinderbank/templates/running.yaml
+# The operator writes here how many backups and restores are not finished.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: cinderbank-running
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+---
+# Source: cinderbank/templates/jobs.yaml
+# What the operator makes in its own namespace and in no other: Jobs with what belongs to them, and notes.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: cinderbank-jobs
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+rules:
+- apiGroups: [""]
+  resources: ["podtemplates"]
+  resourceNames: ["cinderbank-job"]
+  verbs: ["get"]
+- apiGroups: ["batch"]
+  resources: ["jobs"]
+  verbs: ["get", "list", "create", "delete"]
+- apiGroups: [""]  # delete: a Pod whose node is lost
+  resources: ["pods"]
+  verbs: ["list", "delete"]
+- apiGroups: [""]  # how far a job is
+  resources: ["pods/log"]
+  verbs: ["get"]
+- apiGroups: [""]  # what a job is to do, with its credentials; it goes with the Job
+  resources: ["secrets"]
+  verbs: ["get", "create"]
+- apiGroups: [""]  # what deleted namespaces have left in a cloud
+  resources: ["configmaps"]
+  verbs: ["list", "create", "delete"]
+- apiGroups: [""]  # how many backups and restores are not finished
+  resources: ["configmaps"]
+  resourceNames: ["cinderbank-running"]
+  verbs: ["patch"]
+- apiGroups: ["events.k8s.io"]  # list: why a Job gets no Pod
+  resources: ["events"]
+  verbs: ["create", "list"]
+---
+# Source: cinderbank/templates/replicas.yaml
+# Only the operator that holds the Lease `cinderbank-operator` works, also while an update replaces a single one.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: cinderbank-lease
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+rules:
+- apiGroups: ["coordination.k8s.io"]  # a right to create cannot be limited to a name
+  resources: ["leases"]
+  verbs: ["create"]
+- apiGroups: ["coordination.k8s.io"]
+  resources: ["leases"]
+  resourceNames: ["cinderbank-operator"]
+  verbs: ["get", "patch"]
+---
+# Source: cinderbank/templates/jobs.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: cinderbank-jobs
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: cinderbank-jobs
+subjects:
+- kind: ServiceAccount
+  name: cinderbank-operator
+  namespace: cinderbank-system
+---
+# Source: cinderbank/templates/replicas.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: cinderbank-lease
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: cinderbank-lease
+subjects:
+- kind: ServiceAccount
+  name: cinderbank-operator
+  namespace: cinderbank-system
+---
+# Source: cinderbank/templates/jobs.yaml
+# What the operator makes the Pods of its Jobs from; it adds arguments and the job's Secret.
+apiVersion: v1
+kind: PodTemplate
+metadata:
+  name: cinderbank-job
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+template:
+  metadata:
+    labels:
+      app.kubernetes.io/name: cinderbank
+      app.kubernetes.io/part-of: cinderbank
+      app.kubernetes.io/component: job
+  spec:
+    restartPolicy: Never
+    automountServiceAccountToken: false
+    enableServiceLinks: false
+    securityContext:
+      # No user by number: the image has one (65532), and OpenShift gives each namespace its own.
+      runAsNonRoot: true
+      seccompProfile:
+        type: RuntimeDefault
+    volumes:
+    - name: tmp
+      emptyDir:
+        # In memory: what passes through here may be credentials, which no node's disk should keep.
+        medium: Memory
+        sizeLimit: 64Mi
+    topologySpreadConstraints:  # the scheduler does not see that transfers share the network of their node
+    - maxSkew: 1
+      topologyKey: kubernetes.io/hostname
+      whenUnsatisfiable: ScheduleAnyway
+      labelSelector:
+        matchLabels:
+          app.kubernetes.io/name: cinderbank
+          app.kubernetes.io/component: job
+    containers:
+    - name: job
+      args: ["job"]
+      image: cinderbank:0.1.0
+      imagePullPolicy: IfNotPresent
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities:
+          drop: ["ALL"]
+      volumeMounts:
+      - name: tmp
+        mountPath: /tmp
+      resources:
+        limits:
+          memory: 512Mi
+        requests:
+          cpu: 200m
+          memory: 256Mi

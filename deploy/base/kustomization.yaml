@@ -1,0 +1,14 @@
+# The operator, without rights in the namespaces that it serves: rbac-cluster/ or overlays/namespaced adds them.
+# Successor: deploy/cinderbank.yaml, or the chart.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: cinderbank-system
+images:
+- name: cinderbank
+  newName: localhost/cinderbank  # the repository from which your cluster pulls
+resources:
+- namespace.yaml
+- service-account.yaml
+- deployment.yaml
+- service.yaml
+- jobs-and-lease.yaml

@@ -1,0 +1,44 @@
+# The operator writes here how many backups and restores are not finished.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: cinderbank-running
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "cinderbank.labels" . | nindent 4 }}
+{{- if and .Values.uninstallWarning (.Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy") }}
+{{- /* Not a hook: that needs a Pod, and so would keep an installation whose Pods cannot start from being removed. */}}
+---
+# Helm deletes the ConfigMap before this policy, and prints the warning of the API server.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cinderbank-running.{{ .Release.Namespace }}
+  labels: {{- include "cinderbank.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: {{ .Release.Namespace | quote }}
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["v1"]
+      resources: ["configmaps"]
+      resourceNames: ["cinderbank-running"]
+      operations: ["DELETE"]
+  validations:
+  - expression: "!has(oldObject.data) || oldObject.data.all(kind, oldObject.data[kind] == '0')"
+    messageExpression: >-
+      'cinderbank is removed while work runs (backups: ' + oldObject.data.backups + ', restores: '
+      + oldObject.data.restores + '). Their snapshots, volumes and images stay in the cloud, and they cannot finish or be deleted.'
+      + ' Install cinderbank again, and they continue. To list them: kubectl get vbk,vrs -A'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cinderbank-running.{{ .Release.Namespace }}
+  labels: {{- include "cinderbank.labels" . | nindent 4 }}
+spec:
+  policyName: cinderbank-running.{{ .Release.Namespace }}
+  validationActions: ["Warn"]
+{{- end }}

@@ -1,0 +1,38 @@
+# Rendered from deploy/chart by `make manifest`. Do not edit.
+# Successor: deploy/cinderbank.yaml, or the chart.
+---
+# Source: cinderbank/templates/users.yaml
+# Whoever may view or edit a namespace may do so with our kinds: these aggregate into the cluster's
+# own roles view, edit and admin. Nobody but the operator writes status.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cinderbank-view
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+- apiGroups: ["cinderbank.io"]
+  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies", "recoverypoints"]
+  verbs: ["get", "list", "watch"]
+---
+# Source: cinderbank/templates/users.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cinderbank-edit
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+- apiGroups: ["cinderbank.io"]
+  resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies"]
+  verbs: ["create", "update", "patch", "delete", "deletecollection"]
+- apiGroups: ["cinderbank.io"]  # what the operator mirrors is nobody's to write; deleted, it comes back
+  resources: ["recoverypoints"]
+  verbs: ["delete", "deletecollection"]
