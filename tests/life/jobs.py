@@ -8,8 +8,7 @@ from functools import partial
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.reader import BackupReader
-from cinderbank.cli.bank_read import run_check
-from cinderbank.cli.bank_write import run_collection
+from cinderbank.cli.bank.as_job import run_check, run_collection
 from cinderbank.errors import CinderbankError, Retryable, SourceGone
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning, LostRanges, TransferSucceeded
 from cinderbank.jobs.job import ObjectJobs

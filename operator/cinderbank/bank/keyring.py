@@ -435,6 +435,22 @@ def remove_kek(keys: Keyring, kek_id: str) -> int:
     return len(held)
 
 
+def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
+    """Add a KEK, then remove another one, and return the number of data keys that the new one opens. Idempotent.
+
+    Raises as `add_kek` and `remove_kek`. Nothing is changed if the old KEK is unknown, or is the new one.
+    """
+    _known(keys.store, old_id)
+    if new.id == old_id:
+        raise InvalidSpec(
+            f"key {old_id} cannot replace itself; make a new one with `cinderbank bank key generate FILE`",
+            reason="BankKeyInUse",
+        )
+    count = add_kek(keys, new)
+    remove_kek(keys.holding([*keys.keks, new]), old_id)
+    return count
+
+
 def _held(listing: KeyListing, kek_id: str, again: bool) -> list[str]:
     """Return the data keys that this KEK unwraps. When it is removed `again`, those that only removed KEKs unwrap are
     left out: somebody who has the KEK can add such keys at will, and must not block the removal of the others."""

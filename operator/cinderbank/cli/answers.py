@@ -104,8 +104,12 @@ def camel(name: str) -> str:
     return first + "".join("ID" if word == "id" else word.capitalize() for word in rest)
 
 
+def bar_text(percent: float, width: int) -> str:
+    return f"[{'#' * int(width * min(percent, 100) / 100):.<{width}}]"
+
+
 class Bar:
-    """A progress bar on stderr; prints nothing when that is not a terminal."""
+    """A line with a progress bar on stderr, which is gone afterwards; prints nothing when that is not a terminal."""
 
     def __init__(self) -> None:
         self._on = sys.stderr.isatty()
@@ -123,8 +127,7 @@ class Bar:
         if not self._on or (now - self._told_at < BAR_SECONDS and percent < 100):
             return
         self._told_at = now
-        full = int(BAR_CHARACTERS * min(percent, 100) / 100)
-        line = f"[{'#' * full}{'.' * (BAR_CHARACTERS - full)}] {percent:5.1f} %  {text}"
+        line = f"{bar_text(percent, BAR_CHARACTERS)} {percent:5.1f} %  {text}"
         print("\r" + line.ljust(self._length), end="", file=sys.stderr, flush=True)
         self._length = len(line)
 

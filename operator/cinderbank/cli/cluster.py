@@ -10,14 +10,12 @@ import textwrap
 from collections.abc import Iterable
 from typing import TextIO
 
+from cinderbank import moved
 from cinderbank.cli.answers import clean
-from cinderbank.cli.bank import Option
+from cinderbank.cli.command import Option
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import Cluster, credentials_named
 from cinderbank.kube.client import connect_as_user
-
-FAILED = 1
-"""Exit code: a backup, a restore or a check has failed, or waits for the user."""
 
 LABEL_WIDTH = 14
 
@@ -33,11 +31,10 @@ def pairs(name: str, metavar: str, text: str) -> Option:
     return Option(name, type=pair, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
 
 
-CLUSTER = (
-    Option("-n", "--namespace", help="the namespace; by default that of the context"),
-    Option("--context", help="the context of the kubeconfig; by default the current one"),
-    Option("--kubeconfig", metavar="FILE", help="by default KUBECONFIG, or ~/.kube/config"),
-)
+def names(name: str, text: str, metavar: str = "NAME") -> Option:
+    return Option(name, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
+
+
 BANK_NAME = Option("--bank", metavar="NAME", help="the BackupBank; by default the only one, or main")
 CREDENTIALS = Option(
     "--credentials",
@@ -85,3 +82,6 @@ def problem_lines(problem: Problem) -> list[tuple[str, object]]:
         ("Meaning:", problem.meaning),
         ("What to do:", problem.action),
     ]
+
+
+__getattr__ = moved.names_of(__name__)

@@ -14,15 +14,17 @@ from pathlib import Path
 import yaml
 
 from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, BackupBankSpec
+from cinderbank.api.view import BackupBank, view
 from cinderbank.bank.bank import find_header
 from cinderbank.bank.crypto import encoded_kek
 from cinderbank.bank.keyring import read_key_file
-from cinderbank.cli.bank import OK, OUTPUT, SITE_NAME, Option, options
-from cinderbank.cli.cluster import BANK_NAME, CLUSTER, CREDENTIALS, FAILED, SET, cluster_of, command, say
+from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, say
+from cinderbank.cli.command import CLUSTER, OUTPUT, SITE_NAME, Option, options
 from cinderbank.cli.doctor import print_findings
+from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.client.advice import is_ready, problems
 from cinderbank.client.clouds import connected, read_cloud
-from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, at, condition, credentials_text, title
+from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, credentials_text, title
 from cinderbank.client.doctor import examine_cloud, examine_objects, is_out_of_reach
 from cinderbank.client.specs import merged, with_fields
 from cinderbank.controllers.context import CACERT, CLOUDS_YAML, location_of
@@ -79,7 +81,7 @@ def init(arguments: argparse.Namespace) -> int:
     """
     cluster = cluster_of(arguments)
     has_banks = any(cluster.all(BACKUP_BANK))
-    name = arguments.bank or (cluster.bank()["metadata"]["name"] if has_banks else "main")
+    name = arguments.bank or (BackupBank(cluster.bank()).metadata.name if has_banks else "main")
     old = cluster.get(BACKUP_BANK, name)
     spec = _spec(arguments, name, old)
     credentials = arguments.credentials or cluster.credentials(old or {})
@@ -91,7 +93,7 @@ def init(arguments: argparse.Namespace) -> int:
         _cloud_secret(cluster, arguments, credentials, is_new=old is None),
     )
     _store(cluster, secrets)
-    notes = dict(at(old, "metadata.annotations") or {})
+    notes = BackupBank(old).metadata.annotations
     if not (arguments.credentials and CLOUD_ANNOTATION in notes):  # mending another Secret keeps the default
         notes[CLOUD_ANNOTATION] = credentials_text(credentials)
     bank = _validated(cluster, _put_bank(cluster, old, {"name": name, "annotations": notes}, spec))
@@ -118,19 +120,28 @@ def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
     given = {f"s3.{each}": vars(arguments)[each] for each in ("endpoint", "bucket", "prefix", "region")}
     given |= {"site": arguments.site, "accessMode": "ReadOnly" if arguments.read_only else None}
     fields = [(path, value) for path, value in given.items() if value is not None]
-    spec = with_fields(BACKUP_BANK, merged(merged({}, references), at(old, "spec") or {}), [*fields, *arguments.set])
-    for path in ("site", "s3.bucket", "s3.prefix"):
-        if at(old, "status.bankID") and (before := at(old, f"spec.{path}")) != at(spec, path):
+    spec = with_fields(
+        BACKUP_BANK, merged(merged({}, references), old["spec"] if old else {}), [*fields, *arguments.set]
+    )
+    bank, wanted = BackupBank(old), _place(view(BackupBankSpec, spec))
+    for path, before in _place(bank.spec).items():
+        if bank.status.bank_id and before != wanted[path]:
             raise InvalidSpec(
                 f"{path} of bank/{name} is {before or ''!r} and cannot be changed; create another bank with --bank NAME"
             )
     return spec
 
 
+def _place(spec: BackupBankSpec) -> dict[str, str | None]:
+    """The fields that cannot be changed once the bank has worked."""
+    return {"site": spec.site, "s3.bucket": spec.s3.bucket, "s3.prefix": spec.s3.prefix}
+
+
 def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec, old: Raw | None) -> Secrets:
     name, ca = spec.s3.credentials_secret_ref.name, spec.s3.ca_secret_ref
     stored, keys = cluster.secret(name) or {}, {}
-    have_worked = old and at(old, "status.bankID") and condition(old, "Ready")["reason"] != "BankCredentialsRefused"
+    bank = BackupBank(old)
+    have_worked = bank.status.bank_id and bank.condition("Ready").reason != "BankCredentialsRefused"
     for key, variable in S3_KEYS.items():
         if path := vars(arguments)[f"{key}-file".replace("-", "_")]:
             keys[key] = path.read_bytes().strip()
@@ -221,7 +232,7 @@ def _put_bank(cluster: Cluster, old: Raw | None, metadata: Raw, spec: Raw) -> Ra
     if old is not None:
         path, before = cluster.path(old), old["metadata"]
         metadata = metadata | {"labels": before.get("labels", {})}
-        if at(old, "status.bankID"):
+        if BackupBank(old).status.bank_id:
             changes = [
                 {"op": "test", "path": "/metadata/generation", "value": before["generation"]},
                 {"op": "add", "path": "/metadata/annotations", "value": metadata["annotations"]},
@@ -239,12 +250,13 @@ def _validated(cluster: Cluster, bank: Raw) -> Raw:
     deadline = time.monotonic() + VALIDATION_SECONDS
 
     def is_answered(raw: Raw) -> bool:
-        generation = raw["metadata"]["generation"]
-        if at(raw, "status.observedGeneration") != generation:
+        seen = BackupBank(raw)
+        generation, catalog = seen.metadata.generation, seen.status.catalog
+        if seen.status.observed_generation != generation:
             return any(each.reason == "NotSeen" for each in problems(raw))
         if not is_ready(raw):
             return bool(raw["status"] != bank.get("status"))
-        is_read = at(raw, "status.catalog.observedGeneration") == generation and not at(raw, "status.catalog.pending")
-        return is_read or bool(at(raw, "spec.catalog.suspend"))
+        is_read = catalog is not None and catalog.observed_generation == generation and not catalog.pending
+        return is_read or seen.spec.catalog.suspend
 
     return next(raw for [raw] in cluster.follow([bank]) if is_answered(raw) or time.monotonic() > deadline)

@@ -23,7 +23,8 @@ from typing import NoReturn
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.index import Geometry
-from cinderbank.cli import importing
+from cinderbank.cli.command import Option, options, parse
+from cinderbank.cli.table import importing
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, naming
 from cinderbank.facts import JobFailed, TransferSucceeded
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, JobBank, Result, load, tell, termination_message
@@ -52,19 +53,25 @@ OK, REFUSED, TRY_AGAIN, ENDED = 0, 65, 75, 130
 
 
 def run(argv: Sequence[str]) -> NoReturn:
-    """Run one job, and exit with its exit code.
+    """Runs `cinderbank job` with these arguments."""
+    job(parse("job", job, argv))
 
-    It skips the clean-up of the interpreter, which takes 0.2 s: everything is closed and written already.
-    """
-    parser = argparse.ArgumentParser(prog="cinderbank job", description=__doc__)
-    parser.add_argument("file", type=Path, help="the job file; it holds secrets")
-    parser.add_argument(
+
+@options(
+    Option("file", type=Path, help="the job file; it holds secrets"),
+    Option(
         "--until-stdin-closes",
         action="store_true",
         help="exit as soon as stdin is closed, because the parent process has died",
-    )
-    parser.add_argument("--result", type=Path, help="also write the last event to this file, in at most 4096 bytes")
-    arguments = parser.parse_args(list(argv))
+    ),
+    Option("--result", type=Path, help="also write the last event to this file, in at most 4096 bytes"),
+)
+def job(arguments: argparse.Namespace) -> NoReturn:
+    """Run the transfer, check or collection that a job file describes. The operator starts this command.
+
+    Progress and result go to stdout as lines of JSON. Exit code: 0 success, 65 permanent failure, 75 retry later,
+    130 terminated.
+    """
     # The SDKs log every request at INFO, and its headers at DEBUG.
     logging.basicConfig(stream=sys.stderr, level=logging.WARNING)
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -76,6 +83,7 @@ def run(argv: Sequence[str]) -> NoReturn:
     if arguments.result is not None:
         arguments.result.write_bytes(termination_message(outcome))
     sys.stderr.flush()
+    # The clean-up of the interpreter takes 0.2 s, and everything is closed and written already.
     if isinstance(outcome, JobFailed):
         os._exit(TRY_AGAIN if outcome.retryable else REFUSED)
     os._exit(OK)
@@ -146,11 +154,11 @@ def do(job: Job) -> Result | JobFailed:
     with ExitStack() as opened:
         match job.request:
             case CheckRequest() as request:
-                from cinderbank.cli.bank_read import run_check
+                from cinderbank.cli.bank.as_job import run_check
 
                 return run_check(request, _open_bank(job.access.bank, opened), tell)
             case CollectionRequest() as request:
-                from cinderbank.cli.bank_write import run_collection
+                from cinderbank.cli.bank.as_job import run_collection
 
                 return run_collection(request, _open_bank(job.access.bank, opened))
             case request:

@@ -1,4 +1,4 @@
-"""`cinderbank backup`, `restore`, `wait` and `cancel` with a bank file: the command does the operator's work itself.
+"""Does backups and restores without Kubernetes: with a bank file, the command does the operator's work itself.
 
 A command that asks for the same as an unfinished run continues that run. docs/bank-cli.md describes the signals.
 """
@@ -15,27 +15,27 @@ import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
-from datetime import datetime
 from pathlib import Path
 
+from cinderbank import moved
 from cinderbank.bank import catalog
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.choice import Point
 from cinderbank.bank.health import validate
-from cinderbank.cli.bank import FILE_VARIABLE, INTERRUPTED, OK, TRY_AGAIN
+from cinderbank.cli.backend import Catalogue, Finish, Order
 from cinderbank.cli.bank_file import BankFile, open_bank
 from cinderbank.cli.cluster import say
+from cinderbank.cli.command import FILE_VARIABLE
+from cinderbank.cli.exit_codes import INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.progress import Progress, report
-from cinderbank.cli.runs import agreed, backup_specs, restore_spec, restore_specs, selected, with_superseded
-from cinderbank.cli.servers import ServerRestore
 from cinderbank.client import points
 from cinderbank.client.clouds import connected, read_cloud
 from cinderbank.client.cluster import new, title
 from cinderbank.client.plan import Planned
-from cinderbank.client.servers import MOST_MANIFESTS, members_of
+from cinderbank.client.servers import MOST_MANIFESTS
 from cinderbank.errors import InvalidSpec, SourceGone, StoreFull, Unsupported
-from cinderbank.facts import PointKey
-from cinderbank.jobs.job import JobAccess
+from cinderbank.facts import PointKey, Warned
+from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.local.loop import Site, work
 from cinderbank.local.records import FileRecords, RunFolder
@@ -50,74 +50,104 @@ EARLIER_CLEAN_UP_SECONDS = 60.0
 """A clean-up that an earlier command has not finished delays new work at most so long."""
 
 
-def main(command: str, arguments: argparse.Namespace) -> int:
-    """Runs one of the four commands, and returns its exit code."""
-    for option in ("claim", "to_claim", "credentials", "namespace", "context", "kubeconfig"):
-        if vars(arguments).get(option):
-            raise InvalidSpec(f"--{option.replace('_', '-')} needs a cluster, and cannot be used with a bank file")
-    return {"backup": _backup, "restore": _restore, "wait": _wait, "cancel": _cancel}[command](arguments)
+class Local:
+    """Implements `Backend`. It opens cloud and bank when they are first needed, so wrong arguments create no bank."""
 
+    bank_name, credentials, namespace, listing_command = BANK, CREDENTIALS, "", "cinderbank bank ls"
 
-def _backup(arguments: argparse.Namespace) -> int:
-    if arguments.server:
+    def __init__(self, arguments: argparse.Namespace) -> None:
+        """Raises InvalidSpec for an option that needs a cluster."""
+        for option in ("claim", "to_claim", "credentials", "namespace", "context", "kubeconfig"):
+            if vars(arguments).get(option):
+                raise InvalidSpec(f"--{option.replace('_', '-')} needs a cluster, and cannot be used with a bank file")
+        self._arguments, self._stack = arguments, ExitStack()
+        self._opened: tuple[Site, RunFolder] | None = None
+
+    def close(self) -> None:
+        self._stack.close()
+
+    def _open(self, *, creates: bool = False) -> tuple[Site, RunFolder]:
+        if self._opened is None:
+            self._opened = self._stack.enter_context(_opened(self._arguments, creates=creates))
+        return self._opened
+
+    @property
+    def _bank(self) -> StoredBank:
+        return self._open()[0].bank
+
+    def cloud(self) -> JobCloud:
+        return read_cloud(self._arguments.clouds, self._arguments.cloud)
+
+    def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
         raise InvalidSpec("backup --server needs a cluster, which takes the snapshots together; or name the volumes")
-    specs = backup_specs(arguments, BANK, CREDENTIALS)
-    if not specs:
-        raise InvalidSpec("name the volumes to back up; `cinderbank backup --help` has examples")
-    with _opened(arguments, creates=True) as (site, folder):
-        if site.bank.read_only:
-            raise InvalidSpec("the bank file has readOnly: true; remove that to back up", reason="BankReadOnly")
-        _require_fit(site.bank)
-        _clean_up_earlier(site, folder)
-        runs = folder.begin([(spec, new(VOLUME_BACKUP, label, spec)) for label, spec in specs.items()])
-        return _finish(site, folder, runs, arguments)
 
+    def volumes(self, site: str | None) -> list[tuple[str, str]]:
+        found: dict[str, set[str]] = {}
+        for key in catalog.sealed_keys(self._bank.store):
+            if key.volume_id not in found.get(key.site, ()) and catalog.entry(self._bank.store, key):
+                found.setdefault(key.site, set()).add(key.volume_id)
+        site = site or (next(iter(found)) if len(found) == 1 else "")
+        if site not in found:
+            raise InvalidSpec(f"choose a site with --site; the bank has backups of: {', '.join(found) or 'none'}")
+        return [(site, each) for each in sorted(found[site])]
 
-def _restore(arguments: argparse.Namespace) -> int:
-    specs = restore_specs(arguments, BANK, CREDENTIALS)
-    if bool(specs) == arguments.all and not arguments.server:
-        raise InvalidSpec("name what to restore, or give --all; `cinderbank bank ls` lists the backups")
-    with _opened(arguments) as (site, folder):
-        if not arguments.dry_run:
+    def history(self) -> list[Point]:
+        """The oldest backup of each volume and its two newest, of which one may be unreadable or too late."""
+        keys: dict[tuple[str, str], list[PointKey]] = {}
+        for key in catalog.sealed_keys(self._bank.store, catalog.Filter(until=self._arguments.as_of)):
+            own = keys.setdefault((key.site, key.volume_id), [])
+            own[1:] = [*own[1:][-1:], key]
+        return [each.point for each in points.read(self._bank, [key for own in keys.values() for key in own])]
+
+    def catalogue(self) -> Catalogue:
+        return Catalogue(points.in_bank(self._bank, MOST_MANIFESTS))
+
+    def gaps(self) -> list[Warned]:
+        return []
+
+    def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
+        site, _ = self._open()
+        with closing(RunFolder(site.temporary_folder / "plans")) as folder:
+            runs = folder.begin(
+                [(spec, new(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in specs.values()]
+            )
+            for _pause in work(site, runs, len(runs)):
+                pass
+            return [Planned(label, run.raw) for label, run in zip(specs, runs, strict=True)]
+
+    def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
+        """Adds nothing: only the bank tells of backups."""
+        return plans
+
+    def prepare(self, kind: str) -> None:
+        """Tests the store, and cleans up after earlier commands. The first backup creates the bank."""
+        site, folder = self._open(creates=kind == VOLUME_BACKUP)
+        if kind == VOLUME_RESTORE:
             with suppress(StoreFull):  # a full store can be read
                 _require_fit(site.bank)
-            _clean_up_earlier(site, folder)
-        servers = None
-        if arguments.server:
-            listed = points.in_bank(site.bank, MOST_MANIFESTS)
-            servers = ServerRestore(
-                arguments,
-                members_of(listed),
-                lambda: read_cloud(arguments.clouds, arguments.cloud),
-                [each.point for each in listed],
-            )
-            specs = {label: restore_spec(arguments, each, CREDENTIALS) for label, each in servers.sources(BANK).items()}
-        specs = specs or _all_volumes(site.bank, arguments)
-        # A run that has begun keeps its backup, even if the bank has a newer one by now.
-        begun = {label: run for label, spec in specs.items() if not arguments.dry_run and (run := folder.find(spec))}
-        asked = {label: spec for label, spec in specs.items() if label not in begun}
-        plans, code = (
-            agreed(asked, lambda each: _noted(_plan(site, each), site.bank, servers, arguments), arguments)
-            if asked
-            else ([], OK)
-        )
-        wanted = [(specs[label], run.raw) for label, run in begun.items()]
-        wanted += [(specs[each.label], each.body) for each in plans]
-        if not wanted:
-            return code
-        runs = folder.begin(wanted)
-        code = _finish(site, folder, runs, arguments) or code
-        return code or (servers.finish([run.raw for run in runs]) if servers else OK)
+        elif site.bank.read_only:
+            raise InvalidSpec("the bank file has readOnly: true; remove that to back up", reason="BankReadOnly")
+        else:
+            _require_fit(site.bank)
+        _clean_up_earlier(site, folder)
 
+    def unfinished(self, spec: Raw) -> Raw | None:
+        run = self._open()[1].find(spec)
+        return None if run is None else run.raw
 
-def _wait(arguments: argparse.Namespace) -> int:
-    with _opened(arguments) as (site, folder):
-        return _finish(site, folder, _named(folder, arguments.objects), arguments)
+    def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
+        """Calls `finish` only when all runs have completed: else the same command continues them."""
+        site, folder = self._open()
+        runs = folder.begin(orders)
+        return _finish(site, folder, runs, self._arguments) or (finish([run.raw for run in runs]) if finish else OK)
 
+    def wait(self, names: Sequence[str]) -> int:
+        site, folder = self._open()
+        return _finish(site, folder, _named(folder, names), self._arguments)
 
-def _cancel(arguments: argparse.Namespace) -> int:
-    with _opened(arguments) as (site, folder):
-        runs = _named(folder, arguments.objects)
+    def cancel(self, names: Sequence[str]) -> int:
+        site, folder = self._open()
+        runs = _named(folder, names)
         for run in runs:
             run.cancel()
         _show_work(site, runs, math.inf)
@@ -152,47 +182,6 @@ def _require_fit(bank: StoredBank) -> None:
     health = validate(bank)
     if health.capabilities is not None and not health.capabilities.fit:
         raise Unsupported("; ".join(health.problems), reason="BankNotConsistent")
-
-
-def _all_volumes(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Raw]:
-    """Returns the spec of a restore for each volume of one site."""
-    volumes: dict[str, set[str]] = {}
-    for key in catalog.sealed_keys(bank.store):
-        if key.volume_id not in volumes.get(key.site, ()) and catalog.entry(bank.store, key):
-            volumes.setdefault(key.site, set()).add(key.volume_id)
-    site = arguments.site or (next(iter(volumes)) if len(volumes) == 1 else "")
-    if site not in volumes:
-        raise InvalidSpec(f"choose a site with --site; the bank has backups of: {', '.join(volumes) or 'none'}")
-    return {
-        each: restore_spec(arguments, selected(arguments, BANK, {"site": site, "volumeID": each}), CREDENTIALS)
-        for each in sorted(volumes[site])
-    }
-
-
-def _noted(
-    plans: list[Planned], bank: StoredBank, servers: ServerRestore | None, arguments: argparse.Namespace
-) -> list[Planned]:
-    """Adds the warnings that concern more than one volume."""
-    if servers:
-        return list(map(servers.noted, plans))
-    return with_superseded(plans, _first_and_last(bank, arguments.as_of), arguments) if arguments.all else plans
-
-
-def _first_and_last(bank: StoredBank, until: datetime | None) -> list[Point]:
-    """The oldest backup of each volume and its two newest, of which one may be unreadable or too late."""
-    keys: dict[tuple[str, str], list[PointKey]] = {}
-    for key in catalog.sealed_keys(bank.store, catalog.Filter(until=until)):
-        own = keys.setdefault((key.site, key.volume_id), [])
-        own[1:] = [*own[1:][-1:], key]
-    return [each.point for each in points.read(bank, [key for own in keys.values() for key in own])]
-
-
-def _plan(site: Site, specs: Mapping[str, Raw]) -> list[Planned]:
-    with closing(RunFolder(site.temporary_folder / "plans")) as folder:
-        runs = folder.begin([(spec, new(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in specs.values()])
-        for _ in work(site, runs, len(runs)):
-            pass
-        return [Planned(label, run.raw) for label, run in zip(specs, runs, strict=True)]
 
 
 def _named(folder: RunFolder, names: Sequence[str]) -> list[FileRecords]:
@@ -266,3 +255,6 @@ def _say_what_is_left(runs: Sequence[FileRecords], arguments: argparse.Namespace
         say("Some work is not finished, and may have temporary resources in the cloud.")
         say(f"To continue: cinderbank wait {words}")
         say(f"To clean up: cinderbank cancel {words}")
+
+
+__getattr__ = moved.names_of(__name__)

@@ -6,12 +6,15 @@ import shutil
 import sys
 from collections.abc import Sequence
 
-from cinderbank.cli.answers import clean, print_json, print_table
-from cinderbank.cli.bank import OK
-from cinderbank.cli.cluster import FAILED, print_labeled, problem_lines, say
+from cinderbank.api.view import VolumeRestore
+from cinderbank.cli.answers import bar_text, clean, print_json, print_table
+from cinderbank.cli.cluster import print_labeled, problem_lines, say
+from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.look import run_of
 from cinderbank.client.advice import activity, is_ready, problems
-from cinderbank.client.cluster import at, title
-from cinderbank.kube.objects import VOLUME_RESTORE, Raw, time_of
+from cinderbank.client.cluster import title
+from cinderbank.kube.objects import Raw
+from cinderbank.runs.record import Phase
 
 BAR_CHARACTERS = 20
 
@@ -30,7 +33,7 @@ class Progress:
             self._draw(objects, width)
             return
         for raw in objects:
-            state = (at(raw, "status.phase"), [each.reason for each in problems(raw)], _percent(raw) // 10)
+            state = (run_of(raw).status.phase, [each.reason for each in problems(raw)], _percent(raw) // 10)
             if self._logged.get(title(raw)) != state:
                 self._logged[title(raw)] = state
                 say(_line(raw, width))
@@ -50,21 +53,23 @@ class Progress:
 
 
 def _rank(raw: Raw) -> tuple[bool, bool]:
-    return is_ready(raw), at(raw, "status.phase") in ("Pending", "Queued")
+    return is_ready(raw), run_of(raw).status.phase in (Phase.PENDING, Phase.QUEUED)
 
 
 def _percent(raw: Raw) -> int:
-    return 100 if is_ready(raw) else at(raw, "status.progress.percent") or 0
+    progress = run_of(raw).status.progress
+    return 100 if is_ready(raw) else progress.percent if progress else 0
 
 
 def _line(raw: Raw, width: int) -> str:
+    status = run_of(raw).status
     if found := problems(raw):
         text = f"{found[0].reason}: {found[0].message}"
-    elif summary := at(raw, "status.progress.summary"):
-        text = f"[{'#' * (_percent(raw) * BAR_CHARACTERS // 100):.<{BAR_CHARACTERS}}] {summary}"
+    elif status.progress and status.progress.summary:
+        text = f"{bar_text(_percent(raw), BAR_CHARACTERS)} {status.progress.summary}"
     else:
         text = activity(raw)
-    return f"{title(raw):<{width}}  {at(raw, 'status.phase') or '':<14}  {text}"
+    return f"{title(raw):<{width}}  {status.phase or '':<14}  {text}"
 
 
 def report(objects: Sequence[Raw], output: str) -> int:
@@ -82,11 +87,13 @@ def report(objects: Sequence[Raw], output: str) -> int:
 
 
 def _result(raw: Raw) -> dict[str, object]:
-    volume_id = at(raw, "status.volumeID" if raw["kind"] == VOLUME_RESTORE else "status.source.volumeID")
-    ids = {"backupID": at(raw, "status.backupID"), "volumeID": volume_id}
+    run = run_of(raw)
+    source = run.status.source
+    volume_id = run.status.created_volume_id if isinstance(run, VolumeRestore) else source and source.id
+    ids = {"backupID": run.status.backup_id, "volumeID": volume_id}
     return {
         "name": title(raw),
-        "phase": at(raw, "status.phase"),
-        "snapshotAt": time_of(at(raw, "status.snapshotTime")),
+        "phase": run.status.phase,
+        "snapshotAt": run.status.snapshot_taken_at,
         **{name: value if value and is_ready(raw) else "" for name, value in ids.items()},
     }

@@ -1,97 +1,14 @@
-"""What is derived from the options of all commands: completion in a shell, and docs/reference/commands.md."""
+"""Writes docs/reference/commands.md from the table of commands and their options."""
 
 from __future__ import annotations
 
-import argparse
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Iterator
 from inspect import getdoc
 from textwrap import dedent
 
-from cinderbank.cli import COMMANDS, bank, function_of
-from cinderbank.cli.bank import OK, Option, options
-from cinderbank.errors import CinderbankError
-
-SCRIPTS = {
-    "bash": """\
-_cinderbank() { COMPREPLY=($(cinderbank __complete "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)); }
-complete -o default -F _cinderbank cinderbank""",
-    "zsh": """\
-_cinderbank() { compadd -- ${(f)"$(cinderbank __complete "${(@)words[2,CURRENT]}" 2>/dev/null)"} || _files; }
-compdef _cinderbank cinderbank""",
-    "fish": "complete -c cinderbank -a '(cinderbank __complete (commandline -opc)[2..] (commandline -ct) 2>/dev/null)'",
-}
-_SAFE = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._/-")
-"""Bash inserts a completion without quotes, and names of volumes come from a bank. So others are not offered."""
-
-
-@options(Option("shell", choices=tuple(SCRIPTS), help="the shell"))
-def completion(arguments: argparse.Namespace) -> int:
-    """Print a script that completes commands, options and names in a shell.
-
-    Examples:
-      source <(cinderbank completion bash)
-    """
-    print(SCRIPTS[arguments.shell])
-    return OK
-
-
-def _commands() -> list[str]:
-    return [*(name for name, (module, _) in COMMANDS.items() if module), *(f"bank {verb}" for verb in bank.VERBS)]
-
-
-def _declared(name: str) -> tuple[str, list[Option]]:
-    """Returns the description and the options of a command."""
-    verb = name.removeprefix("bank ")
-    function = function_of(COMMANDS[name][0] if verb == name else bank.VERBS[verb][0], verb)
-    given = function.options if verb == name else (*function.options, bank.BANK, bank.OUTPUT)
-    return getdoc(function) or "", [one for each in given for one in ([each] if isinstance(each, Option) else each)]
-
-
-def complete(words: Sequence[str]) -> int:
-    """Prints what the last of these words can become, one on each line."""
-    *before, last = words or [""]
-    with suppress(CinderbankError):
-        for each in sorted(set(_candidates(before, last))):
-            if each and each.startswith(last) and _SAFE.issuperset(each):
-                print(each)
-    return OK
-
-
-def _candidates(before: list[str], last: str) -> Iterable[str]:
-    name = next((each for each in _commands() if before[: len(each.split())] == each.split()), None)
-    if name is None:
-        longer = [words for words in map(str.split, (*COMMANDS, *_commands())) if len(words) > len(before)]
-        return [words[len(before)] for words in longer if words[: len(before)] == before]
-    known = {word: option for option in _declared(name)[1] for word in option.names}
-    if last.startswith("-"):
-        return known
-    option = known.get(before[-1]) if before[-1].startswith("-") else None
-    if option is None or option.how.get("action") == "store_true":
-        option = next((each for word, each in known.items() if not word.startswith("-")), Option(""))
-    if "choices" in option.how or "--context" not in known:
-        return list(option.how.get("choices", ()))
-    return _names(option.names[-1], before)
-
-
-def _names(option: str, before: list[str]) -> Iterable[str]:
-    """Returns the values of an option that the cluster knows."""
-    from cinderbank.cli.cluster import CLUSTER, cluster_of  # slow to import, and most completions do not need it
-    from cinderbank.client.cluster import KINDS, WORDS, at, title
-
-    if option == "kind":
-        return WORDS.values()
-    if option not in ("objects", "volumes", "--bank", "--site"):
-        return ()
-    cluster = cluster_of(bank.parser_of("cinderbank", "", CLUSTER).parse_known_args(before)[0])
-    if option == "objects":
-        return [title(raw) for kind in WORDS if kind != KINDS["point"] for raw in cluster.all(kind)]
-    places = {
-        "volumes": {"point": "status.volumeName", "backup": "status.source.name"},
-        "--bank": {"bank": "metadata.name"},
-        "--site": {"point": "spec.site"},
-    }
-    return [at(raw, path) or "" for word, path in places[option].items() for raw in cluster.all(KINDS[word])]
+from cinderbank import moved
+from cinderbank.cli import table
+from cinderbank.cli.command import options_of
 
 
 def commands_reference() -> str:
@@ -102,15 +19,21 @@ def commands_reference() -> str:
         "failed or needs you, and 75 that `--timeout` has passed or a server does not answer. The other exit codes are\n"
         "those of [`cinderbank bank`](../bank-cli.md).\n"
     )
-    return "\n".join([head, *(line for name in _commands() for line in _section(name))])
+    names = [name for name in table.COMMANDS if name not in table.GROUPS]
+    return "\n".join([head, *(line for name in names for line in _section(name))])
 
 
 def _section(name: str) -> Iterator[str]:
-    text, declared = _declared(name)
+    function = table.load(name)
+    text, declared = getdoc(function) or "", [each for each in options_of(function) if not each.is_hidden]
     description, _, examples = text.partition("\n\nExamples:\n")
     yield f"## cinderbank {name}\n\n{description}\n"
+    if successor := table.DEPRECATED.get(name):
+        yield f"This command is deprecated; {successor}.\n"
     if examples:
         yield f"```\n{dedent(examples)}\n```\n"
+    if not declared:
+        return
     yield "| argument | description |\n|---|---|"
     for option in declared:
         how = option.how
@@ -122,3 +45,6 @@ def _section(name: str) -> Iterator[str]:
         choices = f": {', '.join(how['choices'])}" if "choices" in how else ""
         yield f"| `{form}` | {how.get('help', '').replace('%%', '%')}{choices} |"
     yield ""
+
+
+__getattr__ = moved.names_of(__name__)

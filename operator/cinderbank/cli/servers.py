@@ -11,19 +11,20 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
+from cinderbank.api.view import VolumeRestore
 from cinderbank.backup.sets import MOST_MEMBERS
 from cinderbank.bank.choice import LOCKED, PASSED_OVER, Point
-from cinderbank.cli.bank import OK
-from cinderbank.cli.cluster import FAILED, print_labeled, say
+from cinderbank.cli.cluster import print_labeled, say
+from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.client.advice import is_ready
 from cinderbank.client.clouds import connected
-from cinderbank.client.cluster import POLL_SECONDS, at, title
+from cinderbank.client.cluster import POLL_SECONDS, title
 from cinderbank.client.plan import Planned
 from cinderbank.client.servers import Member, ServerSet, choose
 from cinderbank.errors import CinderbankError, InvalidSpec, OutcomeUnknown, SourceGone, Unavailable
 from cinderbank.facts import BackupSelector, ServerFacts, Warned
 from cinderbank.jobs.job import JobCloud
-from cinderbank.kube.objects import Raw, time_of
+from cinderbank.kube.objects import Raw
 from cinderbank.openstack.new_server import NewServer, ServerCreator
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.policy.selection import run_label
@@ -105,11 +106,12 @@ class ServerRestore:
             newest = plan_newest(found.members[0])
             if newest.problem and newest.problem.reason in LOCKED:
                 raise InvalidSpec(newest.problem.message, reason=newest.problem.reason)
-            resolved = at(newest.dry_run, "status.resolved") or {}
-            taken, more = time_of(resolved.get("snapshotTime")), [Warned(**it) for it in resolved.get("warnings", ())]
-            if taken and taken > found.snapshot_at and resolved["backupID"] not in self._known:
+            if (resolved := VolumeRestore(newest.dry_run).status.resolved) is None:
+                continue
+            taken, more = resolved.snapshot_at, [Warned(each.reason, each.message) for each in resolved.warnings]
+            if taken > found.snapshot_at and resolved.backup_id not in self._known:
                 message = (
-                    f"the newer backup {resolved['backupID']} of volume {found.members[0].volume_id}, of"
+                    f"the newer backup {resolved.backup_id} of volume {found.members[0].volume_id}, of"
                     f" {taken.isoformat()}, is passed over: the catalogue does not have it. Wait for its next sync, or"
                     " use a bank file"
                 )
@@ -123,10 +125,11 @@ class ServerRestore:
 
     def finish(self, restores: Sequence[Raw]) -> int:
         """Creates each server whose volumes are restored, or prints the command for it. Returns the exit code."""
-        by_backup, code = {at(raw, "spec.source.bank.backupID"): raw for raw in restores}, OK
+        by_backup = {bank.backup_id: raw for raw in restores if (bank := VolumeRestore(raw).spec.source.bank)}
+        code = OK
         for found in self._sets:
             own, server = [by_backup[each.backup_id] for each in found.members], self._new(found)
-            volume_ids = [at(raw, "status.volumeID") if is_ready(raw) else f"VOLUME-OF-{title(raw)}" for raw in own]
+            volume_ids = list(map(_volume_id, own))
             if not all(map(is_ready, own)):
                 say(f"Once all its volumes are restored, this creates server {server.name}:")
                 code = FAILED
@@ -172,6 +175,12 @@ class ServerRestore:
             return False
         say(f"Server {server.name} is {status}.")
         return status == "ACTIVE"
+
+
+def _volume_id(restore: Raw) -> str:
+    """A placeholder if the restore has not completed."""
+    created = VolumeRestore(restore).status.created_volume_id
+    return created if created and is_ready(restore) else f"VOLUME-OF-{title(restore)}"
 
 
 def _show(found: ServerSet, warnings: Sequence[str]) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import argparse
 from contextlib import suppress
 
-from cinderbank.cli.bank import Option, options
-from cinderbank.cli.cluster import CLUSTER, cluster_of, say
+from cinderbank.cli.cluster import cluster_of, say
+from cinderbank.cli.command import CLUSTER, Option, options
 from cinderbank.ui.actions import Actions
 from cinderbank.ui.server import Server
 

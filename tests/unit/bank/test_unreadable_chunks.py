@@ -8,7 +8,7 @@ from cinderbank.api.bank_check import ended_conditions
 from cinderbank.bank import layout, scrub
 from cinderbank.bank.check import Checker, Level, Plan
 from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
-from cinderbank.cli.bank_read import run_check
+from cinderbank.cli.bank.as_job import run_check
 from cinderbank.ports.jobs import CheckRequest
 from tests.crash.bank.whole_bank import DISK, PARIS, READER, WholeBank, chunks, numbered
 from tests.fakes.backups import bank_on

@@ -2,22 +2,38 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from tests.fakes.s3_server import BUCKET, S3Server, serving
 from tests.fakes.shell_bank import BANK_FILE, ShellBank
 
 
 @pytest.fixture
-def shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ShellBank:
-    """The store in memory stands where the S3 SDK's door is; all else is the real command."""
-    bank = ShellBank()
-    (tmp_path / "bank.yaml").write_text(BANK_FILE)
+def bank_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The path of the bank file, in the current folder. The environment names it, and has S3 keys."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("CINDERBANK_BANK_FILE", "bank.yaml")
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "somebody")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "a-secret-of-the-test")
     monkeypatch.delenv("AWS_SESSION_TOKEN", raising=False)
+    return tmp_path / "bank.yaml"
+
+
+@pytest.fixture
+def s3(bank_file: Path) -> Iterator[S3Server]:
+    """The bank file names this server."""
+    with serving() as server:
+        bank_file.write_text(f"endpoint: {server.url}\nbucket: {BUCKET}\n")
+        yield server
+
+
+@pytest.fixture
+def shell(bank_file: Path, monkeypatch: pytest.MonkeyPatch) -> ShellBank:
+    """A store in memory replaces our S3 client, so that a test can raise any error in it. Prefer `s3`."""
+    bank = ShellBank()
+    bank_file.write_text(BANK_FILE)
     monkeypatch.setattr("cinderbank.cli.bank_file.S3Store", bank.open)
     return bank

@@ -15,6 +15,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.bank import layout, repair
 from cinderbank.bank.marks import BankHeader
+from cinderbank.cli import exit_codes
 from tests.fakes.backups import CHUNK, READER, SITE, VOLUME, sample
 from tests.fakes.shell_bank import ShellBank
 from tests.fakes.volumes import BACKUPS, Volume
@@ -69,10 +70,7 @@ def test_every_example_of_the_page(shell: ShellBank, tmp_path: Path, capsys: pyt
 
 
 def test_the_table_of_exit_codes_is_whole() -> None:
-    from cinderbank.cli import bank
-
-    codes = {bank.OK, bank.DAMAGED, bank.UNCHECKED, bank.USAGE, bank.DATA, bank.REFUSED, bank.UNFIT}
-    codes |= {bank.BUG, bank.LOCAL_FILE, bank.TRY_AGAIN, bank.INTERRUPTED}
+    codes = {value for name, value in vars(exit_codes).items() if name.isupper() and isinstance(value, int)}
     assert {int(row) for row in re.findall(r"^\| (\d+) \|", PAGE.read_text(), re.M)} == codes
 
 

@@ -12,10 +12,10 @@ import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.bank.choice import Point
-from cinderbank.cli.runs import restore_specs
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.plan import Planned, volumes_in, with_lost
 from cinderbank.client.points import made_elsewhere
+from cinderbank.client.run_specs import restore_specs
 from cinderbank.client.specs import with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector, PointKey

@@ -16,6 +16,12 @@ from cinderbank.cli.progress import Progress
     ("typed", "offered"),
     [
         ("re", "restore retry"),
+        ("-n shop res", "restore"),
+        ("--context=paris -n shop restore --dr", "--dry-run"),
+        ("-n ", ""),
+        ("nothing ", ""),
+        ("operator --log-format ", "json text"),
+        ("bank gc --", "--bank --max-delete-percent --output --run"),
         ("bank key ", "add generate ls remove"),
         ("restore db --as", "--as-of"),
         ("get -o ", "json table wide"),

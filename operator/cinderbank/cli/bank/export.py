@@ -28,8 +28,10 @@ from cinderbank.bank.remains import Piece, Remains, Traces, find_traces_anywhere
 from cinderbank.bank.scrub import Ranges
 from cinderbank.bank.store import Buffer
 from cinderbank.cli.answers import Bar, json_text
-from cinderbank.cli.bank import BACKUP, DAMAGED, OK, SITE, WORKERS, Option, options, volume_id
+from cinderbank.cli.bank.arguments import BACKUP, SITE, WORKERS, volume_id
 from cinderbank.cli.bank_file import open_backup, open_bank, way_out_of_damage
+from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.exit_codes import DAMAGED, OK
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec
 from cinderbank.facts import VolumeId
 from cinderbank.ports.bank import BackupDescription
@@ -51,6 +53,7 @@ MAX_PROBLEMS = 20
     ),
     Option("--overwrite", action="store_true", help="overwrite an existing file or a block device"),
     WORKERS,
+    *BANK_AND_OUTPUT,
 )
 def export(arguments: argparse.Namespace) -> int:
     """Write the content of a backup to a file or to stdout ("-"), after checking every byte.

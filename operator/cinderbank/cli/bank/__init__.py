@@ -1,0 +1,18 @@
+"""`cinderbank bank VERB`: inspects and maintains a bank without Kubernetes and OpenStack. Each verb has a file."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from cinderbank import moved
+from cinderbank.cli import dispatch, table
+
+VERBS = {name: each for name, each in table.below("bank").items() if each.module}
+
+
+def run(argv: Sequence[str]) -> int:
+    """Runs one verb and returns its exit code."""
+    return dispatch.run(["bank", *argv])
+
+
+__getattr__ = moved.names_of(__name__)

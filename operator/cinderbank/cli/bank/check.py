@@ -1,0 +1,197 @@
+"""The command `cinderbank bank check`."""
+
+from __future__ import annotations
+
+import argparse
+import secrets
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import asdict
+from itertools import islice
+from typing import Any
+
+from cinderbank.api.run_status import shown_bytes
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
+from cinderbank.bank.repair import Flaw
+from cinderbank.bank.scrub import Ledger
+from cinderbank.cli import answers
+from cinderbank.cli.answers import camel, clean
+from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, filter_of
+from cinderbank.cli.bank_file import find_seal, open_bank
+from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
+from cinderbank.errors import InvalidSpec
+from cinderbank.ports.jobs import CheckProgress
+
+MAX_TOLD_RANGES = 100
+MAX_TOLD_FLAWS = 1000
+WAY_OUT = (
+    "damaged: `cinderbank bank repair --run` repairs seals and manifests, and the next backup of the volume stores lost"
+    " chunks again. `cinderbank bank export BACKUP_ID FILE --salvage` writes what is left; `cinderbank bank delete"
+    " BACKUP_ID --yes` deletes the backup"
+)
+
+
+def _level(text: str) -> tuple[Level, float]:
+    """Parse a level; returns it, and the percentage of a sample."""
+    name, _, percent = text.partition("=")
+    try:
+        if name == Level.SAMPLE:
+            share = float(percent.removesuffix("%"))
+            if 0 < share <= 100:
+                return Level.SAMPLE, share
+        elif not percent:
+            return Level(name), 100.0
+    except ValueError:
+        pass
+    raise argparse.ArgumentTypeError(f"{text!r} is not manifest, existence, full or sample=N%")
+
+
+@options(
+    *FILTER,
+    Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", nargs="?", help="check only this backup"),
+    Option("--level", type=_level, default=(Level.EXISTENCE, 100.0), help="default: existence"),
+    Option("--seed", type=int, help="for a sample: the same seed selects the same chunks (default: random)"),
+    WORKERS,
+    Option("--ok", action="store_true", help="also list the backups without damage"),
+    Option(
+        "--forget-difference",
+        action="store_true",
+        help="read all of BACKUP_ID, and take back what restore drills have reported if it is whole",
+        successor="use `cinderbank bank check BACKUP_ID --level full`",
+    ),
+    *BANK_AND_OUTPUT,
+)
+def check(arguments: argparse.Namespace) -> int:
+    """Check whether backups are complete and undamaged.
+
+    LEVEL is one of
+      manifest   seal, manifest and index of each backup, hashes compared
+      existence  also that every chunk exists, is not archived and has its key (mostly one LIST per 1000 chunks)
+      sample=N%  also the content of N percent of the chunks
+      full       also the content of all chunks: reads every stored byte once
+    Every level also compares both copies of each small object, and finds lost seals and rolls:
+    `cinderbank bank repair` repairs these. Exit code 1: damage was found; 2: something could not be checked.
+    Damage is recorded in the bank, unless it is read-only: the backup is shown as Degraded, and the next backup of
+    the volume stores the damaged chunks again. A later check that finds no damage removes the record; for a backup
+    that a restore drill reported, only level full does.
+    """
+    if arguments.forget_difference and arguments.backup is None:
+        raise InvalidSpec("--forget-difference needs a BACKUP_ID")
+    level, percent = (Level.FULL, 100.0) if arguments.forget_difference else arguments.level
+    seed = secrets.randbelow(2**32) if arguments.seed is None else arguments.seed
+    plan = Plan(level, filter_of(arguments), arguments.backup, percent, seed, arguments.workers)
+    found: list[dict[str, Any]] = []
+    flaws: list[Flaw] = []
+
+    def on_verdict(verdict: Verdict) -> None:
+        if verdict.outcome is not Outcome.OK or arguments.ok:
+            found.append(_verdict_document(verdict))
+
+    def on_flaw(flaw: Flaw) -> None:
+        if len(flaws) < MAX_TOLD_FLAWS:
+            flaws.append(flaw)
+
+    def on_progress(tally: CheckProgress) -> None:
+        done = f"{tally.backups} backups, {tally.damaged} damaged"
+        bar.tell(tally.percent, f"{done}, {shown_bytes(tally.bytes_read)} read")
+
+    with answers.Bar() as bar, open_bank(arguments.bank, writes=True) as bank:
+        checker = Checker(bank, plan, on_verdict, on_flaw, on_progress)
+        with _differences(bank, arguments) as forgotten:
+            tally = checker.run()
+    if arguments.output == "json":
+        told = [flaw_document(flaw) for flaw in flaws]
+        answers.print_json({"backups": found, "flaws": told, "summary": _summary(checker), **forgotten})
+    else:
+        if answers.print_table("backupID site volumeID outcome problem lostBytes", found):
+            print()
+        _print_tally(checker, flaws)
+        if forgotten:
+            print(f"{forgotten['forgotten']} differences forgotten that drills had found in {arguments.backup}")
+    if tally.damaged or tally.flaws:
+        return DAMAGED
+    return UNCHECKED if tally.unchecked or tally.flaws_unchecked or checker.ledger.unreadable else OK
+
+
+@contextmanager
+def _differences(bank: StoredBank, arguments: argparse.Namespace) -> Iterator[dict[str, Any]]:
+    """Yields the fields that --forget-difference adds to the result. They are filled in after the check."""
+    fields: dict[str, Any] = {}
+    if not arguments.forget_difference:
+        yield fields
+        return
+    bank.require_writable()
+    key = find_seal(bank, arguments.backup, arguments.site).key
+
+    def reports() -> set[str]:
+        return {name for name, damage in Ledger.read(bank.store).drills.items() if key.session in damage.backups}
+
+    before = reports()
+    yield fields
+    fields.update(backupID=key.backup_id, site=key.site, by=bank.site, forgotten=len(before - reports()))
+
+
+def _verdict_document(verdict: Verdict) -> dict[str, Any]:
+    return {
+        "backupID": verdict.backup_id,
+        "site": verdict.site,
+        "volumeID": verdict.volume_id,
+        "outcome": verdict.outcome.value,
+        "problem": verdict.problem,
+        "missingChunks": verdict.missing.count(),
+        "badChunks": verdict.bad.count(),
+        "lostBytes": verdict.lost_bytes(),
+        "lost": [{"first": first, "last": last} for first, last in islice(verdict.lost(), MAX_TOLD_RANGES)],
+    }
+
+
+def _summary(checker: Checker) -> dict[str, Any]:
+    plan, is_sample = checker.plan, checker.plan.level is Level.SAMPLE
+    counts = {
+        camel(name): count for name, count in asdict(checker.tally).items() if name not in ("percent", "examples")
+    }
+    return {
+        "level": plan.level.value,
+        "samplePercent": plan.sample_percent if is_sample else None,
+        "seed": plan.seed if is_sample else None,
+        **counts,
+        "problems": checker.problems,
+    }
+
+
+def flaw_document(flaw: Flaw) -> dict[str, Any]:
+    backup = flaw.backup
+    return {
+        "kind": flaw.kind.value,
+        "key": flaw.key,
+        "problem": flaw.problem,
+        "mendable": flaw.mendable,
+        "backupID": None if backup is None else backup.backup_id,
+        "site": None if backup is None else backup.site,
+        "volumeID": None if backup is None else backup.volume_id,
+    }
+
+
+def _print_tally(checker: Checker, flaws: Sequence[Flaw]) -> None:
+    tally, plan = checker.tally, checker.plan
+    for flaw in flaws:
+        print(clean(flaw.problem))
+    if tally.flaws + tally.flaws_unchecked > len(flaws):
+        print("and more; `cinderbank bank repair` lists them all")
+    if flaws:
+        print()
+    level = plan.level.value
+    if plan.level is Level.SAMPLE:
+        level = f"sample={plan.sample_percent:g}% --seed {plan.seed}"
+    print(
+        f"{tally.ok} ok, {tally.damaged} damaged, {tally.unchecked} could not be checked "
+        f"(level {level}; {tally.chunks} chunks checked, {tally.chunks_read} read, "
+        f"{shown_bytes(tally.bytes_read)})"
+    )
+    if tally.damaged:
+        print(WAY_OUT, file=sys.stderr)
+    for problem in checker.problems:
+        print(problem, file=sys.stderr)

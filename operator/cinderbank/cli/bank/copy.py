@@ -1,0 +1,90 @@
+"""The command `cinderbank bank copy`."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+from typing import Any
+
+from cinderbank.api.run_status import shown_bytes
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.health import require_fit
+from cinderbank.cli import answers
+from cinderbank.cli.bank.arguments import BACKUPS, SITE
+from cinderbank.cli.bank_file import open_backup, open_bank
+from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.exit_codes import OK
+from cinderbank.facts import BackupId, TransferProgress
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.jobs import CopyTransfer
+from cinderbank.process import SystemClock, UlidMint
+from cinderbank.transfer.copy import refuse_wrong_pair, run_copy
+from cinderbank.transfer.pipeline import ProgressMeter
+
+
+@options(
+    BACKUPS,
+    SITE,
+    Option("--from", dest="bank", type=Path, metavar="FILE", help="bank file of the source bank; the same as --bank"),
+    Option("--to", dest="target", type=Path, required=True, metavar="FILE", help="bank file of the target bank"),
+    Option("--create", action="store_true", help="create a bank if there is none at --to"),
+    Option(
+        "--allow-plain",
+        action="store_true",
+        help="allow to copy encrypted backups into a bank without keys, where they are readable for everybody",
+    ),
+    Option(
+        "--new-id",
+        action="store_true",
+        help="give each copy a new id: needed when the backup was deleted or interrupted in the target bank",
+    ),
+    *BANK_AND_OUTPUT,
+)
+def copy(arguments: argparse.Namespace) -> int:
+    """Copy complete backups from one bank into another, encrypted with the keys of the target bank.
+
+    Both banks are given as bank files. In the file of --to, `site:` must be the site that wrote the backup, because a
+    copy belongs to the same site. Existing copies are compared and not copied again; interrupted ones are resumed. The
+    exit code is 0 when all backups are copied.
+    """
+    with (
+        open_bank(arguments.bank, writes=True) as source,
+        open_bank(arguments.target, writes=True, creates=arguments.create) as target,
+    ):
+        # All ids are checked first, so that nothing is copied when one is wrong.
+        found = [open_backup(source, each, arguments.site).manifest.description for each in arguments.backup]
+        for about in found:
+            refuse_wrong_pair(about.site, source, target)
+        require_fit(target)
+        copied = [_copy(about, source, target, arguments) for about in found]
+    if arguments.output == "json":
+        answers.print_json({"backups": copied})
+        return OK
+    answers.print_table("backupID site volumeID sizeBytes storedBytes sharedBytes copyID", copied)
+    return OK
+
+
+def _copy(
+    about: BackupDescription, source: StoredBank, target: StoredBank, arguments: argparse.Namespace
+) -> dict[str, Any]:
+    def tell(progress: TransferProgress) -> None:
+        share = 100 * progress.bytes_processed / progress.bytes_total
+        rate = shown_bytes(int(progress.rate_bytes_per_second))
+        bar.tell(share, f"{about.backup_id}  {rate}/s")
+
+    copy_id = UlidMint(SystemClock()).mint_backup_id() if arguments.new_id else about.backup_id
+    transfer = CopyTransfer(about.site, about.backup_id, BackupId(copy_id), about.size_bytes, arguments.allow_plain)
+    with answers.Bar() as bar:
+        made = run_copy(transfer, source, target, ProgressMeter(about.size_bytes, tell))
+    return {
+        "backupID": about.backup_id,
+        "copyID": made.description.backup_id,
+        "bankID": made.bank_id,
+        "site": about.site,
+        "volumeID": about.volume_id,
+        "sizeBytes": made.description.size_bytes,
+        "storedBytes": made.description.stored_bytes,
+        "sharedBytes": made.description.reused_bytes,
+        "encrypted": made.hash_key is not None,
+        "contentHash": made.description.content_hash,
+    }

@@ -1,0 +1,74 @@
+"""The command `cinderbank bank delete`."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from typing import Any
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.health import require_fit
+from cinderbank.bank.remains import Traces, begin_deletion, find_traces_anywhere
+from cinderbank.cli import answers
+from cinderbank.cli.bank.arguments import BACKUPS, SITE
+from cinderbank.cli.bank_file import find_seal, open_bank
+from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.exit_codes import OK, USAGE
+from cinderbank.errors import DataCorrupt, SourceGone
+from cinderbank.facts import BackupId
+
+
+@options(BACKUPS, SITE, Option("--yes", action="store_true", help="do it"), *BANK_AND_OUTPUT)
+def delete(arguments: argparse.Namespace) -> int:
+    """Delete backups permanently, or what is left of damaged ones. Without --yes it only shows what would be deleted.
+
+    Space that no other backup shares is freed immediately, or by the next `cinderbank bank gc --run`.
+    """
+    with open_bank(arguments.bank, writes=True) as bank:
+        # All ids are checked first, so that nothing is deleted when one is wrong.
+        found = [_find(bank, backup_id, arguments.site) for backup_id in arguments.backup]
+        if arguments.yes:
+            require_fit(bank)
+            for row, left in found:
+                _delete(bank, row["site"], row["backupID"], left)
+    rows = [row for row, _ in found]
+    if arguments.output == "json":
+        answers.print_json({"deleted": arguments.yes, "backups": rows})
+    else:
+        answers.print_table("backupID site volumeID storedBytes", rows)
+        for row in rows:
+            if row["found"] is not None:
+                left_over = ", ".join(row["found"])
+                print(f"{row['backupID']} is not a complete backup; only this is left of it: {left_over}")
+    if not arguments.yes:
+        print("nothing was deleted; add --yes to delete these permanently", file=sys.stderr)
+        return USAGE
+    return OK
+
+
+def _find(bank: StoredBank, backup_id: BackupId, site: str | None) -> tuple[dict[str, Any], Traces | None]:
+    """Find a backup to delete, or what is left of one."""
+    row: dict[str, Any] = {"backupID": backup_id}
+    try:
+        sealed = find_seal(bank, backup_id, site)
+    except (SourceGone, DataCorrupt) as error:
+        if error.reason == "BackupAmbiguous":
+            raise
+        left = find_traces_anywhere(bank.store, backup_id, site)
+        row |= {"site": left.site, "volumeID": left.volume_id, "sizeBytes": None}
+        return {**row, "storedBytes": None, "found": list(left.found)}, left
+    about = sealed.seal
+    row |= {"site": sealed.key.site, "volumeID": sealed.key.volume_id}
+    row |= {"sizeBytes": about.size_bytes, "storedBytes": about.stored_bytes, "found": None}
+    return row, None
+
+
+def _delete(bank: StoredBank, site: str, backup_id: BackupId, left: Traces | None) -> None:
+    if left is not None:
+        bank.require_own(site)
+        if begin_deletion(bank.store, left, bank.keys) is None:
+            while not bank.discard(site, backup_id):
+                pass
+            return
+    while not bank.delete(site, backup_id):
+        pass

@@ -1,0 +1,22 @@
+"""The command `cinderbank bank key generate`."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+
+from cinderbank.bank.keyring import generate_kek
+from cinderbank.cli.bank.keys import answer
+from cinderbank.cli.command import BANK, OUTPUT, Option, options
+
+
+@options(
+    Option("file", type=Path, help="the file to create; it must not exist"),
+    Option(*BANK.names, metavar="FILE", help="accepted as in all verbs, and not used"),
+    OUTPUT,
+)
+def key_generate(arguments: argparse.Namespace) -> int:
+    """Create a random key in a new file (0600); needs no bank."""
+    made = generate_kek(arguments.file)
+    fields: dict[str, object] = {"key": made.id, "file": str(arguments.file)}
+    return answer(arguments, fields, "created key {key} in {file}")

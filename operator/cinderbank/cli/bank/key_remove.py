@@ -1,0 +1,28 @@
+"""The command `cinderbank bank key remove`."""
+
+from __future__ import annotations
+
+import argparse
+
+from cinderbank.bank.keyring import remove_kek
+from cinderbank.cli.bank.arguments import KEY_ID
+from cinderbank.cli.bank.keys import answer, tell_left_behind
+from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.errors import InvalidSpec
+
+
+@options(Option("id", metavar="ID", type=KEY_ID, help="id of the key, as shown by `key ls`"), *BANK_AND_OUTPUT)
+def key_remove(arguments: argparse.Namespace) -> int:
+    """Remove a key; refused unless another key of ours opens everything."""
+    with open_bank(arguments.bank, writes=True) as bank:
+        if bank.keys is None:
+            raise InvalidSpec(
+                "no keyFiles in the bank file: name the files of the remaining keys, to prove that they open the bank",
+                reason="BankKeyMissing",
+            )
+        count = remove_kek(bank.keys, arguments.id)
+        tell_left_behind(bank.keys)
+    fields = {"removed": arguments.id, "dataKeys": count}
+    sentence = "key {removed} was removed; it opened {dataKeys} data keys"
+    return answer(arguments, fields, sentence)

@@ -1,0 +1,28 @@
+"""The command `cinderbank bank key rotate`."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+
+from cinderbank.bank.keyring import read_key_file, replace_kek
+from cinderbank.cli.bank.arguments import KEY_ID
+from cinderbank.cli.bank.keys import answer, ring_with, tell_left_behind
+from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+
+
+@options(
+    Option("old_id", metavar="OLD-ID", type=KEY_ID, help="id of the key to replace, as shown by `key ls`"),
+    Option("file", type=Path, help="the file of the new key"),
+    *BANK_AND_OUTPUT,
+)
+def key_rotate(arguments: argparse.Namespace) -> int:
+    """Add the key in FILE, then remove the key OLD-ID."""
+    with open_bank(arguments.bank, writes=True) as bank:
+        new = read_key_file(arguments.file)
+        ring = ring_with(bank, new)
+        count = replace_kek(ring, arguments.old_id, new)
+        tell_left_behind(ring.holding([each for each in (*ring.keks, new) if each.id != arguments.old_id]))
+    fields = {"key": new.id, "removed": arguments.old_id, "dataKeys": count}
+    return answer(arguments, fields, "key {key} opens all {dataKeys} data keys; key {removed} was removed")

@@ -1,0 +1,31 @@
+"""What the verbs of `cinderbank bank key` share."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.keyring import Keyring, opening
+from cinderbank.cli.answers import print_json
+from cinderbank.cli.exit_codes import OK
+
+
+def ring_with(bank: StoredBank, new: KeyEncryptionKey) -> Keyring:
+    """Return the keyring of the configured keys; for a bank without encryption one with the new key alone."""
+    return bank.keys or Keyring(bank.store, bank.open().bank_id, [new])
+
+
+def tell_left_behind(ring: Keyring) -> None:
+    """Print the keys that cannot open new backups, as the new data key was created for the configured keys only."""
+    for problem in opening(ring.store, ring).problems:
+        print(problem, file=sys.stderr)
+
+
+def answer(arguments: argparse.Namespace, fields: dict[str, object], sentence: str) -> int:
+    if arguments.output == "json":
+        print_json(fields)
+    else:
+        print(sentence.format(**fields))
+    return OK

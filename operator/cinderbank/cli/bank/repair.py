@@ -1,0 +1,84 @@
+"""The command `cinderbank bank repair`."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from datetime import UTC, datetime
+from pathlib import Path
+
+from cinderbank.bank.bank import rebuild_header
+from cinderbank.bank.health import require_fit
+from cinderbank.bank.repair import Flaw, Kind, Repair
+from cinderbank.bank.store import ask_clock
+from cinderbank.cli import answers
+from cinderbank.cli.answers import clean
+from cinderbank.cli.bank.arguments import RUN
+from cinderbank.cli.bank.check import flaw_document
+from cinderbank.cli.bank_file import open_bank, open_store
+from cinderbank.cli.command import BANK_AND_OUTPUT, options
+from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
+from cinderbank.errors import InvalidSpec
+
+
+@options(RUN, *BANK_AND_OUTPUT)
+def repair(arguments: argparse.Namespace) -> int:
+    """Find lost or damaged metadata of a bank, and repair it from what is left. Deletes no backup and no chunk.
+
+    Small objects have two copies: a lost or damaged copy is restored from the other one. A complete backup without a
+    seal is sealed. The lost roll of a deletion, and a lost bank.json, are written again. For what cannot be repaired,
+    the command that helps is shown. Chunks are checked by `cinderbank bank check`.
+
+    Without --run nothing is written. Use --run only when the bank is complete: while it is being copied, objects are
+    missing that will still arrive. Exit code 1 when something cannot be repaired, or, without --run, when there is
+    something to repair.
+    """
+    runs, as_json = arguments.run, arguments.output == "json"
+    if (rebuilt := _rebuild_header(arguments.bank, runs=runs)) is False:
+        return DAMAGED
+    found: list[Flaw] = []
+    with answers.Bar() as bar, open_bank(arguments.bank, writes=runs) as bank:
+        now = datetime.now(UTC)
+        if runs:
+            bank.require_writable()
+            require_fit(bank)
+            now = ask_clock(bank.store, bank.site)[0]
+        bar.tell(0, "comparing objects")
+        for flaw in Repair(bank.store, bank.keys, now, mends=runs).run():
+            found.append(flaw)
+            if not as_json:
+                bar.clear()
+                verb = "not repaired" if not flaw.mendable else "repaired" if runs else "to repair"
+                print(clean(f"{verb}: {flaw.problem}"))
+    mendable = sum(flaw.mendable for flaw in found) + bool(rebuilt)
+    left = len(found) + bool(rebuilt) - mendable
+    if as_json:
+        flaws = [flaw_document(flaw) for flaw in found]
+        answers.print_json({"ran": runs, "headerRebuilt": bool(rebuilt), "flaws": flaws})
+    else:
+        if mendable or left:
+            print()
+        print(f"{mendable} {'repaired' if runs else 'to repair'}, {left} cannot be repaired")
+    if not runs and mendable:
+        print("nothing was written; add --run to do it", file=sys.stderr)
+        return DAMAGED
+    if any(not flaw.mendable and flaw.kind is not Kind.UNCHECKED for flaw in found):
+        return DAMAGED
+    return UNCHECKED if left else OK
+
+
+def _rebuild_header(file: Path, *, runs: bool) -> bool | None:
+    """Rebuild bank.json if both copies are lost. Returns None when it exists, else whether it was rebuilt."""
+    try:
+        with open_bank(file):
+            return None
+    except InvalidSpec as error:
+        if error.reason != "BankHeaderLost":
+            raise
+        if not runs:
+            print(f"to repair: {error.message}")
+            print("nothing was written; add --run to do it", file=sys.stderr)
+            return False
+    with open_store(file) as (bank_file, store):
+        rebuild_header(store, datetime.now(UTC), bank_file.bank_id)
+    return True

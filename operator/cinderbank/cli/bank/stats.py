@@ -1,0 +1,95 @@
+"""The command `cinderbank bank stats`."""
+
+from __future__ import annotations
+
+import argparse
+from dataclasses import asdict, dataclass
+from datetime import datetime
+
+from cinderbank.bank import catalog, layout, scrub
+from cinderbank.bank.store import ObjectStore
+from cinderbank.cli import answers
+from cinderbank.cli.answers import camel
+from cinderbank.cli.bank.arguments import FILTER, filter_of
+from cinderbank.cli.bank.ls import state_of
+from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.exit_codes import OK
+
+KINDS = ("backups", "beats", "chunks", "intents", "journal", "probes", "rolls", "seals", "second", "tombs", "writers")
+"""The folders of a site."""
+FOREIGN = "(foreign)"
+
+
+@dataclass(slots=True)
+class _Site:
+    backups: int = 0
+    degraded: int = 0
+    unreadable: int = 0
+    size_bytes: int = 0
+    stored_bytes: int = 0
+    first: datetime | None = None
+    last: datetime | None = None
+
+
+@options(
+    *FILTER,
+    Option(
+        "--objects",
+        action="store_true",
+        help="also count the objects of each site by kind, with one LIST for each 1000",
+        successor="`cinderbank bank gc` counts the chunks, and what can be freed",
+    ),
+    *BANK_AND_OUTPUT,
+)
+def stats(arguments: argparse.Namespace) -> int:
+    """Count backups and bytes, by site."""
+    sites: dict[str, _Site] = {}
+    with open_bank(arguments.bank) as bank:
+        damage = scrub.known_damage(bank.store, here=bank.site, skips_unreadable=True)
+        for entry in catalog.oldest_first(bank.store, filter_of(arguments)):
+            count, state = sites.setdefault(entry.site, _Site()), state_of(entry, damage)
+            count.backups += 1
+            count.degraded += state == "Degraded"
+            count.unreadable += state == "Unreadable"
+            count.size_bytes += entry.size_bytes or 0
+            count.stored_bytes += entry.stored_bytes or 0
+            count.first, count.last = count.first or entry.begun, entry.begun
+        objects = _count_objects(bank.store, arguments.site) if arguments.objects else {}
+        bank_id = bank.open().bank_id
+    sites = {site: _Site() for site in objects} | sites
+    rows = {
+        site: {camel(name): value for name, value in asdict(count).items()} for site, count in sorted(sites.items())
+    }
+    if arguments.output == "json":
+        if arguments.objects:
+            rows = {site: row | {"objects": objects.get(site, {})} for site, row in rows.items()}
+        answers.print_json({"bankID": bank_id, "sites": rows})
+        return OK
+    answers.print_table(
+        "site backups degraded sizeBytes storedBytes first last",
+        ({**row, "site": site, "degraded": row["degraded"] + row["unreadable"]} for site, row in rows.items()),
+    )
+    if arguments.objects:
+        print()
+        answers.print_table(
+            "site kind objects bytes",
+            (
+                {"site": site, "kind": kind, "objects": each["count"], "bytes": each["bytes"]}
+                for site, kinds in objects.items()
+                for kind, each in kinds.items()
+            ),
+        )
+    return OK
+
+
+def _count_objects(store: ObjectStore, site: str | None) -> dict[str, dict[str, dict[str, int]]]:
+    """Returns `count` and `bytes` by site and kind, in the order of their keys."""
+    found: dict[str, dict[str, dict[str, int]]] = {}
+    for row in store.list_keys(layout.SITES if site is None else layout.site_prefix(site)):
+        owner, kind = row.key.split("/")[1:3] if row.key.count("/") >= 3 else (FOREIGN, FOREIGN)
+        owner, kind = owner if layout.is_site(owner) else FOREIGN, kind if kind in KINDS else FOREIGN
+        total = found.setdefault(owner, {}).setdefault(kind, {"count": 0, "bytes": 0})
+        total["count"] += 1
+        total["bytes"] += row.size_bytes
+    return found

@@ -1,0 +1,43 @@
+"""The command `cinderbank bank verify-store`."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from dataclasses import asdict
+from typing import Any
+
+from cinderbank.bank.health import validate
+from cinderbank.cli import answers
+from cinderbank.cli.answers import camel
+from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.command import BANK_AND_OUTPUT, options
+from cinderbank.cli.exit_codes import OK, UNFIT
+
+
+@options(*BANK_AND_OUTPUT)
+def verify_store(arguments: argparse.Namespace) -> int:
+    """Test whether the S3 store is fit for a bank; writes and deletes a few small objects.
+
+    Exit code 69 when the store returns stale reads or listings: a bank is not safe there.
+    """
+    with open_bank(arguments.bank, writes=True) as bank:
+        health = validate(bank)
+        document: dict[str, Any] = {
+            "bankID": bank.open().bank_id,
+            "where": bank.store.where(),
+            "writable": not bank.read_only,
+        }
+    proven = None if health.capabilities is None else asdict(health.capabilities)
+    document["capabilities"] = proven and {camel(name): is_so for name, is_so in proven.items()}
+    if arguments.output == "json":
+        # A key of JSON never goes away. A bank does not depend on range requests, so they are not tested.
+        capabilities = proven and {**document["capabilities"], "rangeReads": None}
+        answers.print_json({**document, "capabilities": capabilities, "problems": list(health.problems)})
+    else:
+        answers.print_fields(document)
+        if proven is None:
+            print("the bank is read-only here: nothing was written, so the store was not tested")
+        for problem in health.problems:
+            print(problem, file=sys.stderr)
+    return UNFIT if health.capabilities is not None and not health.capabilities.fit else OK

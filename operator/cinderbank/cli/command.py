@@ -1,0 +1,169 @@
+"""What every command is made of: its options, their parser, and the way from an error to an exit code.
+
+A command is a function with the decorator `options`. It gets the parsed arguments and returns its exit code; its
+docstring is the text of --help. Results go to stdout, everything else to stderr.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from collections.abc import Callable, Sequence
+from inspect import getdoc
+from pathlib import Path
+from typing import Any, NoReturn, TypeVar
+
+from cinderbank.bank import layout
+from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, OK, USAGE, exit_code
+from cinderbank.errors import CinderbankError
+
+Function = Callable[[argparse.Namespace], int]
+F = TypeVar("F", bound=Function)
+
+
+class Option:
+    """The arguments of `ArgumentParser.add_argument`.
+
+    An option with a `variable` is required, unless that environment variable has its value. One with a `successor` is
+    deprecated: it works, and prints a warning that ends with that text.
+    """
+
+    def __init__(self, *names: str, variable: str = "", successor: str = "", **how: Any) -> None:
+        self.names, self.variable, self.successor, self.how = names, variable, successor, how
+        if successor:
+            how["help"] = f"{how['help']} (deprecated; {successor})"
+
+    @property
+    def attribute(self) -> str:
+        """Its name in the parsed arguments."""
+        return str(self.how.get("dest") or max(self.names, key=len).lstrip("-").replace("-", "_"))
+
+    @property
+    def is_hidden(self) -> bool:
+        return self.how.get("help") == argparse.SUPPRESS
+
+    @property
+    def is_offered(self) -> bool:
+        """True if completion suggests it."""
+        return not self.successor and not self.is_hidden
+
+
+def options(*found: Option | Sequence[Option]) -> Callable[[F], F]:
+    """Sets the options of a command. Options in a list exclude each other."""
+
+    def mark(function: F) -> F:
+        vars(function)["options"] = found
+        return function
+
+    return mark
+
+
+def options_of(function: Function) -> list[Option]:
+    return [one for each in vars(function)["options"] for one in ([each] if isinstance(each, Option) else each)]
+
+
+class Parser(argparse.ArgumentParser):
+    """An ArgumentParser whose exit code is EX_USAGE; that of argparse, 2, has another meaning here."""
+
+    def error(self, message: str) -> NoReturn:
+        self.exit(USAGE, f"{self.prog}: {message}\n`{self.prog} --help` shows the options.\n")
+
+
+def parser_of(program: str, description: str | None, declared: Sequence[Option | Sequence[Option]]) -> Parser:
+    parser = Parser(prog=program, description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    for each in declared:
+        if isinstance(each, Option):
+            parser.add_argument(*each.names, **each.how)
+        else:
+            group = parser.add_mutually_exclusive_group()
+            for one in each:
+                group.add_argument(*one.names, **one.how)
+    return parser
+
+
+def parse(command: str, function: Function, words: Sequence[str]) -> argparse.Namespace:
+    """Reads the arguments of a command. Raises SystemExit after --help, and with USAGE if they are wrong."""
+    parser = parser_of(f"cinderbank {command}", getdoc(function), vars(function)["options"])
+    parsed, left = parser.parse_known_args(words)
+    if left:  # only this reads names between options, but it can lose the `--` before a name with a dash
+        parsed = parser.parse_intermixed_args(words)
+    for option in options_of(function):
+        name, value = option.attribute, getattr(parsed, option.attribute)
+        if option.variable and value is None:
+            if not (given := os.environ.get(option.variable)):
+                parser.error(f"which {name}? Give {option.names[0]} {option.how['metavar']}, or set {option.variable}")
+            setattr(parsed, name, option.how["type"](given))
+        if option.successor and value != parser.get_default(name):
+            warn_deprecated(command, option.names[0], option.successor)
+    return parsed
+
+
+def warn_deprecated(command: str, what: str, successor: str) -> None:
+    print(f"cinderbank {command}: warning: {what} is deprecated; {successor}", file=sys.stderr)
+
+
+def guarded(command: str, work: Callable[[], int]) -> int:
+    """Runs a command. An error becomes one line on stderr and an exit code."""
+    try:
+        return work()
+    except CinderbankError as error:
+        message = "".join(c if c.isprintable() or c == "\n" else "?" for c in error.message)
+        print(f"cinderbank {command}: {error.reason}: {message}", file=sys.stderr)
+        return exit_code(error)
+    except KeyboardInterrupt:
+        print(f"cinderbank {command}: interrupted", file=sys.stderr)
+        return INTERRUPTED
+    except BrokenPipeError:
+        # For example `| head` has ended. Nothing may be written at exit either.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        return LOCAL_FILE if command == "bank export" else OK
+    except OSError as error:
+        where = error.filename or "output"
+        print(f"cinderbank {command}: {where}: {error.strerror}", file=sys.stderr)
+        return LOCAL_FILE
+
+
+# Types of options. argparse shows the text of an ArgumentTypeError.
+
+
+def text(is_right: Callable[[str], bool], what: str) -> Callable[[str], str]:
+    def read(given: str) -> str:
+        if not is_right(given):
+            raise argparse.ArgumentTypeError(f"{given!r} is not a valid {what}")
+        return given
+
+    return read
+
+
+def number(least: int, most: int) -> Callable[[str], int]:
+    def read(given: str) -> int:
+        if not given.isdecimal() or not least <= int(given) <= most:
+            raise argparse.ArgumentTypeError(f"{given!r} is not a number from {least} to {most}")
+        return int(given)
+
+    return read
+
+
+# Options that many commands have.
+
+SITE_NAME = text(layout.is_site, "site name")
+OUTPUT = Option("-o", "--output", choices=("table", "json"), default="table", help="format of the output")
+
+CLUSTER = (
+    Option("-n", "--namespace", help="the namespace; by default that of the context"),
+    Option("--context", help="the context of the kubeconfig; by default the current one"),
+    Option("--kubeconfig", metavar="FILE", help="by default KUBECONFIG, or ~/.kube/config"),
+)
+
+FILE_VARIABLE = "CINDERBANK_BANK_FILE"
+
+BANK = Option(
+    "--bank",
+    type=Path,
+    variable=FILE_VARIABLE,
+    metavar="FILE",
+    help=f"the bank file (YAML; docs/bank-cli.md); by default the one that {FILE_VARIABLE} names",
+)
+
+BANK_AND_OUTPUT = (BANK, OUTPUT)

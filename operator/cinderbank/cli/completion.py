@@ -1,0 +1,87 @@
+"""The command `cinderbank completion`, and the answers that its script asks for."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+
+from cinderbank.cli import table
+from cinderbank.cli.command import CLUSTER, Option, options, options_of, parser_of
+from cinderbank.cli.exit_codes import OK
+from cinderbank.errors import CinderbankError
+
+SCRIPTS = {
+    "bash": """\
+_cinderbank() { COMPREPLY=($(cinderbank __complete "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)); }
+complete -o default -F _cinderbank cinderbank""",
+    "zsh": """\
+_cinderbank() { compadd -- ${(f)"$(cinderbank __complete "${(@)words[2,CURRENT]}" 2>/dev/null)"} || _files; }
+compdef _cinderbank cinderbank""",
+    "fish": "complete -c cinderbank -a '(cinderbank __complete (commandline -opc)[2..] (commandline -ct) 2>/dev/null)'",
+}
+_SAFE = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._/-")
+"""Bash inserts a completion without quotes, and names of volumes come from a bank. So others are not offered."""
+
+
+@options(Option("shell", choices=tuple(SCRIPTS), help="the shell"))
+def completion(arguments: argparse.Namespace) -> int:
+    """Print a script that completes commands, options and names in a shell.
+
+    Examples:
+      source <(cinderbank completion bash)
+    """
+    print(SCRIPTS[arguments.shell])
+    return OK
+
+
+def complete(words: Sequence[str]) -> int:
+    """Prints what the last of these words can become, one on each line."""
+    *before, last = words or [""]
+    with suppress(CinderbankError):
+        for each in sorted(set(_candidates(before, last))):
+            if each and each.startswith(last) and _SAFE.issuperset(each):
+                print(each)
+    return OK
+
+
+def _candidates(before: list[str], last: str) -> Iterable[str]:
+    line = table.split(before)
+    if line.name in table.GROUPS:
+        if table.split([*before, "-"]).rest != ["-"]:  # after an unknown word, or in the place of an option's value
+            return ()
+        names = (name.rpartition(" ") for name in table.COMMANDS if name not in table.DEPRECATED)
+        return [word for group, _, word in names if group == line.name]
+    declared = [each for each in options_of(table.load(line.name)) if each.is_offered]
+    known = {word: option for option in declared for word in option.names}
+    if last.startswith("-"):
+        return known
+    option = known.get(before[-1]) if before[-1].startswith("-") else None
+    if option is None or option.how.get("action") == "store_true":
+        option = next((each for word, each in known.items() if not word.startswith("-")), Option(""))
+    if "choices" in option.how or "--context" not in known:
+        return list(option.how.get("choices", ()))
+    return _names(option.names[-1], line.arguments)
+
+
+def _names(option: str, words: list[str]) -> Iterable[str]:
+    """Returns the values of an option that the cluster knows."""
+    # These are slow to import, and most completions do not need them.
+    from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
+    from cinderbank.cli.cluster import cluster_of
+    from cinderbank.client.cluster import KINDS, WORDS, title
+
+    if option == "kind":
+        return WORDS.values()
+    if option not in ("objects", "volumes", "--bank", "--site"):
+        return ()
+    cluster = cluster_of(parser_of("cinderbank", "", CLUSTER).parse_known_args(words)[0])
+    if option == "objects":
+        return [title(raw) for kind in WORDS if kind != KINDS["point"] for raw in cluster.all(kind)]
+    if option == "--bank":
+        return [BackupBank(raw).metadata.name for raw in cluster.all(KINDS["bank"])]
+    points = map(RecoveryPoint, cluster.all(KINDS["point"]))
+    if option == "--site":
+        return [each.spec.site for each in points]
+    sources = (VolumeBackup(raw).status.source for raw in cluster.all(KINDS["backup"]))
+    return [*(each.status.volume_name or "" for each in points), *(each.name or "" for each in sources if each)]

@@ -1,0 +1,57 @@
+"""The command `cinderbank crds`."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from pathlib import Path
+
+from cinderbank.api.crds import HEADER, render_all, render_reference
+from cinderbank.cli.command import Option, options
+from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.reference import commands_reference
+from cinderbank.config import settings_reference
+from cinderbank.metrics import metrics_reference
+
+
+def _tree(name: str, what: str) -> Option:
+    return Option(name, metavar="TREE", nargs="?", const=Path(), type=Path, help=f"{what} (default: .)")
+
+
+@options(
+    [
+        _tree("--write", "write crds/, their copy in deploy/, and docs/reference/ of that tree"),
+        _tree("--check", "exit with 1 when one of these files would change"),
+    ]
+)
+def crds(arguments: argparse.Namespace) -> int:
+    """Print the CustomResourceDefinitions.
+
+    Examples:
+      cinderbank crds | kubectl apply -f -
+    """
+    rendered, tree = render_all(), arguments.write or arguments.check
+    if tree is None:
+        sys.stdout.write("".join(rendered.values()))
+        return OK
+    files = {tree / "crds" / name: text for name, text in rendered.items()}
+    manifest = tree / "deploy/cinderbank.yaml"
+    if manifest.is_file():  # it ends with the CRDs; `make manifest` renders what comes before them
+        files[manifest] = manifest.read_text("utf-8").partition(HEADER)[0] + "".join(
+            rendered[name] for name in sorted(rendered)
+        )
+    pages = {
+        "commands": commands_reference,
+        "custom-resources": render_reference,
+        "settings": settings_reference,
+        "metrics": metrics_reference,
+    }
+    files |= {tree / f"docs/reference/{name}.md": render() for name, render in pages.items()}
+    stale = [path for path, text in files.items() if not path.is_file() or path.read_text("utf-8") != text]
+    for path in stale:
+        if arguments.write is None:
+            print(f"{path} is outdated: run `make crds`", file=sys.stderr)
+        else:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(files[path], encoding="utf-8")
+    return FAILED if stale and arguments.write is None else OK

@@ -1,0 +1,97 @@
+"""The command `cinderbank describe`."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import asdict
+
+from cinderbank.api.run_status import shown_bytes
+from cinderbank.api.view import BackupBank, Run, VolumeBackup, VolumeRestore, typed
+from cinderbank.cli.answers import print_json
+from cinderbank.cli.cluster import OBJECTS, cluster_of, print_labeled, problem_lines
+from cinderbank.cli.command import CLUSTER, OUTPUT, options
+from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.look import COLUMNS, NEWEST, age_of, catalogue_state, cell_of, named_objects, next_step
+from cinderbank.client.advice import activity, explained, problems
+from cinderbank.client.cluster import at, title
+from cinderbank.client.operators import absence, has_worked_lately
+from cinderbank.errors import Forbidden
+from cinderbank.kube.objects import Raw, time_of
+from cinderbank.kube.paths import events_path
+from cinderbank.model import MESSAGE, REASON
+
+
+@options(OBJECTS, *CLUSTER, OUTPUT)
+def describe(arguments: argparse.Namespace) -> int:
+    """Say what an object does, why it waits or has failed, and what to do.
+    The name of a volume stands for its newest backup or restore.
+
+    Examples:
+      cinderbank describe db
+      cinderbank describe bank/main
+    """
+    cluster = cluster_of(arguments)
+    objects, events = named_objects(cluster, arguments.objects, by_volume=True), []
+    with suppress(Forbidden):
+        events = sorted(cluster.api.list_all(events_path(cluster.namespace)), key=lambda it: it.get("eventTime") or "")
+    items, absent = [], None
+    with suppress(Forbidden):
+        absent = None if has_worked_lately(cluster) else absence(cluster)
+    for number, raw in enumerate(objects):
+        own = [each for each in events if at(each, "regarding.uid") == typed(raw).metadata.uid][-NEWEST:]
+        found, step = problems(raw), next_step(raw, arguments)
+        if absent and not _has_ended(raw):  # its status may look well, but is old
+            found = [explained("NotSeen", absent), *(each for each in found if each.reason != "NotSeen")]
+        items.append({"object": raw, "problems": list(map(asdict, found)), "next": step, "events": own})
+        if arguments.output != "json":
+            print(end="\n" if number else "")
+            news = [each for each in own if all(each.get("note") != problem.message for problem in found)]
+            print_labeled([*_facts(raw), *map(_event, news)], width=17)
+            for problem in found:
+                print()
+                print_labeled(problem_lines(problem), width=17)
+            print_labeled([("Next:", step)], width=17)
+    if arguments.output == "json":
+        print_json({"items": items})
+    return OK
+
+
+def _has_ended(raw: Raw) -> bool:
+    found = typed(raw)
+    return isinstance(found, Run) and found.status.completed_at is not None
+
+
+def _facts(raw: Raw) -> Iterator[tuple[str, object]]:
+    found = typed(raw)
+    yield "Name:", f"{title(raw)} in namespace {found.metadata.namespace}"
+    for column in COLUMNS[raw["kind"]]:
+        if column not in (REASON, MESSAGE):
+            yield f"{column.name.replace('-', ' ')}:", cell_of(raw, column)
+    if isinstance(found, Run):
+        yield from _facts_of_run(found)
+    if isinstance(found, BackupBank):
+        yield "Points:", catalogue_state(raw)
+    if all(each.reason != found.condition("Ready").reason for each in problems(raw)):
+        yield "State:", activity(raw)
+
+
+def _facts_of_run(run: Run) -> Iterator[tuple[str, object]]:
+    cloud, status = run.spec.cloud_credentials_ref, run.status
+    yield "Cloud:", f"{cloud.cloud_name} in Secret {cloud.secret_name}"
+    if isinstance(run, VolumeBackup) and (progress := status.progress):
+        written, reused, zero = map(shown_bytes, (progress.bytes_stored, progress.bytes_reused, progress.bytes_zero))
+        yield "Data:", f"{written} stored, {reused} unchanged, {zero} of zeros"
+    yield "No device:", status.no_device and status.no_device.message
+    for temporary in status.temporaries:
+        yield "Temporary:", f"{temporary.kind} {temporary.id}"
+    if isinstance(run, VolumeRestore):
+        plan, parts = run.status.plan, (run.status.resolved, run.status.placement)
+        for warning in (plan and plan.warnings) or [each for part in parts if part for each in part.warnings]:
+            yield "Warning:", warning.message
+
+
+def _event(event: Raw) -> tuple[str, object]:
+    moment = time_of(event.get("eventTime"))
+    return "Event:", f"{age_of(moment) if moment else '?'} ago, {event.get('reason')}: {event.get('note')}"

@@ -1,0 +1,66 @@
+"""Runs the command that a command line names, or lists the commands of a group."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Sequence
+
+from cinderbank.cli import table
+from cinderbank.cli.command import guarded, parse, parser_of, warn_deprecated
+from cinderbank.cli.exit_codes import OK, USAGE
+
+
+def run(words: Sequence[str]) -> int:
+    """Returns the exit code. Raises SystemExit after the --help of a command, and for wrong arguments."""
+    line = table.split(words)
+    match line.name, line.rest:
+        case "", ["__complete", *typed]:
+            from cinderbank.cli.completion import complete
+
+            return complete([*line.early.get("", ()), *typed])
+        case "", ["--version", *_]:
+            return run(["version"])
+        case name, rest if name in table.GROUPS:
+            return _list_commands(name, rest[0] if rest else "")
+        case name, _ if name in table.SERVICES:
+            return _run_line(line)
+    return guarded(line.name, lambda: _run_line(line))
+
+
+def _run_line(line: table.Line) -> int:
+    with table.importing():
+        function = table.load(line.name)
+    arguments = parse(line.name, function, line.arguments)
+    if successor := table.DEPRECATED.get(line.name):
+        warn_deprecated(line.name, "this command", successor)
+    for group in line.early:
+        if successor := table.GROUPS[group].early_successor:
+            warn_deprecated(line.name, "an option before the verb", successor)
+    return main(line.name, arguments)
+
+
+def main(command: str, arguments: argparse.Namespace) -> int:
+    """Runs a command whose arguments are parsed already, and returns its exit code. Raises CinderbankError."""
+    return table.load(command)(arguments)
+
+
+def _list_commands(name: str, word: str) -> int:
+    """`word` came in the place of a command of this group."""
+    group, program = table.GROUPS[name], f"cinderbank {name}".rstrip()
+    commands = listing({words: each.summary for words, each in table.below(name).items()})
+    parser = parser_of(program, f"{group.description}\n\ncommands:\n{commands}", group.early)
+    parser.usage = f"{program} {group.usage}"
+    parser.epilog = f"`{program} {group.usage.split()[0]} --help` shows the options of a command."
+    if word in ("-h", "--help", "help"):
+        parser.print_help()
+        return OK
+    parser.print_help(sys.stderr)
+    if word:
+        print(f"\n{program}: there is no {'' if name else 'command '}{word!r}", file=sys.stderr)
+    return USAGE
+
+
+def listing(texts: dict[str, str]) -> str:
+    width = max(map(len, texts))
+    return "\n".join(f"  {name:<{width}}  {text}" for name, text in texts.items())

@@ -1,0 +1,75 @@
+"""The command `cinderbank get`."""
+
+from __future__ import annotations
+
+import argparse
+
+from cinderbank.api.view import typed
+from cinderbank.cli.answers import print_json, print_table
+from cinderbank.cli.cluster import cluster_of, command, say
+from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
+from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.look import COLUMNS, NEWEST, catalogue_state, cell_of, moment_of, names_of, needs_attention
+from cinderbank.client.cluster import WORDS, kind_named, title
+from cinderbank.errors import SourceGone
+from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, Raw
+
+
+@options(
+    Option("kind", nargs="?", metavar="KIND", help=f"one of: {', '.join(WORDS.values())}; or KIND/NAME"),
+    Option(
+        "names", nargs="*", metavar="NAME", help="only objects with this name, or of the volume with this name or id"
+    ),
+    Option("--problems", action="store_true", help="only objects that have failed or need attention"),
+    Option("-l", "--selector", default="", metavar="LABELS", help="only objects with these labels, as in kubectl"),
+    Option("-A", "--all-namespaces", action="store_true", help="objects of all namespaces"),
+    *CLUSTER,
+    Option(*OUTPUT.names, **{**OUTPUT.how, "choices": ("table", "wide", "json")}),
+)
+def get(arguments: argparse.Namespace) -> int:
+    """List objects, the newest last. Points are the backups in a bank, of all sites.
+    Without a kind: the newest objects, and all that have a problem.
+
+    Examples:
+      cinderbank get
+      cinderbank get points db
+    """
+    word, _, name = (arguments.kind or "").partition("/")
+    kinds = [kind_named(word)] if word else [kind for kind in WORDS if kind != RECOVERY_POINT]
+    cluster, names = cluster_of(arguments), {name, *arguments.names} - {""}
+    found = [
+        raw
+        for kind in kinds
+        for raw in sorted(cluster.all(kind, arguments.selector, everywhere=arguments.all_namespaces), key=moment_of)
+        if (not names or names & names_of(raw)) and (not arguments.problems or needs_attention(raw))
+    ]
+    if kinds == [RECOVERY_POINT]:
+        for bank in cluster.all(BACKUP_BANK):
+            say(catalogue_state(bank))
+    if missing := names.difference(*map(names_of, found)):
+        raise SourceGone(f"no {WORDS[kinds[0]]} matches {', '.join(sorted(missing))}")
+    if arguments.output == "json":
+        print_json({"items": found})
+        return OK
+    for number, kind in enumerate(dict.fromkeys(raw["kind"] for raw in found)):
+        shown = objects = [raw for raw in found if raw["kind"] == kind]
+        if not word:
+            shown = [*filter(needs_attention, objects[:-NEWEST]), *objects[-NEWEST:]]
+        rows = [_row(raw, arguments) for raw in shown]
+        print(end="\n" if number else "")
+        print_table(" ".join(name for name in rows[0] if any(row[name] != "" for row in rows)), rows)
+        if len(shown) < len(objects):
+            print(f"and {len(objects) - len(shown)} older ones: {command(arguments, 'get', WORDS[kind])}")
+    if not found:
+        say(
+            f"Nothing was found in {'any namespace' if arguments.all_namespaces else f'namespace {cluster.namespace}'}."
+        )
+    elif count := sum(map(needs_attention, found)):
+        say(f"{count} with a problem: {command(arguments, 'describe', 'NAME')} says what to do.")
+    return OK
+
+
+def _row(raw: Raw, arguments: argparse.Namespace) -> dict[str, object]:
+    row: dict[str, object] = {"namespace": typed(raw).metadata.namespace if arguments.all_namespaces else ""}
+    columns = [each for each in COLUMNS[raw["kind"]] if not each.wide or arguments.output == "wide"]
+    return row | {"name": title(raw)} | {each.name.lower(): cell_of(raw, each) for each in columns}

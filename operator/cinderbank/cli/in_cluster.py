@@ -1,0 +1,186 @@
+"""Lets the operator do backups and restores: creates VolumeBackups and VolumeRestores, and follows them."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import cached_property
+
+from cinderbank.api.view import BackupBank, VolumeBackup, VolumeRestore, stored, view
+from cinderbank.api.volume_restore import VolumeRestoreSpec
+from cinderbank.bank.choice import Point
+from cinderbank.cli.answers import print_json
+from cinderbank.cli.backend import Catalogue, Finish, Order
+from cinderbank.cli.cluster import command, print_labeled, say
+from cinderbank.cli.exit_codes import INTERRUPTED, OK, TRY_AGAIN
+from cinderbank.cli.look import catalogue_state, named_objects, next_step, run_of
+from cinderbank.cli.progress import Progress, report
+from cinderbank.client import points
+from cinderbank.client.advice import has_failed, is_ready, is_stalled
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.plan import Planned, plan, volumes_in, with_lost
+from cinderbank.client.runs_apart import with_runs_apart
+from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.facts import BackupSelector, Warned
+from cinderbank.jobs.job import JobCloud
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+
+
+class InCluster:
+    """Implements `Backend`. It reads only what the command needs, as the user may have few rights."""
+
+    listing_command = "cinderbank get points"
+
+    def __init__(self, cluster: Cluster, arguments: argparse.Namespace) -> None:
+        self._cluster, self._arguments = cluster, arguments
+        self.namespace = cluster.namespace
+
+    @cached_property
+    def _bank(self) -> Raw:
+        return self._cluster.bank(self._arguments.bank)
+
+    @property
+    def bank_name(self) -> str:
+        return BackupBank(self._bank).metadata.name
+
+    @cached_property
+    def credentials(self) -> Raw:
+        return dict(self._arguments.credentials or self._cluster.credentials(self._bank))
+
+    def cloud(self) -> JobCloud:
+        return self._cluster.cloud(self.credentials)
+
+    def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
+        from cinderbank.cli.servers import server_backups  # its SDK takes a second to load
+
+        return server_backups(names, self.cloud())
+
+    def volumes(self, site: str | None) -> list[tuple[str, str]]:
+        say(catalogue_state(self._bank))
+        return volumes_in(self._cluster, self._bank, site)
+
+    def history(self) -> list[Point]:
+        return [each.point for each in points.in_cluster(self._cluster, self.bank_name)]
+
+    def catalogue(self) -> Catalogue:
+        return Catalogue(points.in_cluster(self._cluster, self.bank_name), self._made_elsewhere(), may_lag=True)
+
+    def _made_elsewhere(self) -> list[Point]:
+        wanted = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
+        return points.made_elsewhere(self._cluster, self.bank_name, wanted)
+
+    def gaps(self) -> list[Warned]:
+        return points.catalogue_gaps(self._bank)
+
+    def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
+        return plan(self._cluster, {label: self._in_own_project(spec) for label, spec in specs.items()})
+
+    def _in_own_project(self, spec: Raw) -> Raw:
+        """The volume of a VolumeBackup goes back into its own project, which need not be the default one."""
+        named = view(VolumeRestoreSpec, spec).source.backup_ref
+        if (
+            named is None
+            or self._arguments.credentials
+            or not (made_by := self._cluster.get(VOLUME_BACKUP, named.name))
+        ):
+            return spec
+        return spec | {"cloudCredentialsRef": dict(stored(VolumeBackup(made_by).spec.cloud_credentials_ref))}
+
+    def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
+        sources = (VolumeRestore(each.dry_run).spec.source.bank for each in plans)
+        if any(each and each.selector for each in sources):
+            with suppress(Forbidden):  # a restore does not need the right to list backups
+                lost = [each.point for each in points.made_in(self._cluster, self.bank_name) if each.point.fault]
+                lost += self._made_elsewhere()
+                plans = [with_lost(each, lost) for each in plans]
+                if len(plans) > 1:
+                    plans = with_runs_apart(plans, self._cluster.all(VOLUME_BACKUP))
+        return plans
+
+    def prepare(self, kind: str) -> None:
+        """Does nothing: the operator tests the bank, and cleans up."""
+
+    def unfinished(self, spec: Raw) -> Raw | None:
+        """Returns None: the operator continues its runs without a command."""
+        return None
+
+    def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
+        return start(self._cluster, [each.body for each in orders], self._arguments, finish)
+
+    def wait(self, names: Sequence[str]) -> int:
+        return _follow(self._cluster, named_runs(self._cluster, names), self._arguments, has_failed)
+
+    def cancel(self, names: Sequence[str]) -> int:
+        for raw in named_runs(self._cluster, names):
+            if outcome := run_of(raw).status.outcome:
+                say(f"{title(raw)} is already {outcome.phase}")
+            else:
+                self._cluster.api.merge_patch(self._cluster.path(raw), {"spec": {"cancel": True}})
+                say(f"{title(raw)} is being canceled")
+        return OK
+
+
+def named_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
+    """Raises SourceGone, InvalidSpec."""
+    found = named_objects(cluster, names)
+    for raw in found:
+        if raw["kind"] not in (VOLUME_BACKUP, VOLUME_RESTORE):
+            raise InvalidSpec(f"{title(raw)} is neither a backup nor a restore")
+    return found
+
+
+def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace, finish: Finish | None = None) -> int:
+    """Creates the objects, and follows them with --wait or `finish`. Returns the exit code."""
+    created: list[Raw] = []
+    try:
+        created.extend(map(cluster.create, bodies))
+    except BaseException:
+        if created:
+            say(f"Only these were created, and they continue: {' '.join(map(title, created))}")
+        raise
+    if arguments.wait or arguments.timeout or finish:
+        return _follow(cluster, created, arguments, is_stalled, finish)
+    if arguments.output == "json":
+        print_json({"items": created})
+    else:
+        print("\n".join(map(title, created)), flush=True)
+    _say_how_to_follow(created, arguments)
+    return OK
+
+
+def _follow(
+    cluster: Cluster,
+    objects: list[Raw],
+    arguments: argparse.Namespace,
+    gives_up: Callable[[Raw], bool],
+    finish: Finish | None = None,
+) -> int:
+    progress, states = Progress(), cluster.follow(objects)
+    deadline = time.monotonic() + (arguments.timeout or float("inf"))
+    try:
+        while True:
+            objects = next(states)
+            progress.show(objects)
+            running = [raw for raw in objects if not is_ready(raw) and not gives_up(raw)]
+            if not running or time.monotonic() > deadline:
+                break
+    except KeyboardInterrupt:
+        say("")
+        _say_how_to_follow(objects, arguments)
+        if finish:
+            finish(objects)
+        return INTERRUPTED
+    code = report(objects, arguments.output)
+    print_labeled((("Next:", next_step(raw, arguments)) for raw in objects if gives_up(raw)), sys.stderr)
+    if running:
+        _say_how_to_follow(running, arguments)
+    if finish:
+        code = finish(objects) or code
+    return TRY_AGAIN if running else code
+
+
+def _say_how_to_follow(objects: Sequence[Raw], arguments: argparse.Namespace) -> None:
+    say(f"The work continues in the cluster. {command(arguments, 'wait', *map(title, objects))} shows its progress.")

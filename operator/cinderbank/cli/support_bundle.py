@@ -1,0 +1,41 @@
+"""The command `cinderbank support-bundle`."""
+
+from __future__ import annotations
+
+import argparse
+import io
+import os
+import tarfile
+import time
+from functools import partial
+
+from cinderbank.cli.answers import print_json
+from cinderbank.cli.cluster import cluster_of, say
+from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
+from cinderbank.cli.exit_codes import OK
+from cinderbank.client.bundle import collect
+
+
+@options(
+    Option("file", nargs="?", help="the .tar.gz to create; by default one with the time in its name"), *CLUSTER, OUTPUT
+)
+def support_bundle(arguments: argparse.Namespace) -> int:
+    """Write one file for a bug report: the findings of doctor, the objects and
+    Events of the namespace, and the Pods and logs of the operator.
+
+    It has no Secrets, tags, descriptions, metadata of volumes, or commands of hooks.
+    It has names, ids and addresses; in the logs also those of other namespaces."""
+    path = arguments.file or time.strftime("cinderbank-support-%Y%m%d-%H%M%S.tar.gz")
+    files = collect(cluster_of(arguments))
+    with open(path, "xb", opener=partial(os.open, mode=0o600)) as file, tarfile.open(None, "w:gz", file) as archive:
+        for name, text in files.items():
+            member, content = tarfile.TarInfo(f"cinderbank-support/{name}"), text.encode()
+            member.size, member.mtime = len(content), int(time.time())
+            archive.addfile(member, io.BytesIO(content))
+    for line in files.get("missing.txt", "").splitlines():
+        say(f"Left out: {line}")
+    if arguments.output == "json":
+        print_json({"file": path, "members": list(files)})
+    else:
+        print(path)
+    return OK

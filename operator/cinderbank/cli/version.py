@@ -1,0 +1,17 @@
+"""The command `cinderbank version`."""
+
+from __future__ import annotations
+
+import argparse
+
+from cinderbank.cli.command import CLUSTER, Option, options
+from cinderbank.cli.exit_codes import OK
+from cinderbank.config import installed_version
+
+
+# An alias may put the options of the cluster before every command.
+@options(*(Option(*each.names, help=argparse.SUPPRESS) for each in CLUSTER))
+def version(arguments: argparse.Namespace) -> int:
+    """Print the version."""
+    print(f"cinderbank {installed_version()}")
+    return OK

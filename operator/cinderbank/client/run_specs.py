@@ -1,0 +1,110 @@
+"""Builds the specs of VolumeBackups and VolumeRestores from what a user has chosen. Pure functions."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Protocol
+
+from cinderbank.bank.layout import is_backup_id, is_uuid
+from cinderbank.client.cluster import kind_and_name
+from cinderbank.client.specs import merged, with_fields
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.runs import claim
+
+
+class RunArguments(Protocol):
+    """The arguments that `cinderbank backup` and `restore` share, by the names of their options."""
+
+    volumes: Sequence[str]
+    claim: Sequence[str]
+    tag: Sequence[tuple[str, str]]
+    set: Sequence[tuple[str, str]]
+
+
+class BackupArguments(RunArguments, Protocol):
+    description: str | None
+    full: bool
+
+
+class RestoreArguments(RunArguments, Protocol):
+    as_of: datetime | None
+    site: str | None
+    name: str | None
+    to_claim: str | None
+    type: str | None
+    zone: str | None
+    size_gib: int | None
+
+
+def backup_specs(arguments: BackupArguments, bank: str, credentials: Raw) -> dict[str, Raw]:
+    """Returns the spec of a VolumeBackup for each volume and claim of the command line. Raises InvalidSpec."""
+    sources = {name: _volume(name) for name in arguments.volumes}
+    sources |= {f"claim/{name}": {"persistentVolumeClaim": {"name": name}} for name in arguments.claim}
+    return {label: backup_spec(arguments, source, bank, credentials) for label, source in sources.items()}
+
+
+def backup_spec(arguments: BackupArguments, source: Raw, bank: str, credentials: Raw) -> Raw:
+    spec = {"source": source, "bankRef": {"name": bank}, "cloudCredentialsRef": credentials}
+    chosen = {
+        "tags": dict(arguments.tag) or None,
+        "description": arguments.description,
+        "incremental": "Full" if arguments.full else None,
+    }
+    return with_fields(VOLUME_BACKUP, merged(spec, chosen), arguments.set)
+
+
+def _volume(name: str) -> Raw:
+    return {"volumeID": name.lower()} if is_uuid(name.lower()) else {"volumeName": name}
+
+
+def restore_specs(arguments: RestoreArguments, bank: str, credentials: Raw, namespace: str = "") -> dict[str, Raw]:
+    """Returns the spec of a VolumeRestore for each volume and claim of the command line. Raises InvalidSpec."""
+    specs = {name: restore_spec(arguments, _source(arguments, bank, name), credentials) for name in arguments.volumes}
+    taken: dict[str, str] = {}
+    for given in arguments.claim:
+        old_namespace, _, name = given.rpartition("/")
+        if taken.setdefault(name, given) != given:
+            raise InvalidSpec(
+                f"--claim: {taken[name]} and {given} would both become the claim {name!r} of this namespace; restore"
+                " each with a command of its own, and with --namespace or --to-claim"
+            )
+        tags = {f"{claim.TAG}namespace": old_namespace or namespace, f"{claim.TAG}name": name}
+        spec = restore_spec(arguments, selected(arguments, bank, {"tags": tags}), credentials)
+        specs[f"claim/{given}"] = merged({"target": {"persistentVolumeClaim": {"name": name}}}, spec)
+    return specs
+
+
+def restore_spec(arguments: RestoreArguments, source: Raw, credentials: Raw) -> Raw:
+    target = {
+        "name": arguments.name,
+        "volumeType": arguments.type,
+        "availabilityZone": arguments.zone,
+        "sizeGiB": arguments.size_gib,
+        "persistentVolumeClaim": arguments.to_claim and {"name": arguments.to_claim},
+    }
+    spec = merged({"cloudCredentialsRef": credentials}, {"source": source, "target": target})
+    spec = with_fields(VOLUME_RESTORE, spec, arguments.set)
+    if "dryRun" in spec:
+        raise InvalidSpec("--set dryRun: use --dry-run instead")
+    return spec
+
+
+def _source(arguments: RestoreArguments, bank: str, given: str) -> Raw:
+    kind, name = kind_and_name(given)
+    reference = {VOLUME_BACKUP: "backupRef", RECOVERY_POINT: "recoveryPointRef"}.get(kind or "")
+    if not reference and not is_backup_id(given):
+        return selected(arguments, bank, _volume(given))
+    if arguments.as_of or arguments.tag:
+        raise InvalidSpec(f"{given} is one backup; with --as-of or --tag, name the volume instead")
+    if reference:
+        return {reference: {"name": name}}
+    return {"bank": {"bankRef": {"name": bank}, "backupID": given, "site": arguments.site}}
+
+
+def selected(arguments: RestoreArguments, bank: str, selector: Raw) -> Raw:
+    """Returns the spec.source for this selector, with --site, --as-of and --tag."""
+    as_of = arguments.as_of and arguments.as_of.isoformat()
+    wanted = {"site": arguments.site, "asOf": as_of, "tags": dict(arguments.tag) or None}
+    return {"bank": {"bankRef": {"name": bank}, "selector": merged(wanted, selector)}}

@@ -1,0 +1,63 @@
+"""All commands come from one table, and go through one parser."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from cinderbank.cli import main, table
+from cinderbank.cli.exit_codes import exit_code
+from cinderbank.errors import InvalidSpec
+from tests.unit.test_structure import reasons_in_code
+
+RUNNABLE = [name for name in table.COMMANDS if name not in table.GROUPS]
+
+
+def ended(*words):
+    try:
+        return main(words)
+    except SystemExit as end:
+        return end.code
+
+
+def test_each_command_is_listed_has_help_and_refuses_a_wrong_option(capsys):
+    assert ended("--help") == 0
+    listed = capsys.readouterr().out
+    for name in table.COMMANDS:
+        assert f"\n  {name}  " in listed
+        assert ended(*name.split(), "--help") == 0
+        assert capsys.readouterr().out.startswith(f"usage: cinderbank {name} ")
+        assert ended(*name.split(), "--no-such-option") == 64
+        assert capsys.readouterr().out == ""
+
+
+@pytest.mark.parametrize("words", ["version", "--version", "-n shop --context=paris version"])
+def test_version(words, capsys):
+    assert ended(*words.split()) == 0
+    assert capsys.readouterr().out.startswith("cinderbank ")
+
+
+def test_a_name_may_begin_with_a_dash_after_two_dashes(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert ended("bank", "key", "generate", "--", "-key") == 0
+    assert (tmp_path / "-key").exists()
+
+
+@pytest.mark.parametrize(
+    ("name", "unneeded"),
+    [("job", "kopf kubernetes openstack"), ("bank ls", "kopf kubernetes openstack"), ("restore", "kopf openstack")],
+)
+def test_a_command_imports_only_what_it_needs(name, unneeded):
+    code = f"import sys; from cinderbank.cli import table; table.load({name!r}); print(*sys.modules)"
+    path = os.pathsep.join(filter(None, sys.path))
+    loaded = subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True).split()
+    others = {f"cinderbank.cli.{table.COMMANDS[each].module}" for each in RUNNABLE if each != name}
+    assert {*unneeded.split(), *others}.isdisjoint(loaded)
+
+
+def test_every_fault_of_a_key_is_a_refusal_of_the_bank():
+    reasons = {each for each in reasons_in_code() if each.startswith("BankKey")}
+    assert {exit_code(InvalidSpec("", reason=each)) for each in reasons} == {66}
