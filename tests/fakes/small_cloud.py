@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import ast
+import hashlib
 import uuid
 from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime
 from typing import Any
 
 from cinderbank.facts import GIB
@@ -70,3 +72,45 @@ class SmallCloud(Cloud):
         image = {"name": asked["image_name"], "disk_format": asked["disk_format"], "status": "active"}
         made = self._add("images", {**image, "size": len(IMAGE), "virtual_size": GIB})
         return Answer(202, {action: {"image_id": made["id"], "status": "uploading"}})
+
+
+class RestoringCloud(SmallCloud):
+    """Also supports whole restores. It has no quota, volume types or zones, and its clock is that of this machine."""
+
+    def __init__(self, volume_ids: Iterable[str]) -> None:
+        self._uploads: dict[str, bytes] = {}
+        self.made_of: dict[str, bytes] = {}
+        """The bytes of the image from which each restored volume was created, by the id of the volume."""
+        super().__init__(volume_ids)
+
+    def answer_to(self, request: Request) -> Answer | Reset | Silence:
+        *_, parent, last = request.path.split("/")
+        match request.method, last:
+            case "GET", "types":
+                return Answer(body={"volume_types": []})
+            case "GET", "os-availability-zone":
+                return Answer(body={"availabilityZoneInfo": []})
+            case "GET", "limits":
+                return Answer(body={"limits": {"absolute": {}}})
+            case "POST", "images":
+                return Answer(201, self._add("images", {**request.json, "status": "queued", "size": None}))
+            case "PUT", "file":
+                self._uploads[parent] = request.body
+                digest = {"os_hash_algo": "sha512", "os_hash_value": hashlib.sha512(request.body).hexdigest()}
+                self.things["images"][parent] |= {
+                    "status": "active",
+                    "size": len(request.body),
+                    "virtual_size": GIB,
+                    **digest,
+                }
+                return Answer(204)
+            case "PUT", _ if parent == "volumes":
+                self.things["volumes"][last] |= request.json["volume"]
+                return Answer(body={"volume": self.things["volumes"][last]})
+        return super().answer_to(request)
+
+    def _add(self, kind: str, body: Mapping[str, Any]) -> dict[str, Any]:
+        made = super()._add(kind, {**body, "created_at": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S}"})
+        if "imageRef" in body:
+            self.made_of[made["id"]] = self._uploads[body["imageRef"]]
+        return made

@@ -25,21 +25,10 @@ from tests.crash.simulation import RestoreSimulation, run
 from tests.fakes.backups import NOW, back_up, sample
 from tests.fakes.kube import FakeKube
 from tests.fakes.s3_server import serving
-from tests.fakes.small_cloud import Answer, SmallCloud
+from tests.fakes.small_cloud import RestoringCloud
 from tests.ui import samples
 from tests.unit.bank.test_choice import DAY, A, B, restored
 from tests.unit.bank.test_selection import KEK, add, backup_id, damaged, minute
-
-
-class Cloud(SmallCloud):
-    def answer_to(self, request):
-        empty = {
-            "types": {"volume_types": []},
-            "os-availability-zone": {"availabilityZoneInfo": []},
-            "limits": {"limits": {"absolute": {}}},
-        }
-        body = empty.get(request.path.rpartition("/")[2])
-        return Answer(body=body) if body else super().answer_to(request)
 
 
 @pytest.fixture
@@ -58,7 +47,7 @@ def site(tmp_path):
         assert done.stdout, done.stderr
         return json.loads(done.stdout)
 
-    with serving() as s3, Cloud([]) as cloud:
+    with serving() as s3, RestoringCloud([]) as cloud:
         (tmp_path / "bank.yaml").write_text(f"endpoint: {s3.url}\nbucket: bucket\nsite: site-a\n")
         (tmp_path / "clouds.yaml").write_text(json.dumps(cloud.clouds_yaml()))
         back_up(s3.store, sample("t"), backup_id=backup_id(0))
