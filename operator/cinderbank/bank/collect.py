@@ -324,9 +324,8 @@ class Collection:
         sweeper.delete(stale)
         sweeper.delete(self._stale_probes())
         sweeper.delete(first_release.take_over_proofs(self._store, known, self._now))
+        sweeper.delete(first_release.second_copies(self._store, known))
         for volume, needs in judged.items():
-            for each in sorted(needs.unrolled - needs.over):
-                sweeper.delete(first_release.second_copies(self._store, known, SealKey(volume[0], each, volume[1])))
             if not needs.kept:
                 self._delete_metadata(known, plan, volume, needs, unclean, sweeper)
                 self._update_rolls(known, plan, volume, needs, unclean)

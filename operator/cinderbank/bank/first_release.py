@@ -70,16 +70,26 @@ class SingleCopies:
         return has_copies
 
 
-def second_copies(store: ObjectStore, known: Inventory, key: SealKey) -> Iterator[str]:
-    """Yield the second copies of a backup that the first release has deleted; they are to be deleted at once.
+def has_its_tomb(store: ObjectStore, known: Inventory, session: SessionRef) -> bool:
+    """Return True when the first release wrote the tombstone of this session. Sends a GET only if one was listed."""
+    with suppress(DataCorrupt):
+        tomb = state.read_tomb(store, *session) if session in known.tombs else None
+        return tomb is not None and tomb.cause is None
+    return False
 
-    It does not know them. So it would delete the tombstone after 30 days, and they would be a backup again.
+
+def second_copies(store: ObjectStore, known: Inventory) -> Iterator[str]:
+    """Yield the second copies of the backups that the first release has deleted; they need not wait for a roll.
+
+    It does not know them. So it deletes the tombstone after 30 days, and they would be a backup again.
     """
-    if key in known.seals:
+    for key in sorted(known.seals.keys() | known.parts.keys()):
+        if not has_its_tomb(store, known, key.session):
+            continue
         yield from (row.key for row in store.list_keys(layout.second(layout.seal(*key))))
-    if key in known.parts and key.backup_id not in known.pinned((key.site, key.volume_id)):
-        prefix = layout.second(layout.backup_prefix(*key))
-        yield from (row.key for row in store.list_keys(prefix) if layout.is_session_object(prefix, row.key))
+        if key.backup_id not in known.pinned((key.site, key.volume_id)):
+            prefix = layout.second(layout.backup_prefix(*key))
+            yield from (row.key for row in store.list_keys(prefix) if layout.is_session_object(prefix, row.key))
 
 
 def take_over_proofs(store: ObjectStore, known: Inventory, now: datetime) -> Iterator[str]:

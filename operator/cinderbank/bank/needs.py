@@ -30,7 +30,7 @@ from datetime import datetime, timedelta
 import numpy as np
 import numpy.typing as npt
 
-from cinderbank.bank import layout, state
+from cinderbank.bank import first_release, layout, state
 from cinderbank.bank.crypto import OTHER_BANK
 from cinderbank.bank.index import ENTRY_COLUMNS, FLAG_HOLE, Geometry
 from cinderbank.bank.inventory import Inventory, Volume, make_roll, write_roll
@@ -276,7 +276,7 @@ class Judge:
 
     def _never_lent(self, key: SealKey) -> bool:
         """Return True for a session with a tombstone that was discarded and never was a backup."""
-        tomb = self._tomb(key.session)
+        tomb = self._tomb(key)
         return (
             tomb is not None
             and tomb.cause is Cause.DISCARDED
@@ -285,10 +285,10 @@ class Judge:
             and not state.may_be_sealed(self._store, key)
         )
 
-    def _tomb(self, session: SessionRef) -> Tomb | None:
+    def _tomb(self, key: SealKey) -> Tomb | None:
         """Read a tombstone; None also when it cannot be read."""
         with suppress(DataCorrupt):
-            return state.read_tomb(self._store, *session)
+            return state.read_tomb(self._store, *key.session)
         return None
 
     def _roll_of(self, key: SealKey, reasons: list[str]) -> Roll | None:
@@ -298,7 +298,7 @@ class Judge:
         try:
             if key.backup_id in self._deleting:
                 return make_roll(self._store, *volume, {key.backup_id})[0]
-            tomb = self._tomb(key.session)
+            tomb = self._tomb(key)
             put_at = self._inventory.tombs.get(key.session)
             if tomb is None or tomb.cause in (None, Cause.DELETED):
                 reasons.append(_no_roll(volume, key.backup_id))
@@ -327,9 +327,7 @@ class Judge:
         return make_roll(self._store, *volume, deleted)[0]
 
     def _is_of_first_release(self, session: SessionRef) -> bool:
-        """Return True when this session has a tombstone without a cause."""
-        tomb = self._tomb(session) if session in self._inventory.tombs else None
-        return tomb is not None and tomb.cause is None
+        return first_release.has_its_tomb(self._store, self._inventory, session)
 
     def _first_roll(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> Roll | None:
         """Return the roll for deletions of the first release; None, with the reason in `reasons`, while it might lack

@@ -1,0 +1,256 @@
+"""Takes the banks that releases have written (tests/golden) through maintenance, losses and deletions."""
+
+import hashlib
+import json
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from cinderbank.bank import catalog, layout, state
+from cinderbank.bank.check import Checker, Level, Outcome, Plan
+from cinderbank.bank.collect import CollectRules, collect
+from cinderbank.bank.index import Geometry
+from cinderbank.bank.keyring import read_key_file
+from cinderbank.bank.marks import Intent, Tomb
+from cinderbank.bank.repair import Kind, Repair
+from cinderbank.errors import DataCorrupt
+from cinderbank.transfer.backup import run_backup
+from cinderbank.transfer.pipeline import ProgressMeter
+from tests.fakes.backups import CHUNK, IMAGE, SITE, VOLUME, backup_transfer, bank_on
+from tests.fakes.glance_images import FakeGlance
+from tests.fakes.object_store import Crash, MemoryStore
+from tests.unit.bank.test_independent_reader import restore
+from tests.unit.bank.test_round_trip import read_all
+
+GOLDEN = Path(__file__).parents[2] / "golden"
+DELETIONS = ["40f5e9e/deletion", "1ea27619/deletion"]
+HISTORIES = ["40f5e9e/history", "1ea27619/history"]
+WITHOUT_SECOND_COPIES = ["format-1/plain", "format-1/incremental", "format-1/encrypted", "40f5e9e/deletion"]
+
+
+def numbered(number):
+    """The id of a session of tests/golden/make_banks.py."""
+    return f"01KAPZ5J3VQ6Z0C4M8T2R7W9{number:02}"
+
+
+class Golden:
+    def __init__(self, name):
+        self.folder, self.store = GOLDEN / name, MemoryStore()
+        for path in (self.folder / "bank").rglob("*"):
+            if path.is_file():
+                self.store.put(path.relative_to(self.folder / "bank").as_posix(), path.read_bytes())
+        rows = json.loads((self.folder / "expected.json").read_text())
+        self.backups = {(row["site"], row["id"]): row["sha512"] for row in rows}
+        self.key_files = sorted(self.folder.glob("*.key"))
+
+    def bank(self, site=SITE, **options):
+        keks = [read_key_file(path) for path in self.key_files]
+        return bank_on(self.store, site, keks=keks, now=lambda: self.store.now, **options)
+
+    def maintain(self, *pauses_days):
+        """Collect after each pause; returns why the last collection has kept chunks."""
+        for days in pauses_days:
+            self.store.now += timedelta(days=days)
+            report = collect(self.store, SITE, self.bank().keys, CollectRules(max_delete_percent=100))
+            assert report.refusal is None
+        return [each.message for each in report.kept]
+
+    def flaws(self, *, read_only=True):
+        verdicts, flaws = [], []
+        checker = Checker(self.bank(read_only=read_only), Plan(Level.FULL), verdicts.append, flaws.append)
+        checker.run()
+        assert checker.problems == []
+        assert {each.outcome for each in verdicts} <= {Outcome.OK}
+        return [(each.kind, each.key) for each in flaws]
+
+    def contents(self):
+        keys = self.bank(read_only=True).keys
+        return {
+            key.session: hashlib.sha512(read_all(self.store, keys, site=key.site, backup_id=key.backup_id)).hexdigest()
+            for key in catalog.sealed_keys(self.store)
+            if state.exists(self.store, key)
+        }
+
+    def keys(self, *parts):
+        return sorted(key for key in self.store.objects if all(part in key for part in parts))
+
+    def take(self, keys):
+        return {key: self.store.objects.pop(key) for key in keys}
+
+    def delete_as_the_first_release(self, number, *chunks):
+        """It writes a tombstone without a cause, and deletes first copies and the chunks that nothing needs."""
+        tomb = GOLDEN / "40f5e9e/deletion/bank" / layout.tomb(SITE, numbered(1))
+        self.store.put(layout.tomb(SITE, numbered(number)), tomb.read_bytes())
+        self.take(self.keys(f"{SITE}/seals/{numbered(number)}") + self.keys(f"{SITE}/backups/", numbered(number)))
+        self.take(layout.chunk(SITE, numbered(session), 1, index) for session, index in chunks)
+        del self.backups[SITE, numbered(number)]
+
+
+@pytest.mark.parametrize("name", DELETIONS + HISTORIES)
+def test_both_readers_restore_every_backup(name, tmp_path):
+    golden = Golden(name)
+    before = dict(golden.store.objects)
+    assert golden.contents() == golden.backups
+    assert golden.store.objects == before
+    for (site, backup_id), digest in golden.backups.items():
+        done = restore(golden.folder / "bank", tmp_path / "out", *golden.key_files, site=site, backup_id=backup_id)
+        assert (done.returncode, done.stderr) == (0, "")
+        assert hashlib.sha512((tmp_path / "out").read_bytes()).hexdigest() == digest
+
+
+@pytest.mark.parametrize("name", [*WITHOUT_SECOND_COPIES, "1ea27619/deletion"])
+def test_a_bank_is_clean_before_and_after_its_first_maintenance(name):
+    golden = Golden(name)
+    before = dict(golden.store.objects)
+    assert golden.flaws() == golden.flaws(read_only=False) == []
+    assert golden.maintain(0) == golden.flaws() == []
+    assert before.items() <= golden.store.objects.items()
+
+
+@pytest.mark.parametrize("name", [*WITHOUT_SECOND_COPIES, "1ea27619/deletion", *HISTORIES])
+def test_maintenance_loses_nothing_and_deletions_free_everything(name):
+    golden = Golden(name)
+    assert golden.maintain(2, 31, 31) == golden.flaws(read_only=False) == []
+    while golden.backups:
+        assert golden.contents() == golden.backups
+        site, backup_id = oldest = min(golden.backups)
+        assert golden.bank(site).delete(site, backup_id)
+        del golden.backups[oldest]
+        assert golden.maintain(1) == golden.flaws() == []
+    golden.maintain(31)
+    void_seals = [layout.seal(SITE, numbered(each), VOLUME) for each in (4, 7) if name in HISTORIES]
+    assert golden.keys("sites/") + golden.keys("scrub/") == void_seals
+
+
+@pytest.mark.parametrize("name", [*WITHOUT_SECOND_COPIES, "1ea27619/deletion"])
+def test_each_lost_copy_is_reported_after_the_first_maintenance(name):
+    golden = Golden(name)
+    golden.maintain(0)
+    for second in golden.keys("second/"):
+        for key in (second, layout.first(second)):
+            lost = golden.take([key])
+            assert golden.flaws() == [(Kind.COPY, key)]
+            golden.store.objects |= lost
+
+
+def test_a_backup_of_a_later_release_without_any_second_copy_has_lost_them():
+    golden = Golden("1ea27619/deletion")
+    lost = golden.take(golden.keys("second/"))
+    assert sorted(golden.flaws()) == [(Kind.COPY, key) for key in lost]
+
+
+def test_an_interrupted_first_maintenance_leaves_at_most_one_backup_with_some_of_its_copies():
+    golden = Golden("40f5e9e/deletion")
+
+    def die(count, verb, key):
+        if verb == "PUT" and "second/" in key and numbered(3) in key:
+            raise Crash
+
+    golden.store.before_request = die
+    with pytest.raises(Crash):
+        golden.maintain(0)
+    assert len(golden.keys("second/", numbered(2))) == 3
+    assert golden.flaws() == []
+
+
+def test_a_deletion_without_a_roll_is_completed_after_30_days_or_by_deleting_again():
+    for days, deletes in ((31, False), (0, True)):
+        golden = Golden("40f5e9e/deletion")
+        unneeded = layout.chunk(SITE, numbered(1), 1, 1)
+        golden.bank().delete(SITE, numbered(2))
+        assert golden.maintain(0, 29) == []
+        assert unneeded in golden.store.objects
+        if deletes:
+            golden.bank().delete(SITE, numbered(1))
+        assert golden.maintain(days) == golden.flaws() == []
+        assert golden.keys("chunks/", numbered(1)) == [layout.chunk(SITE, numbered(1), 1, 0)]
+
+
+def test_a_bank_that_is_being_copied_keeps_the_chunks_of_backups_that_have_not_arrived():
+    golden = Golden("40f5e9e/deletion")
+    late = golden.take(golden.keys(numbered(2)) + golden.keys(numbered(3)))
+    golden.maintain(0, 29)
+    golden.store.objects |= late
+    assert golden.maintain(2) == []
+    assert golden.contents() == golden.backups
+
+
+@pytest.mark.parametrize("left", ["seals/", "/index/", "/manifest", "chunks/"])
+def test_any_trace_of_a_lost_backup_keeps_the_chunks_of_a_deletion_without_a_roll(left):
+    golden = Golden("40f5e9e/deletion")
+    lost = golden.take(key for key in golden.keys(numbered(2)) if left not in key)
+    [why] = golden.maintain(0, 31, 31)
+    assert numbered(2) in why
+    golden.store.objects |= lost
+    assert golden.contents() == golden.backups
+
+
+def test_repair_seals_a_backup_that_borrows_from_a_deletion_without_a_roll():
+    golden = Golden("40f5e9e/deletion")
+    golden.take([layout.seal(SITE, numbered(2), VOLUME)])
+    assert Kind.SEAL in dict(golden.flaws())
+    assert all(flaw.mendable for flaw in Repair(golden.store, None, golden.store.now, mends=True).run())
+    assert golden.contents() == golden.backups
+
+
+def test_second_copies_do_not_bring_back_what_the_first_release_deletes():
+    golden = Golden("40f5e9e/deletion")
+    golden.maintain(0)
+    golden.delete_as_the_first_release(3, (3, 1))
+    assert golden.flaws() == golden.maintain(1) == []
+    golden.take([layout.tomb(SITE, numbered(3))])  # as its collection does after 30 days
+    assert golden.contents() == golden.backups
+    assert golden.flaws() == []
+
+
+def test_no_roll_is_written_while_the_first_release_deletes_at_a_site():
+    golden = Golden("40f5e9e/deletion")
+    golden.store.now += timedelta(days=20)
+    golden.delete_as_the_first_release(3, (3, 1))
+    assert golden.maintain(20) == golden.keys("rolls/") == []
+    assert golden.maintain(11) == []
+    assert len(golden.keys("rolls/")) == 2
+
+
+def test_a_roll_is_replaced_when_the_first_release_has_deleted_one_of_its_members():
+    golden = Golden("40f5e9e/deletion")
+    golden.maintain(31)
+    golden.delete_as_the_first_release(3, (3, 1))
+    golden.delete_as_the_first_release(2, (2, 3))
+    assert golden.maintain(1) == golden.flaws() == []
+    assert golden.maintain(31) == golden.keys("chunks/") == []
+
+
+@pytest.mark.parametrize("name", HISTORIES)
+def test_the_damage_that_a_release_has_found_counts_until_a_full_check(name):
+    golden = Golden(name)
+    golden.maintain(0)
+    assert golden.bank().damaged_backups() == {(SITE, numbered(3)), (SITE, numbered(6))}
+    golden.flaws(read_only=False)
+    golden.maintain(0)
+    assert golden.bank().damaged_backups() == set()
+
+
+@pytest.mark.parametrize("name", HISTORIES)
+def test_a_backup_that_a_release_has_begun_is_completed(name):
+    golden, glance = Golden(name), FakeGlance()
+    data = b"".join(each * CHUNK for each in (b"a", b"i", b"\0", b"h"))
+    glance.add(IMAGE, data, "sha512")
+    bank, transfer = golden.bank(), replace(backup_transfer(data, attempt=2), backup_id=numbered(7))
+    bank.open_session(SITE, numbered(7), VOLUME)
+    run_backup(transfer, bank, glance.api(), ProgressMeter(len(data), lambda _: None), Geometry(len(data), CHUNK, 8))
+    bank.seal(SITE, numbered(7), VOLUME)
+    assert bank.find(numbered(7)).reused_bytes > 0
+    assert golden.maintain(0, 31, 31) == golden.flaws() == []
+    assert golden.contents() == golden.backups | {(SITE, numbered(7)): hashlib.sha512(data).hexdigest()}
+
+
+@pytest.mark.parametrize(("kind", "part", "field"), [(Tomb, "tombs/", "cause"), (Intent, "intents/", "intent_id")])
+def test_only_an_object_without_a_checksum_may_lack_a_later_field(kind, part, field):
+    golden = Golden("1ea27619/history")
+    key = golden.keys(part)[0]
+    golden.store.rewrite(key, f'"{field}"'.encode(), b'"other"')
+    with pytest.raises(DataCorrupt, match=f"field {field}: missing"):
+        kind.parse(golden.store.objects[key], key)
