@@ -80,6 +80,60 @@ MOVED: dict[str, tuple[str, ...]] = {
 }
 """The modules that are gone, and where their names are now. A package has no successor."""
 
+# Of the first release, the modules that a script can use: errors, resources, clients and the bank's format. They have
+# the names that still exist.
+MOVED |= {
+    "adapters": (),
+    "adapters.openstack": (),
+    "adapters.openstack.cinder": ("openstack.cinder",),
+    "adapters.openstack.clouds": ("openstack.session",),
+    "adapters.openstack.glance": ("openstack.glance",),
+    "adapters.openstack.key_manager": ("openstack.key_manager",),
+    "adapters.s3": ("s3.store", "s3.http"),
+    "adapters.s3_location": ("s3.http",),
+    "api.crd": ("api.crds",),
+    "api.v1alpha1": (),
+    "api.v1alpha1.backup_bank": ("api.backup_bank",),
+    "api.v1alpha1.bank_catalog": ("api.backup_bank",),
+    "api.v1alpha1.bank_check": ("api.bank_check",),
+    "api.v1alpha1.bank_status": ("api.backup_bank",),
+    "api.v1alpha1.conditions": ("model",),
+    "api.v1alpha1.duration": ("model",),
+    "api.v1alpha1.model": ("model",),
+    "api.v1alpha1.progress": ("api.run_status",),
+    "api.v1alpha1.recovery_point": ("api.recovery_point",),
+    "api.v1alpha1.references": ("model",),
+    "api.v1alpha1.resource": ("model",),
+    "api.v1alpha1.restore_source": ("api.volume_restore",),
+    "api.v1alpha1.run_status": ("api.run_status",),
+    "api.v1alpha1.volume_backup": ("api.volume_backup",),
+    "api.v1alpha1.volume_backup_policy": ("api.volume_backup_policy",),
+    "api.v1alpha1.volume_restore": ("api.volume_restore",),
+    "bank.chunk_listing": ("bank.listing",),
+    "bank.content": ("bank.index",),
+    "bank.escrow": ("bank.manifest",),
+    "bank.geometry": ("bank.index",),
+    "bank.json_object": ("bank.marks",),
+    "bank.key_layout": ("bank.layout",),
+    "bank.one_site": ("bank.state",),
+    "bank.ranges": ("bank.scrub",),
+    "bank.timed_store": ("bank.store",),
+    "bank.wrapped_keys": ("bank.crypto",),
+    "bank.writers": ("bank.health",),
+    "domain": (),
+    "domain.errors": ("errors",),
+    "domain.facts": ("facts",),
+    "domain.names": ("runs.intents",),
+    "domain.policy": (),
+    "domain.policy.retention": ("policy.retention",),
+    "domain.policy.schedule": ("policy.schedule",),
+    "domain.selection": ("facts",),
+    "ports.cinder": ("ports.cloud",),
+    "ports.glance": ("ports.cloud",),
+    "ports.key_manager": ("ports.cloud",),
+    "ports.transfers": ("ports.jobs",),
+}
+
 SPLIT: dict[str, tuple[str, ...]] = {
     "cli": ("cli.table", "cli.dispatch"),
     "cli.bank": ("cli.command", "cli.exit_codes", "cli.bank.arguments"),
@@ -103,6 +157,9 @@ def names_of(module: str) -> Callable[[str], Any]:
     successors = {**MOVED, **SPLIT}[key]
 
     def find(name: str) -> Any:
+        if name == "__all__":  # for `import *`
+            places = (module, *(PREFIX + each for each in successors))
+            return sorted({each for place in places for each in vars(import_module(place)) if each[0] != "_"})
         if not name.startswith("__"):
             if f"{key}.{name}" in MOVED:
                 return import_module(f"{module}.{name}")

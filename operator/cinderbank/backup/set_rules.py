@@ -23,6 +23,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
+# A release offered these three constants here. A pure module cannot import cinderbank.moved.
+from cinderbank.backup.freeze import ASK_SECONDS as ASK_SECONDS
+from cinderbank.backup.freeze import SHARE_OF_FREEZE as SHARE_OF_FREEZE
+from cinderbank.backup.freeze import SLOW_ANSWER as SLOW_ANSWER
 from cinderbank.backup.freeze import EndSnapshots, FindPods, Freeze, Thaw, awaited_hook, thawing
 from cinderbank.backup.room import backup_standing
 from cinderbank.backup.sets import Hooks, Member, OnError, Problem, SetFacts, SetMemory, Sets, Stage
