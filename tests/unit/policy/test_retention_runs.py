@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from cinderbank.errors import CinderbankError, Unavailable
@@ -330,6 +330,7 @@ def test_without_rules_all_good_ones_stay() -> None:
     st.integers(1, 3),
     st.sampled_from([None, 0, 1, 5]),
 )
+@example([["G"], ["G", "G"]], 1, 1, None)
 def test_what_the_bank_holds_never_falls_below_the_promise(
     volumes: list[list[str]], keep_last: int, min_good: int, most: int | None
 ) -> None:
@@ -346,6 +347,7 @@ def test_what_the_bank_holds_never_falls_below_the_promise(
         fewer.setattr("cinderbank.policy.work.BATCH", 2)
         house.settle(200)
     left = {raw["metadata"]["name"] for raw in house.children() if "deletionTimestamp" not in raw["metadata"]}
+    complete_days = [day for day, run in enumerate(zip(*volumes, strict=False)) if set(run) == {"G"}]
     gone = 0
     for number, states in enumerate(volumes):
         names = [child_name("nightly", volume_id(number), START + timedelta(days=day)) for day in range(len(states))]
@@ -356,6 +358,9 @@ def test_what_the_bank_holds_never_falls_below_the_promise(
         if finished and finished[-1] != "G":
             assert set(good) <= left, "what the last one should have replaced stays"
         elif most is None and "L" not in states:
-            assert set(good) & left == set(good[-max(keep_last, min_good) :])
+            wanted = {*good[-max(keep_last, min_good) :], *(names[day] for day in complete_days[-1:])}
+            assert wanted <= left
+            # A run may look complete while a loss is not noticed, or once its failed backups are deleted.
+            assert len(set(good) & left - wanted) <= any({"F", "L"} & set(each) for each in volumes)
         gone += len(set(names) - left)
     assert most is None or gone <= most
