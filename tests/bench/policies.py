@@ -1,9 +1,9 @@
 """Part `policies`: measures what many policies cost one operator, during a run and between runs.
 
 The operator is a process of its own and its API server a real one; its cloud is an HTTP server on
-loopback that knows Keystone's token and a list of volumes. There is no bank, so the backups that a run
-makes get no farther than to say so; the bench itself says that they are Completed. What deletes cost is
-measured in memory (tests/bench/policy_scale.py), as it needs a bank with these backups in it.
+loopback that knows Keystone's token and a list of volumes. At first there is no bank, so the backups that a run
+makes get no farther than to say so; the bench itself says that they are Completed, and then adds a bank
+that has them. What deletes cost is measured in memory (tests/bench/policy_scale.py).
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import Any
 
+from cinderbank.facts import BackupId
 from cinderbank.kube.client import KubeApi, connect
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY
 from cinderbank.kube.paths import collection_path, object_path
@@ -28,6 +29,9 @@ from tests.bench.cost import Watch
 from tests.bench.ground import SITE
 from tests.bench.measurement import Measurement
 from tests.bench.names import ALL_COMPLETED, AT_REST, FIRST_LOOK, IN_MEMORY, ONE_RUN, OWN
+from tests.fakes.backups import back_up
+from tests.fakes.object_store import MemoryStore
+from tests.fakes.s3_server import BUCKET, CREDENTIALS, serving
 from tests.stage.namespace import GROUP, Namespace, Object, condition
 from tests.stage.operator_process import OperatorProcess
 from tests.stage.site import Site, Stage
@@ -53,7 +57,7 @@ def run(bench: Bench, stage: Stage) -> None:
     case = named(policies, policies * VOLUMES_EACH)
     site = stage.site(SITE)
     site.install()
-    with Cloud() as cloud, _admin(site) as api:
+    with Cloud() as cloud, _admin(site) as api, serving(bank_with(policies * VOLUMES_EACH)) as store:
         volumes = [volume_body(number) for number in range(policies * VOLUMES_EACH)]
         cloud.cinder("GET", "/volumes/detail", Answer(body={"volumes": volumes}))
         home = site.namespace(f"bench-{os.urandom(3).hex()}")
@@ -67,7 +71,7 @@ def run(bench: Bench, stage: Stage) -> None:
             for action, act in (
                 (FIRST_LOOK, job.first_look),
                 (ONE_RUN, job.one_run),
-                (ALL_COMPLETED, job.complete_all),
+                (ALL_COMPLETED, lambda: job.complete_all(store.url)),
                 (AT_REST, job.rest),
             ):
                 if not bench.measure(Measurement(action, OWN, case), job.counted(act), job.watch()):
@@ -94,6 +98,19 @@ def _in_memory(bench: Bench, policies: int) -> None:
 
 def named(policies: int, volumes: int) -> str:
     return f"{policies} {'policy' if policies == 1 else 'policies'}, {volumes} volumes"
+
+
+def bank_with(backups: int) -> MemoryStore:
+    """Each is made in a store of its own, as a backup lists the earlier ones of its volume."""
+    store = MemoryStore()
+    for number in range(backups):
+        own = MemoryStore()
+        if number:
+            own.put("bank.json", store.objects["bank.json"])
+        back_up(own, b"x" * 4096, backup_id=BackupId(f"01JD{number:022d}"), site="site-a")
+        for key, body in own.objects.items():
+            store.put(key, body)
+    return store
 
 
 def volume_body(number: int) -> Object:
@@ -179,8 +196,12 @@ class PoliciesJob:
         if made != self._policies * VOLUMES_EACH:
             raise RuntimeError(f"{made} backups were made")
 
-    def complete_all(self) -> None:
+    def complete_all(self, endpoint: str) -> None:
         self._each_of(VOLUME_BACKUP, self._complete)
+        self._home.secret("s3", {"access-key-id": CREDENTIALS.access_key, "secret-access-key": CREDENTIALS.secret_key})
+        s3 = {"endpoint": endpoint, "bucket": BUCKET, "addressing": "Path", "credentialsSecretRef": {"name": "s3"}}
+        spec = {"site": "site-a", "s3": s3, "maintenance": {"suspend": True}, "catalog": {"maxEntries": 0}}
+        self._home.apply({"apiVersion": GROUP, "kind": "BackupBank", "metadata": {"name": "main"}, "spec": spec})
         self._own["volumebackups/status PATCH"] = self._policies * VOLUMES_EACH
         self._until(
             lambda each: (

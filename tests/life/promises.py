@@ -2,9 +2,13 @@
 
 import json
 from collections import Counter
+from contextlib import suppress
 from datetime import datetime, timedelta
 
+from cinderbank.bank.bank import StoredBank
 from cinderbank.client.cluster import condition, title
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import BackupSelector
 from cinderbank.kube.paths import object_path
 from tests.life.jobs import read
 from tests.life.site import RUNS
@@ -94,6 +98,12 @@ class Promises:
                 self.seen["key missing"] += 1
                 done = self._plan(app, "-n", "spare")
                 assert done.code, f"older in silence: the newest backup needs a key. {done.text}"
+        # That BackupBank refuses all work. A command with a bank file has no such guard, and searches the bank.
+        without_key = StoredBank(self.site.stores["cinderbank"], "shell", read_only=True)
+        for each in self.newest("nightly"):
+            with suppress(InvalidSpec):
+                found = without_key.select(BackupSelector(volume_name=each.disk.name))
+                assert not each.is_encrypted, f"older in silence: {each.id} needs a key, and the search gives {found}"
 
     def _copies_are_whole(self):
         bank = self.site.kube.objects[object_path("BackupBank", "team", "main")]
