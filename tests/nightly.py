@@ -20,43 +20,41 @@ INTERLEAVINGS = 2_000
 """Seeds of the real code under the deterministic scheduler."""
 TWO_SITES_SECONDS = 900
 
-PARTS: dict[str, list[str]] = {
+
+def pytest(*words: str) -> list[str]:
+    return ["-m", "pytest", "-q", "--timeout=0", "--durations=5", *words]
+
+
+WITHOUT_RIG = {
     "model": ["-m", "tests.model", "--schedules", str(SCHEDULES), "--mutants", str(MUTANT_SCHEDULES)],
-    "interleavings": ["-m", "pytest", "-q", "--timeout=0", "-n", "auto", "tests/crash/bank/test_interleaving.py"],
-    "life": ["-m", "pytest", "-q", "--timeout=0", "-n", "auto", "tests/life"],
-    "memory": ["-m", "pytest", "-q", "--timeout=0", "tests/unit/transfer/test_memory.py"],
-    "schedules": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/unit/policy"],
-    "ui": ["-m", "pytest", "-q", "-s", "tests/e2e/test_ui.py"],
+    "interleavings": pytest("-n", "auto", "tests/crash/bank/test_interleaving.py"),
+    "life": pytest("-n", "auto", "tests/life"),
+    "memory": pytest("tests/unit/transfer/test_memory.py"),
+    "schedules": pytest("-s", "tests/unit/policy"),
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],
-    "shell": ["-m", "pytest", "-q", "--timeout=0", "tests/e2e/test_without_kubernetes.py"],
-    "people": ["-m", "pytest", "-q", "--timeout=0", "tests/e2e/test_commands.py", "tests/e2e/test_failures.py"],
-    "two-sites": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_two_sites.py"],
-    "sets": ["-m", "pytest", "-q", "--timeout=0", "tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"],
-    "quota": ["-m", "pytest", "-q", "--timeout=0", "tests/crash/test_quota.py", "tests/e2e/test_quota.py"],
-    "hooks": [
-        "-m",
-        "pytest",
-        "-q",
-        "-s",
-        "--timeout=0",
-        "tests/e2e/test_hooks.py",
-        "tests/integration/test_sample_hooks.py",
-    ],
-    "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
-    "servers": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_servers.py"],
-    "in-cluster": ["-m", "pytest", "-q", "-s", "--timeout=0", "tests/e2e/test_in_cluster.py"],
-    "devices": [
-        "-m",
-        "pytest",
-        "-q",
-        "-s",
-        "--timeout=0",
-        "tests/e2e/test_claim_life.py",
-        "tests/e2e/test_policy_claims.py",
-        "tests/e2e/test_devices.py",
-    ],
+    "sets": pytest("tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"),
+    "watch": pytest("tests/unit/kube/test_watch.py"),
+    "installed": pytest("tests/e2e/test_installed.py"),
 }
-NEEDS_RIG = {"quota", "ui", "servers", "people", "hooks", "shell", "two-sites", "alerts", "in-cluster", "devices"}
+ON_THE_RIG = {
+    "ui": pytest("-s", "tests/e2e/test_ui.py"),
+    "shell": pytest("tests/e2e/test_without_kubernetes.py"),
+    "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
+    "two-sites": pytest("-s", "tests/e2e/test_two_sites.py"),
+    "quota": pytest("tests/crash/test_quota.py", "tests/e2e/test_quota.py"),
+    "hooks": pytest("-s", "tests/e2e/test_hooks.py", "tests/integration/test_sample_hooks.py"),
+    "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
+    "servers": pytest("-s", "tests/e2e/test_servers.py"),
+    "upgrade": pytest("tests/e2e/test_upgrade.py", "tests/integration/test_earlier_installations.py"),
+    "in-cluster": pytest("-s", "tests/e2e/test_in_cluster.py"),
+    "devices": pytest(
+        "-s", "tests/e2e/test_claim_life.py", "tests/e2e/test_policy_claims.py", "tests/e2e/test_devices.py"
+    ),
+    # The last one: it leaves volumes that Cinder cannot delete.
+    "contents": pytest("tests/e2e/test_image_content.py"),
+}
+PARTS = WITHOUT_RIG | ON_THE_RIG
+NEEDS_RIG = set(ON_THE_RIG)
 
 
 def main(chosen: list[str]) -> int:

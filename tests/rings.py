@@ -58,10 +58,12 @@ RINGS = {
         ("rig", "unit"),
     ),
     "e2e": Ring([pytest("e2e", *SIDE_BY_SIDE, "-m", "not alone")], ("rig", "integration", "contract")),
-    "e2e-alone": Ring([pytest("e2e", "-m", "alone")], ("rig", "integration", "contract", "e2e")),
+    "e2e-alone": Ring([pytest("e2e", "-m", "alone and not pods")], ("rig", "integration", "contract", "e2e")),
+    # In a process of its own: the operators of the other tests would hold the Lease.
+    "pods": Ring([pytest("e2e", "-m", "pods")], ("rig", "integration", "contract", "e2e", "e2e-alone")),
     "crash": Ring([pytest("crash", *ON_ALL_CORES)], ("unit", "e2e")),
     "life": Ring([pytest("life", "-n", "2")], ("unit", "e2e", "crash")),
-    "rights": Ring([[sys.executable, "-m", "tests.rights"]], ("rig", "integration", "e2e", "e2e-alone")),
+    "rights": Ring([[sys.executable, "-m", "tests.rights"]], ("rig", "integration", "e2e", "e2e-alone", "pods")),
 }
 """Each is listed behind those that it waits for."""
 

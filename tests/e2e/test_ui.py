@@ -28,8 +28,6 @@ from tests.ui import samples
 from tests.ui.browser import PACKAGES, Browser
 from tests.ui.command import command, store, user
 
-pytestmark = pytest.mark.nightly
-
 ETCD, API_SERVER = "cluster-a.etcd", "cluster-a.kube-apiserver"
 
 
@@ -84,6 +82,7 @@ def made(a: Running) -> Iterator[tuple[str, Object]]:
     a.site.cloud.delete_volume(volume_id)
 
 
+@pytest.mark.nightly
 def test_a_reader_of_one_namespace_sees_its_state_change(browser: Browser, cluster: Cluster) -> None:
     with command(user(cluster, "shop", "cinderbank-view")) as ui:
         browser.driver.get(link := ui.link())
@@ -121,6 +120,7 @@ def test_a_reader_of_one_namespace_sees_its_state_change(browser: Browser, clust
         browser.wait("orders-db")
 
 
+@pytest.mark.nightly
 def test_hostile_texts_are_only_text_and_fit_on_a_phone(browser: Browser, cluster: Cluster) -> None:
     store(cluster, "hostile", samples.point(samples.HOSTILE, 5, site="elsewhere"))
     store(cluster, "hostile", samples.backup(samples.HOSTILE, 1, fault="VolumeBusy", text=samples.HOSTILE))
@@ -137,6 +137,7 @@ def test_hostile_texts_are_only_text_and_fit_on_a_phone(browser: Browser, cluste
         assert browser.complaints() == []
 
 
+@pytest.mark.nightly
 def test_the_page_says_when_it_is_outdated(browser: Browser, cluster: Cluster, own: Rig) -> None:
     with command(cluster.kubeconfig) as ui:
         browser.driver.get(ui.link())
@@ -209,6 +210,7 @@ def put_into_etcd(cluster: Cluster, objects: list[Object]) -> None:
     assert loopback.request("POST", url, body=json.dumps({"success": list(map(put, objects))}).encode()).status == 200
 
 
+@pytest.mark.nightly
 def test_10000_backups(browser: Browser, cluster: Cluster, made: tuple[str, Object]) -> None:
     """Prints the times of docs/sizing.md. The objects are as large as a real one."""
     real = made[1]

@@ -113,7 +113,6 @@ def sh(tmp_path: Path, stage: Stage, gate: Gate) -> Iterator[Shell]:
     found.a.cloud.delete_volume(found.volume_id)
 
 
-@pytest.mark.nightly
 def test_the_same_command_continues_after_kill_9_and_is_refused_before(sh: Shell) -> None:
     with sh.held(sh.backup, Hold("PUT", "/chunks/", passing=4)):
         assert "AlreadyRunning" in sh.run(sh.backup, 75)[1]

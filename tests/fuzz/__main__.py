@@ -9,12 +9,14 @@ from __future__ import annotations
 import argparse
 import importlib
 import importlib.util
+import os
 import secrets
 import subprocess
 import sys
 import tempfile
 import time
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -35,7 +37,8 @@ def main() -> int:
     targets = _targets(arguments.engine)
     if arguments.target == "all":
         # Each in a process of its own: atheris ends the process that it runs in.
-        return max(_in_a_process(name, arguments) for name in targets)
+        with ThreadPoolExecutor(os.cpu_count()) as pool:
+            return int(any([*pool.map(lambda name: _in_a_process(name, arguments), targets)]))
     if arguments.target not in targets:
         parser.error(f"there is no {arguments.target}; there are {', '.join(targets)}")
     run = _atheris if arguments.engine == "atheris" else _mutation

@@ -1,0 +1,94 @@
+"""The installation that users run: the operator and its Jobs as Pods on a real node, with devices and a hook."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from cinderbank.kube.hooks import ANNOTATION
+from tests.e2e.test_claims import STORAGE_CLASS, bound, claim, gone_from_cinder
+from tests.stage import devices, image
+from tests.stage.databases import allow_hooks
+from tests.stage.namespace import condition
+from tests.stage.person import Person
+from tests.stage.site import OPERATOR_NAMESPACE, backup
+
+pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods]
+
+LIMIT_SECONDS = 600
+HOOK = {
+    "name": "state",
+    "podSelector": {"matchLabels": {"app": "data"}},
+    "before": "echo frozen > /data/state; sync -f /data",
+    "after": "echo thawed > /data/state",
+}
+
+
+@pytest.fixture
+def site(stage):
+    """Site A, whose operator is the Pod of deploy/cinderbank.yaml with the code of this tree."""
+    with devices.nodes(stage):
+        yield stage.site("a")
+        print(stage.site("a").namespace(OPERATOR_NAMESPACE).run("logs", "deployment/cinderbank-operator", "--tail=100"))
+        stage.site("a").namespace(OPERATOR_NAMESPACE).run("scale", "deployment", "--all", "--replicas=0")
+
+
+def start_operator(site, namespace):
+    settings = {**devices.enable(site), "CINDERBANK_NAMESPACES": namespace}
+    system, deployment = site.namespace(OPERATOR_NAMESPACE), "deployment/cinderbank-operator"
+    system.run("set", "image", deployment, f"*={image.push(site.stage.rig)}")
+    system.run("set", "env", deployment, *(f"{name}={value}" for name, value in settings.items()))
+    system.run("scale", deployment, "--replicas=1")
+
+
+def pod(stage, name):
+    """It has the claim of its name at /data."""
+    container = {
+        "name": "app",
+        "image": image.push(stage.rig),
+        "command": ["sleep", "infinity"],
+        "volumeMounts": [{"name": "data", "mountPath": "/data"}],
+    }
+    spec = {
+        "containers": [container],
+        "securityContext": {"fsGroup": 65532},
+        "automountServiceAccountToken": False,
+        "terminationGracePeriodSeconds": 1,
+        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": name}}],
+    }
+    metadata = {"name": name, "labels": {"app": name}, "annotations": {ANNOTATION: "app"}}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+
+
+def in_pod(home, name, script):
+    home.wait("pod", name, lambda found: condition(found, "Ready").get("status") == "True", seconds=LIMIT_SECONDS)
+    return home.run("exec", name, "--", "sh", "-ec", script).strip()
+
+
+def test_a_claim_in_use_is_frozen_backed_up_and_restored_through_devices(stage, site, tmp_path):
+    home = site.namespace(f"pods-{os.urandom(3).hex()}")
+    site.install()
+    site.furnish(home, prefix=home.name, maintenance={"suspend": True})
+    start_operator(site, home.name)
+    allow_hooks(home)
+    home.wait("serviceaccount", "default", bool)
+    home.apply(STORAGE_CLASS, claim("data", "cinder"), pod(stage, "data"))
+    written = in_pod(home, "data", "head -c 9M /dev/urandom > /data/table; sha256sum /data/table")
+
+    home.apply(backup("data", source={"persistentVolumeClaim": {"name": "data"}}, hooks=[HOOK]))
+    done = home.wait_phase("vbk", "data", "Completed", seconds=LIMIT_SECONDS)
+    assert (done["status"]["transport"], condition(done, "Consistent")["status"]) == ("Device", "True")
+    assert in_pod(home, "data", "cat /data/state") == "thawed"
+
+    words = "--claim=data", "--to-claim=copy", "--set=target.persistentVolumeClaim.reclaimPolicy=Delete"
+    [restored] = Person(site, home, tmp_path / "a").items("restore", *words, "--yes", "--wait")
+    assert restored["status"]["transport"] == "Device"
+    home.apply(pod(stage, "copy"))
+    assert in_pod(home, "copy", "cat /data/state; sha256sum /data/table") == f"frozen\n{written}"
+
+    volumes = [bound(home, name)["spec"]["csi"]["volumeHandle"] for name in ("data", "copy")]
+    home.run("delete", "pod,pvc,vbk,vrs,bank", "--all")
+    for volume_id in volumes:
+        gone_from_cinder(site, volume_id)
+    assert site.cloud.temporaries() == []
