@@ -34,11 +34,11 @@ WITHOUT_RIG = {
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],
     "sets": pytest("tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"),
     "watch": pytest("tests/unit/kube/test_watch.py"),
-    "installed": pytest("tests/e2e/test_installed.py"),
 }
 ON_THE_RIG = {
     "ui": pytest("-s", "tests/e2e/test_ui.py"),
     "shell": pytest("tests/e2e/test_without_kubernetes.py"),
+    "installed": pytest("tests/e2e/test_installed.py"),
     "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
     "two-sites": pytest("-s", "tests/e2e/test_two_sites.py"),
     "quota": pytest("tests/crash/test_quota.py", "tests/e2e/test_quota.py"),
