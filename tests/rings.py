@@ -86,7 +86,7 @@ def run(name: str, command: list[str]) -> bool:
 
 @contextmanager
 def built_meanwhile() -> Iterator[None]:
-    """Build the CSI driver for `e2e-alone` while the processors have nothing else to do. Once per machine."""
+    """Build the CSI driver for `e2e-alone` and `pods` while the processors have nothing else to do. Once per machine."""
     command = ["nice", "-n", "19", sys.executable, "-m", "tests.rig.gobuild"]
     # With its compilers, which a signal to the process alone would not reach.
     builds = subprocess.Popen(command, cwd=ROOT, env=environment(), stdout=subprocess.DEVNULL, start_new_session=True)
@@ -123,7 +123,10 @@ def main(chosen: list[str]) -> int:
         )
         return passed, time.monotonic() - started
 
-    with built_meanwhile() if "e2e-alone" in names else nullcontext(), ThreadPoolExecutor(len(RINGS)) as pool:
+    with (
+        built_meanwhile() if {"e2e-alone", "pods"} & {*names} else nullcontext(),
+        ThreadPoolExecutor(len(RINGS)) as pool,
+    ):
         try:
             for name in filter(names.__contains__, RINGS):
                 results[name] = pool.submit(run_ring, name)

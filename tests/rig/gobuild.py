@@ -208,5 +208,5 @@ def _compile(program: Program, binary: str, go: Go, partial: Path, lock: int, sa
 
 
 if __name__ == "__main__":
-    for each in (CINDER_CSI, CSI_PROVISIONER):
+    for each in (CINDER_CSI, CSI_PROVISIONER, CSI_ATTACHER, CSI_REGISTRAR):
         build(each, cache_folder())

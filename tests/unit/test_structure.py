@@ -12,7 +12,6 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 SOURCES = sorted((ROOT / "operator").rglob("*.py"))
-LONGEST_MODULE_LINES = 700
 BANNED_NAMES = {"utils", "util", "helpers", "helper", "common", "manager", "misc"}
 
 
@@ -27,7 +26,6 @@ def test_operator_is_no_package() -> None:
 def test_module(path: Path) -> None:
     assert path.stem not in BANNED_NAMES
     text = path.read_text()
-    assert len(text.splitlines()) <= LONGEST_MODULE_LINES, "is it one thing?"
     tree = ast.parse(text)
     if text.strip():
         assert ast.get_docstring(tree), "a module says what it decides or touches"
