@@ -10,6 +10,7 @@ from pathlib import Path
 
 import yaml
 
+from tests import nightly, rings
 from tests.bench import names, report
 from tests.bench.measurement import summary
 
@@ -84,3 +85,9 @@ def test_the_page_on_security_names_every_resource_that_a_role_opens() -> None:
     resources = {name for each in objects for rule in (each or {}).get("rules", ()) for name in rule["resources"]}
     assert "pods/exec" in resources
     assert {name for name in resources if name.removesuffix("/status") not in section} == set()
+
+
+def test_the_page_on_testing_has_a_row_for_each_ring_and_each_nightly_part() -> None:
+    first_cells = re.findall(r"^\| (`.*?`) \|", (ROOT / "docs/testing.md").read_text(), re.MULTILINE)
+    named = set(re.findall(r"`([\w-]+)`", " ".join(first_cells)))
+    assert {*rings.RINGS, *nightly.PARTS} - named == {"style", "types", "layers", "rig"}
