@@ -8,6 +8,7 @@ import re
 import shlex
 import signal
 import sys
+import uuid
 
 import pytest
 
@@ -94,3 +95,11 @@ def test_unfinished_work_is_continued_or_canceled_by_the_commands_that_it_names(
 def test_wrong_arguments_reach_neither_cloud_nor_bank(run, cloud, s3, words):
     run(words, 64)
     assert (cloud.requests, s3.requests) == ([], [])
+
+
+def test_a_restore_of_a_server_prints_the_command_that_creates_it(run, cloud):
+    server = {"id": str(uuid.uuid4()), "name": "db", "setID": "night", "volumes": [{"volumeID": VOLUME, "boot": True}]}
+    run(f"backup v0 --set 'server={json.dumps(server)}'")
+    command = run("restore --server db --yes").err.splitlines()[-1]
+    [restored] = cloud.made_of
+    assert " server create " in command and restored in command
