@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 76c2fa05e4961a9f
+    cinderbank.io/schema-hash: bb966317db395514
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -662,6 +662,10 @@ spec:
                     description: True if the store can refuse to overwrite an object (If-None-Match),
                       also when several clients write at once. The bank is safe without it.
                     type: boolean
+                  rangeReads:
+                    description: 'Deprecated, without a successor: the bank does not need reads of a part
+                      of an object, so they are not tested.'
+                    type: boolean
               encryption:
                 description: Encryption of the bank, and the keys that open it.
                 type: object
@@ -797,6 +801,12 @@ spec:
                   namesTaken:
                     description: Number of backups without a RecoveryPoint because another object already
                       has its name.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  foreignKeys:
+                    description: 'Deprecated, without a successor: keys among the seals that are not seals
+                      are ignored, and not counted.'
                     type: integer
                     format: int64
                     minimum: 0

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 8e7413c52581213c
+    cinderbank.io/schema-hash: 05b24503cf93ab17
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -424,6 +424,10 @@ spec:
                   does not need that backup.
                 type: string
                 maxLength: 26
+              lookedAtTime:
+                description: 'Deprecated: use lastReadTime.'
+                type: string
+                format: date-time
             default:
               conditions:
               - type: Ready

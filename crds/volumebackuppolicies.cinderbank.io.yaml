@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 43065dc63528cbbb
+    cinderbank.io/schema-hash: 9af034d52b75d6fe
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -109,7 +109,6 @@ spec:
             type: object
             required:
             - schedule
-            - selector
             - template
             properties:
               schedule:
@@ -158,7 +157,7 @@ spec:
                 maxLength: 256
               selector:
                 description: Selects volumes of the project. A run takes their snapshots close together,
-                  before any data moves.
+                  before any data moves. It is required, unless the deprecated group is set.
                 type: object
                 properties:
                   volumeIDs:
@@ -525,7 +524,7 @@ spec:
                         description: How the volume is read. Device attaches a copy of it to a Job. Raw
                           and Vdi copy it into a Glance image of that format; Vdi has only used data.
                           Glance chooses between these two. Auto uses Device where it can, else Glance;
-                          status.noDevice then says why.
+                          status.noDevice then says why. Qcow2 is deprecated and means Glance.
                         type: string
                         default: Auto
                         enum:
@@ -534,6 +533,7 @@ spec:
                         - Glance
                         - Raw
                         - Vdi
+                        - Qcow2
                       encryptedVolumes:
                         description: What to do with a volume that Cinder encrypts. Reencrypt reads its
                           plain text from a device, and encrypts it with the bank's key. EscrowKey copies
@@ -661,6 +661,41 @@ spec:
                         x-kubernetes-validations:
                         - message: each hook needs a name of its own
                           rule: self.all(a, self.exists_one(b, a.name == b.name))
+                      copies:
+                        description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that
+                          get a copy once the backup is Completed. The copies are deleted with the backup.
+                          A bank that is removed from this list keeps its copy.'
+                        type: array
+                        items:
+                          description: Another bank that gets a copy of the backup.
+                          type: object
+                          required:
+                          - bankRef
+                          properties:
+                            bankRef:
+                              description: The BackupBank that gets the copy. It must have the same site
+                                as the bank of the backup.
+                              type: object
+                              required:
+                              - name
+                              properties:
+                                name:
+                                  description: Name of an object in this namespace.
+                                  type: string
+                                  maxLength: 253
+                                  x-kubernetes-validations:
+                                  - message: must be the name of a Kubernetes object in this namespace,
+                                      such as openstack
+                                    rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                            plainCopy:
+                              description: Whether an encrypted backup may be copied into a bank without
+                                encryption.
+                              type: string
+                              default: Refused
+                              enum:
+                              - Refused
+                              - Allowed
+                        maxItems: 8
               retention:
                 description: 'Which backups are kept. Unset: all good ones, and the newest 3 failed ones
                   of each volume.'
@@ -803,6 +838,27 @@ spec:
                     type: string
                     maxLength: 255
                     minLength: 1
+                  every:
+                    description: 'Deprecated: use interval, which this overrides. Number of runs from
+                      one drilled backup of a volume to the next.'
+                    type: integer
+                    format: int64
+                    maximum: 1000000
+                    minimum: 1
+                  successfulHistoryLimit:
+                    description: 'Deprecated: without it the last drill of each volume is kept. Number
+                      of passed drills to keep of each volume.'
+                    type: integer
+                    format: int64
+                    maximum: 100
+                    minimum: 1
+                  failedHistoryLimit:
+                    description: 'Deprecated: without it the last drill of each volume is kept. Number
+                      of drills that could not run to keep of each volume; 3 if every is set.'
+                    type: integer
+                    format: int64
+                    maximum: 100
+                    minimum: 0
               rpo:
                 description: 'Recovery point objective: the maximum age of the newest good backup of each
                   volume, made by this policy. Condition RPOMet says whether it is met, also during an
@@ -814,6 +870,90 @@ spec:
                     or 1h30m
                   rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') && duration(self)
                     <= duration('720h')
+              group:
+                description: 'Deprecated: use selector, and hooks in the template. The volumes of a Cinder
+                  group, which are backed up as a set.'
+                type: object
+                required:
+                - groupID
+                properties:
+                  groupID:
+                    description: Id (UUID) of the group in Cinder. A run backs up the volumes that the
+                      group has at that time.
+                    type: string
+                    maxLength: 36
+                    x-kubernetes-validations:
+                    - message: must be a group's UUID as shown by `openstack volume group list`
+                      rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
+                  consistency:
+                    description: Whether the backups must be of one moment, which only hooks can achieve.
+                      With Declared or Required and without hooks the backups are made, and the policy
+                      is not Ready. Condition OneMoment has the result.
+                    type: string
+                    default: Preferred
+                    enum:
+                    - Preferred
+                    - Declared
+                    - Required
+              verify:
+                description: 'Deprecated: use spec.maintenance.check of the BackupBank. BankChecks of
+                  the template''s banks, on a schedule.'
+                type: object
+                required:
+                - schedule
+                properties:
+                  schedule:
+                    description: Schedule like spec.schedule. spec.timeZone, spec.jitter and spec.suspend
+                      apply to it.
+                    type: string
+                    maxLength: 128
+                    minLength: 1
+                  level:
+                    description: 'Level of the BankChecks: Manifest, Existence, Sample or Full.'
+                    type: string
+                    default: Sample
+                    enum:
+                    - Manifest
+                    - Existence
+                    - Sample
+                    - Full
+                  samplePercent:
+                    description: 'For level Sample: the share of chunks that each BankCheck reads. Each
+                      continues where the last one ended.'
+                    type: integer
+                    format: int64
+                    maximum: 100
+                    minimum: 1
+                  successfulHistoryLimit:
+                    description: Number of BankChecks of each bank that are kept if they found it intact.
+                      The last one is always kept.
+                    type: integer
+                    format: int64
+                    default: 3
+                    maximum: 100
+                    minimum: 0
+                  failedHistoryLimit:
+                    description: Number of other BankChecks of each bank that are kept.
+                    type: integer
+                    format: int64
+                    default: 3
+                    maximum: 100
+                    minimum: 0
+                x-kubernetes-validations:
+                - message: samplePercent goes with level Sample, and only with it
+                  rule: has(self.samplePercent) == (!has(self.level) || self.level == 'Sample')
+              concurrencyPolicy:
+                description: 'Deprecated: without it a run skips a volume whose earlier backup is still
+                  running, as with Forbid. Allow creates another backup, and Replace also cancels the
+                  earlier one; both skip a volume with 10 running backups. It has no effect with group.'
+                type: string
+                enum:
+                - Allow
+                - Forbid
+                - Replace
+            x-kubernetes-validations:
+            - message: set exactly one of selector and group
+              rule: '[has(self.selector), has(self.group)].filter(one, one).size() == 1'
           status:
             description: What the operator found and did; written by the operator only.
             type: object
@@ -1073,6 +1213,16 @@ spec:
                             maxLength: 32
                           maxItems: 10
                     maxItems: 20
+                  going:
+                    description: 'Deprecated: use toDelete.'
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  deletedInRun:
+                    description: 'Deprecated: use status.deletedInRun.'
+                    type: integer
+                    format: int64
+                    minimum: 0
               unprotected:
                 description: Volumes of the project that no policy of this namespace backs up. Only the
                   first policy, by name, of those with the same cloud credentials reports them.
@@ -1112,6 +1262,59 @@ spec:
                           type: string
                           format: date-time
                     maxItems: 20
+              drills:
+                description: 'Deprecated: use condition Drilled. Numbers of the drills of spec.drill.'
+                type: object
+                required:
+                - working
+                - waiting
+                properties:
+                  working:
+                    description: Drills that run.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  waiting:
+                    description: Drills that are due and wait for their turn.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  foundDifferent:
+                    description: Drills that have found a difference.
+                    type: integer
+                    format: int64
+                    minimum: 0
+              verify:
+                description: 'Deprecated: use status.nextCheckTime of the BackupBank. State of the schedule
+                  of spec.verify; condition Checked has the result.'
+                type: object
+                properties:
+                  nextRunTime:
+                    description: When the next BankChecks are created.
+                    type: string
+                    format: date-time
+                  lastRunTime:
+                    description: Scheduled time of the last ones.
+                    type: string
+                    format: date-time
+                  runs:
+                    description: Number of runs, which is the seed of the next one.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  missedRuns:
+                    description: Total number of missed runs.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  scheduledUntil:
+                    description: All scheduled times up to this one were run, missed or suspended.
+                    type: string
+                    format: date-time
+                  observedSchedule:
+                    description: The schedule and time zone for which scheduledUntil holds.
+                    type: string
+                    maxLength: 256
             default:
               conditions:
               - type: Ready

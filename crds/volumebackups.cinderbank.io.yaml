@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 1ea93cb75d107608
+    cinderbank.io/schema-hash: b9165aaa3528b71a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -100,8 +100,8 @@ spec:
           metadata:
             type: object
           spec:
-            description: What to back up, and where to. Only deletionPolicy, cancel and hold can be changed
-              later.
+            description: What to back up, and where to. Only deletionPolicy, cancel, hold and copies can
+              be changed later.
             type: object
             required:
             - source
@@ -430,6 +430,7 @@ spec:
                 description: How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi
                   copy it into a Glance image of that format; Vdi has only used data. Glance chooses between
                   these two. Auto uses Device where it can, else Glance; status.noDevice then says why.
+                  Qcow2 is deprecated and means Glance.
                 type: string
                 default: Auto
                 enum:
@@ -438,6 +439,7 @@ spec:
                 - Glance
                 - Raw
                 - Vdi
+                - Qcow2
               encryptedVolumes:
                 description: What to do with a volume that Cinder encrypts. Reencrypt reads its plain
                   text from a device, and encrypts it with the bank's key. EscrowKey copies the ciphertext
@@ -590,6 +592,40 @@ spec:
                 x-kubernetes-validations:
                 - message: each hook needs a name of its own
                   rule: self.all(a, self.exists_one(b, a.name == b.name))
+              copies:
+                description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that get a copy
+                  once the backup is Completed. The copies are deleted with the backup. A bank that is
+                  removed from this list keeps its copy.'
+                type: array
+                items:
+                  description: Another bank that gets a copy of the backup.
+                  type: object
+                  required:
+                  - bankRef
+                  properties:
+                    bankRef:
+                      description: The BackupBank that gets the copy. It must have the same site as the
+                        bank of the backup.
+                      type: object
+                      required:
+                      - name
+                      properties:
+                        name:
+                          description: Name of an object in this namespace.
+                          type: string
+                          maxLength: 253
+                          x-kubernetes-validations:
+                          - message: must be the name of a Kubernetes object in this namespace, such as
+                              openstack
+                            rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                    plainCopy:
+                      description: Whether an encrypted backup may be copied into a bank without encryption.
+                      type: string
+                      default: Refused
+                      enum:
+                      - Refused
+                      - Allowed
+                maxItems: 8
             x-kubernetes-validations:
             - fieldPath: .source
               message: source cannot be changed; create a new VolumeBackup instead
@@ -630,16 +666,23 @@ spec:
               message: transport cannot be changed; create a new VolumeBackup instead
               rule: has(self.transport) == has(oldSelf.transport) && (!has(self.transport) || self.transport
                 == oldSelf.transport)
-            - fieldPath: .encryptedVolumes
-              message: encryptedVolumes cannot be changed; create a new VolumeBackup instead
-              rule: has(self.encryptedVolumes) == has(oldSelf.encryptedVolumes) && (!has(self.encryptedVolumes)
-                || self.encryptedVolumes == oldSelf.encryptedVolumes)
             - fieldPath: .set
               message: set cannot be changed; create a new VolumeBackup instead
               rule: has(self.set) == has(oldSelf.set) && (!has(self.set) || self.set == oldSelf.set)
             - fieldPath: .hooks
               message: hooks cannot be changed; create a new VolumeBackup instead
               rule: has(self.hooks) == has(oldSelf.hooks) && (!has(self.hooks) || self.hooks == oldSelf.hooks)
+            - fieldPath: .encryptedVolumes
+              message: encryptedVolumes cannot be changed; create a new VolumeBackup instead
+              rule: self.encryptedVolumes == oldSelf.encryptedVolumes || oldSelf.encryptedVolumes == 'Refuse'
+                && self.encryptedVolumes == 'Reencrypt'
+            - fieldPath: .copies
+              message: a copy must go to another bank than bankRef
+              rule: '!has(self.copies) || self.copies.all(one, one.bankRef.name != self.bankRef.name)'
+            - fieldPath: .copies
+              message: each bank can have one copy
+              rule: '!has(self.copies) || self.copies.all(one, self.copies.exists_one(other, other.bankRef.name
+                == one.bankRef.name))'
             - message: source.snapshotID takes no snapshot; remove set and hooks
               rule: '!has(self.source.snapshotID) || !(has(self.set) || has(self.hooks))'
             - fieldPath: .cancel
@@ -1386,6 +1429,144 @@ spec:
                   one of a server.
                 type: string
                 maxLength: 262144
+              copies:
+                description: 'Deprecated: use status.copies of the BackupBank. The copies of spec.copies;
+                  condition Copied is True when all exist.'
+                type: array
+                items:
+                  description: One copy of the backup in another bank.
+                  type: object
+                  required:
+                  - bank
+                  - backupID
+                  - phase
+                  - reason
+                  - message
+                  properties:
+                    bank:
+                      description: Name of the BackupBank with the copy.
+                      type: string
+                      maxLength: 253
+                      x-kubernetes-validations:
+                      - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                        rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                    backupID:
+                      description: Id of the copy in that bank. It is the id of the backup, unless that
+                        bank has lost an earlier copy.
+                      type: string
+                      maxLength: 26
+                      x-kubernetes-validations:
+                      - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                          of a VolumeBackup'
+                        rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+                    phase:
+                      description: 'Pending, Copying, then Completed. After an error Retrying, or Stalled
+                        if someone has to act. While the object is deleted: Deleting, then Deleted, or
+                        Left if the copy stays in its bank.'
+                      type: string
+                      enum:
+                      - Pending
+                      - Copying
+                      - Retrying
+                      - Stalled
+                      - Completed
+                      - Deleting
+                      - Deleted
+                      - Left
+                    reason:
+                      description: One stable CamelCase word that says why.
+                      type: string
+                      maxLength: 128
+                    message:
+                      description: An explanation for people.
+                      type: string
+                      maxLength: 1024
+                    lastTransitionTime:
+                      description: When the phase last changed.
+                      type: string
+                      format: date-time
+                    attempts:
+                      description: How many jobs were started for the copy.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    failures:
+                      description: Number of failures in a row.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    nextTryTime:
+                      description: When the operator retries after a failure.
+                      type: string
+                      format: date-time
+                    completionTime:
+                      description: When the copy was completed.
+                      type: string
+                      format: date-time
+                    progress:
+                      description: How far the copy is.
+                      type: object
+                      required:
+                      - summary
+                      - percent
+                      - bytesTotal
+                      - bytesProcessed
+                      - bytesStored
+                      - bytesReused
+                      - bytesZero
+                      - rateBytesPerSecond
+                      properties:
+                        summary:
+                          description: The most important figures in one line, for example `41 %  212
+                            MiB/s  ETA 3m`.
+                          type: string
+                          maxLength: 1024
+                        percent:
+                          description: Share of the volume that is done. 100 only if all of it is.
+                          type: integer
+                          format: int64
+                          maximum: 100
+                          minimum: 0
+                        bytesTotal:
+                          description: Size of the volume in bytes.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        bytesProcessed:
+                          description: Bytes of the volume that are done.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        bytesStored:
+                          description: Bytes written into the bank, after compression. 0 for a restore.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        bytesReused:
+                          description: Bytes that an earlier backup had already stored.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        bytesZero:
+                          description: Bytes that are zero and need no storage.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        rateBytesPerSecond:
+                          description: Current speed in bytes of the volume per second. 0 if no transfer
+                            runs.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        etaSeconds:
+                          description: Estimated seconds until the transfer is done.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                maxItems: 8
+                x-kubernetes-list-map-keys:
+                - bank
+                x-kubernetes-list-type: map
             x-kubernetes-validations:
             - message: the phases Completed, Failed and Canceled are final
               rule: '!has(oldSelf.phase) || !(oldSelf.phase in [''Canceled'', ''Completed'', ''Failed''])

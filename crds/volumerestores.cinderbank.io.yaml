@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: f6a954f42b270ea0
+    cinderbank.io/schema-hash: 2d407afb48e72008
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1217,7 +1217,6 @@ spec:
                 type: object
                 required:
                 - count
-                - bytes
                 - ranges
                 properties:
                   count:
@@ -1230,6 +1229,11 @@ spec:
                     type: integer
                     format: int64
                     minimum: 0
+                  lostBytes:
+                    description: 'Deprecated: use bytes.'
+                    type: integer
+                    format: int64
+                    minimum: 0
                   ranges:
                     description: The first and last byte of the first 100 ranges, for example 4194304-8388607.
                     type: array
@@ -1237,6 +1241,7 @@ spec:
                       type: string
                       maxLength: 39
                       pattern: ^[0-9]{1,19}-[0-9]{1,19}$
+                      x-kubernetes-preserve-unknown-fields: true
                     maxItems: 100
               resolved:
                 description: The backup that spec.source names. It is determined once, before anything
@@ -1434,6 +1439,28 @@ spec:
                           type: string
                           maxLength: 32768
                     maxItems: 16
+                  backupID:
+                    description: 'Deprecated: use status.backupID.'
+                    type: string
+                    maxLength: 26
+                    x-kubernetes-validations:
+                    - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                        of a VolumeBackup'
+                      rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+                  transport:
+                    description: 'Deprecated: use status.transport. Unset with a device.'
+                    type: string
+                    enum:
+                    - Raw
+                    - Qcow2
+                  volumeType:
+                    description: 'Deprecated: use status.placement.volumeType.'
+                    type: string
+                    maxLength: 1024
+                  availabilityZone:
+                    description: 'Deprecated: use status.placement.availabilityZone.'
+                    type: string
+                    maxLength: 1024
               different:
                 description: Where the scratch volume of a drill differs from the backup, in whole chunks.
                 type: object
@@ -1460,6 +1487,71 @@ spec:
                       maxLength: 39
                       pattern: ^[0-9]{1,19}-[0-9]{1,19}$
                     maxItems: 100
+              drill:
+                description: 'Deprecated: use status.transport, status.different and condition Verified.
+                  Unset with a device.'
+                type: object
+                required:
+                - transport
+                properties:
+                  transport:
+                    description: Format of the image.
+                    type: string
+                    enum:
+                    - Raw
+                    - Qcow2
+                    - Vdi
+                  transportReason:
+                    description: Why this format was chosen, if it is that of status.transport.
+                    type: string
+                    maxLength: 128
+                  compared:
+                    description: True if the whole volume was compared.
+                    type: boolean
+                  different:
+                    description: Where it differs from the backup.
+                    type: object
+                    required:
+                    - count
+                    - differentBytes
+                    - ranges
+                    properties:
+                      count:
+                        description: Number of ranges.
+                        type: integer
+                        format: int64
+                        minimum: 1
+                      differentBytes:
+                        description: Bytes in all ranges.
+                        type: integer
+                        format: int64
+                        minimum: 0
+                      ranges:
+                        description: The first 100 ranges.
+                        type: array
+                        items:
+                          description: A range of the volume.
+                          type: object
+                          required:
+                          - firstByte
+                          - lastByte
+                          properties:
+                            firstByte:
+                              description: Its first byte, counted from 0.
+                              type: integer
+                              format: int64
+                              minimum: 0
+                            lastByte:
+                              description: Its last byte.
+                              type: integer
+                              format: int64
+                              minimum: 0
+                        maxItems: 100
+              manifestDigest:
+                description: 'Deprecated: use status.manifestDigest of the VolumeBackup. Never set.'
+                type: string
+                maxLength: 128
+                pattern: ^[a-z0-9]+:[0-9a-f]+$
             x-kubernetes-validations:
             - message: the phases Completed, Failed and Canceled are final
               rule: '!has(oldSelf.phase) || !(oldSelf.phase in [''Canceled'', ''Completed'', ''Failed''])

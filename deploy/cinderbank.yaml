@@ -392,7 +392,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 76c2fa05e4961a9f
+    cinderbank.io/schema-hash: bb966317db395514
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1046,6 +1046,10 @@ spec:
                     description: True if the store can refuse to overwrite an object (If-None-Match),
                       also when several clients write at once. The bank is safe without it.
                     type: boolean
+                  rangeReads:
+                    description: 'Deprecated, without a successor: the bank does not need reads of a part
+                      of an object, so they are not tested.'
+                    type: boolean
               encryption:
                 description: Encryption of the bank, and the keys that open it.
                 type: object
@@ -1181,6 +1185,12 @@ spec:
                   namesTaken:
                     description: Number of backups without a RecoveryPoint because another object already
                       has its name.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  foreignKeys:
+                    description: 'Deprecated, without a successor: keys among the seals that are not seals
+                      are ignored, and not counted.'
                     type: integer
                     format: int64
                     minimum: 0
@@ -1662,7 +1672,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 8e7413c52581213c
+    cinderbank.io/schema-hash: 05b24503cf93ab17
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2078,6 +2088,10 @@ spec:
                   does not need that backup.
                 type: string
                 maxLength: 26
+              lookedAtTime:
+                description: 'Deprecated: use lastReadTime.'
+                type: string
+                format: date-time
             default:
               conditions:
               - type: Ready
@@ -2098,7 +2112,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 43065dc63528cbbb
+    cinderbank.io/schema-hash: 9af034d52b75d6fe
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2199,7 +2213,6 @@ spec:
             type: object
             required:
             - schedule
-            - selector
             - template
             properties:
               schedule:
@@ -2248,7 +2261,7 @@ spec:
                 maxLength: 256
               selector:
                 description: Selects volumes of the project. A run takes their snapshots close together,
-                  before any data moves.
+                  before any data moves. It is required, unless the deprecated group is set.
                 type: object
                 properties:
                   volumeIDs:
@@ -2615,7 +2628,7 @@ spec:
                         description: How the volume is read. Device attaches a copy of it to a Job. Raw
                           and Vdi copy it into a Glance image of that format; Vdi has only used data.
                           Glance chooses between these two. Auto uses Device where it can, else Glance;
-                          status.noDevice then says why.
+                          status.noDevice then says why. Qcow2 is deprecated and means Glance.
                         type: string
                         default: Auto
                         enum:
@@ -2624,6 +2637,7 @@ spec:
                         - Glance
                         - Raw
                         - Vdi
+                        - Qcow2
                       encryptedVolumes:
                         description: What to do with a volume that Cinder encrypts. Reencrypt reads its
                           plain text from a device, and encrypts it with the bank's key. EscrowKey copies
@@ -2751,6 +2765,41 @@ spec:
                         x-kubernetes-validations:
                         - message: each hook needs a name of its own
                           rule: self.all(a, self.exists_one(b, a.name == b.name))
+                      copies:
+                        description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that
+                          get a copy once the backup is Completed. The copies are deleted with the backup.
+                          A bank that is removed from this list keeps its copy.'
+                        type: array
+                        items:
+                          description: Another bank that gets a copy of the backup.
+                          type: object
+                          required:
+                          - bankRef
+                          properties:
+                            bankRef:
+                              description: The BackupBank that gets the copy. It must have the same site
+                                as the bank of the backup.
+                              type: object
+                              required:
+                              - name
+                              properties:
+                                name:
+                                  description: Name of an object in this namespace.
+                                  type: string
+                                  maxLength: 253
+                                  x-kubernetes-validations:
+                                  - message: must be the name of a Kubernetes object in this namespace,
+                                      such as openstack
+                                    rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                            plainCopy:
+                              description: Whether an encrypted backup may be copied into a bank without
+                                encryption.
+                              type: string
+                              default: Refused
+                              enum:
+                              - Refused
+                              - Allowed
+                        maxItems: 8
               retention:
                 description: 'Which backups are kept. Unset: all good ones, and the newest 3 failed ones
                   of each volume.'
@@ -2893,6 +2942,27 @@ spec:
                     type: string
                     maxLength: 255
                     minLength: 1
+                  every:
+                    description: 'Deprecated: use interval, which this overrides. Number of runs from
+                      one drilled backup of a volume to the next.'
+                    type: integer
+                    format: int64
+                    maximum: 1000000
+                    minimum: 1
+                  successfulHistoryLimit:
+                    description: 'Deprecated: without it the last drill of each volume is kept. Number
+                      of passed drills to keep of each volume.'
+                    type: integer
+                    format: int64
+                    maximum: 100
+                    minimum: 1
+                  failedHistoryLimit:
+                    description: 'Deprecated: without it the last drill of each volume is kept. Number
+                      of drills that could not run to keep of each volume; 3 if every is set.'
+                    type: integer
+                    format: int64
+                    maximum: 100
+                    minimum: 0
               rpo:
                 description: 'Recovery point objective: the maximum age of the newest good backup of each
                   volume, made by this policy. Condition RPOMet says whether it is met, also during an
@@ -2904,6 +2974,90 @@ spec:
                     or 1h30m
                   rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') && duration(self)
                     <= duration('720h')
+              group:
+                description: 'Deprecated: use selector, and hooks in the template. The volumes of a Cinder
+                  group, which are backed up as a set.'
+                type: object
+                required:
+                - groupID
+                properties:
+                  groupID:
+                    description: Id (UUID) of the group in Cinder. A run backs up the volumes that the
+                      group has at that time.
+                    type: string
+                    maxLength: 36
+                    x-kubernetes-validations:
+                    - message: must be a group's UUID as shown by `openstack volume group list`
+                      rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
+                  consistency:
+                    description: Whether the backups must be of one moment, which only hooks can achieve.
+                      With Declared or Required and without hooks the backups are made, and the policy
+                      is not Ready. Condition OneMoment has the result.
+                    type: string
+                    default: Preferred
+                    enum:
+                    - Preferred
+                    - Declared
+                    - Required
+              verify:
+                description: 'Deprecated: use spec.maintenance.check of the BackupBank. BankChecks of
+                  the template''s banks, on a schedule.'
+                type: object
+                required:
+                - schedule
+                properties:
+                  schedule:
+                    description: Schedule like spec.schedule. spec.timeZone, spec.jitter and spec.suspend
+                      apply to it.
+                    type: string
+                    maxLength: 128
+                    minLength: 1
+                  level:
+                    description: 'Level of the BankChecks: Manifest, Existence, Sample or Full.'
+                    type: string
+                    default: Sample
+                    enum:
+                    - Manifest
+                    - Existence
+                    - Sample
+                    - Full
+                  samplePercent:
+                    description: 'For level Sample: the share of chunks that each BankCheck reads. Each
+                      continues where the last one ended.'
+                    type: integer
+                    format: int64
+                    maximum: 100
+                    minimum: 1
+                  successfulHistoryLimit:
+                    description: Number of BankChecks of each bank that are kept if they found it intact.
+                      The last one is always kept.
+                    type: integer
+                    format: int64
+                    default: 3
+                    maximum: 100
+                    minimum: 0
+                  failedHistoryLimit:
+                    description: Number of other BankChecks of each bank that are kept.
+                    type: integer
+                    format: int64
+                    default: 3
+                    maximum: 100
+                    minimum: 0
+                x-kubernetes-validations:
+                - message: samplePercent goes with level Sample, and only with it
+                  rule: has(self.samplePercent) == (!has(self.level) || self.level == 'Sample')
+              concurrencyPolicy:
+                description: 'Deprecated: without it a run skips a volume whose earlier backup is still
+                  running, as with Forbid. Allow creates another backup, and Replace also cancels the
+                  earlier one; both skip a volume with 10 running backups. It has no effect with group.'
+                type: string
+                enum:
+                - Allow
+                - Forbid
+                - Replace
+            x-kubernetes-validations:
+            - message: set exactly one of selector and group
+              rule: '[has(self.selector), has(self.group)].filter(one, one).size() == 1'
           status:
             description: What the operator found and did; written by the operator only.
             type: object
@@ -3163,6 +3317,16 @@ spec:
                             maxLength: 32
                           maxItems: 10
                     maxItems: 20
+                  going:
+                    description: 'Deprecated: use toDelete.'
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  deletedInRun:
+                    description: 'Deprecated: use status.deletedInRun.'
+                    type: integer
+                    format: int64
+                    minimum: 0
               unprotected:
                 description: Volumes of the project that no policy of this namespace backs up. Only the
                   first policy, by name, of those with the same cloud credentials reports them.
@@ -3202,6 +3366,59 @@ spec:
                           type: string
                           format: date-time
                     maxItems: 20
+              drills:
+                description: 'Deprecated: use condition Drilled. Numbers of the drills of spec.drill.'
+                type: object
+                required:
+                - working
+                - waiting
+                properties:
+                  working:
+                    description: Drills that run.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  waiting:
+                    description: Drills that are due and wait for their turn.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  foundDifferent:
+                    description: Drills that have found a difference.
+                    type: integer
+                    format: int64
+                    minimum: 0
+              verify:
+                description: 'Deprecated: use status.nextCheckTime of the BackupBank. State of the schedule
+                  of spec.verify; condition Checked has the result.'
+                type: object
+                properties:
+                  nextRunTime:
+                    description: When the next BankChecks are created.
+                    type: string
+                    format: date-time
+                  lastRunTime:
+                    description: Scheduled time of the last ones.
+                    type: string
+                    format: date-time
+                  runs:
+                    description: Number of runs, which is the seed of the next one.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  missedRuns:
+                    description: Total number of missed runs.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  scheduledUntil:
+                    description: All scheduled times up to this one were run, missed or suspended.
+                    type: string
+                    format: date-time
+                  observedSchedule:
+                    description: The schedule and time zone for which scheduledUntil holds.
+                    type: string
+                    maxLength: 256
             default:
               conditions:
               - type: Ready
@@ -3222,7 +3439,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 1ea93cb75d107608
+    cinderbank.io/schema-hash: b9165aaa3528b71a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3314,8 +3531,8 @@ spec:
           metadata:
             type: object
           spec:
-            description: What to back up, and where to. Only deletionPolicy, cancel and hold can be changed
-              later.
+            description: What to back up, and where to. Only deletionPolicy, cancel, hold and copies can
+              be changed later.
             type: object
             required:
             - source
@@ -3644,6 +3861,7 @@ spec:
                 description: How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi
                   copy it into a Glance image of that format; Vdi has only used data. Glance chooses between
                   these two. Auto uses Device where it can, else Glance; status.noDevice then says why.
+                  Qcow2 is deprecated and means Glance.
                 type: string
                 default: Auto
                 enum:
@@ -3652,6 +3870,7 @@ spec:
                 - Glance
                 - Raw
                 - Vdi
+                - Qcow2
               encryptedVolumes:
                 description: What to do with a volume that Cinder encrypts. Reencrypt reads its plain
                   text from a device, and encrypts it with the bank's key. EscrowKey copies the ciphertext
@@ -3804,6 +4023,40 @@ spec:
                 x-kubernetes-validations:
                 - message: each hook needs a name of its own
                   rule: self.all(a, self.exists_one(b, a.name == b.name))
+              copies:
+                description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that get a copy
+                  once the backup is Completed. The copies are deleted with the backup. A bank that is
+                  removed from this list keeps its copy.'
+                type: array
+                items:
+                  description: Another bank that gets a copy of the backup.
+                  type: object
+                  required:
+                  - bankRef
+                  properties:
+                    bankRef:
+                      description: The BackupBank that gets the copy. It must have the same site as the
+                        bank of the backup.
+                      type: object
+                      required:
+                      - name
+                      properties:
+                        name:
+                          description: Name of an object in this namespace.
+                          type: string
+                          maxLength: 253
+                          x-kubernetes-validations:
+                          - message: must be the name of a Kubernetes object in this namespace, such as
+                              openstack
+                            rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                    plainCopy:
+                      description: Whether an encrypted backup may be copied into a bank without encryption.
+                      type: string
+                      default: Refused
+                      enum:
+                      - Refused
+                      - Allowed
+                maxItems: 8
             x-kubernetes-validations:
             - fieldPath: .source
               message: source cannot be changed; create a new VolumeBackup instead
@@ -3844,16 +4097,23 @@ spec:
               message: transport cannot be changed; create a new VolumeBackup instead
               rule: has(self.transport) == has(oldSelf.transport) && (!has(self.transport) || self.transport
                 == oldSelf.transport)
-            - fieldPath: .encryptedVolumes
-              message: encryptedVolumes cannot be changed; create a new VolumeBackup instead
-              rule: has(self.encryptedVolumes) == has(oldSelf.encryptedVolumes) && (!has(self.encryptedVolumes)
-                || self.encryptedVolumes == oldSelf.encryptedVolumes)
             - fieldPath: .set
               message: set cannot be changed; create a new VolumeBackup instead
               rule: has(self.set) == has(oldSelf.set) && (!has(self.set) || self.set == oldSelf.set)
             - fieldPath: .hooks
               message: hooks cannot be changed; create a new VolumeBackup instead
               rule: has(self.hooks) == has(oldSelf.hooks) && (!has(self.hooks) || self.hooks == oldSelf.hooks)
+            - fieldPath: .encryptedVolumes
+              message: encryptedVolumes cannot be changed; create a new VolumeBackup instead
+              rule: self.encryptedVolumes == oldSelf.encryptedVolumes || oldSelf.encryptedVolumes == 'Refuse'
+                && self.encryptedVolumes == 'Reencrypt'
+            - fieldPath: .copies
+              message: a copy must go to another bank than bankRef
+              rule: '!has(self.copies) || self.copies.all(one, one.bankRef.name != self.bankRef.name)'
+            - fieldPath: .copies
+              message: each bank can have one copy
+              rule: '!has(self.copies) || self.copies.all(one, self.copies.exists_one(other, other.bankRef.name
+                == one.bankRef.name))'
             - message: source.snapshotID takes no snapshot; remove set and hooks
               rule: '!has(self.source.snapshotID) || !(has(self.set) || has(self.hooks))'
             - fieldPath: .cancel
@@ -4600,6 +4860,144 @@ spec:
                   one of a server.
                 type: string
                 maxLength: 262144
+              copies:
+                description: 'Deprecated: use status.copies of the BackupBank. The copies of spec.copies;
+                  condition Copied is True when all exist.'
+                type: array
+                items:
+                  description: One copy of the backup in another bank.
+                  type: object
+                  required:
+                  - bank
+                  - backupID
+                  - phase
+                  - reason
+                  - message
+                  properties:
+                    bank:
+                      description: Name of the BackupBank with the copy.
+                      type: string
+                      maxLength: 253
+                      x-kubernetes-validations:
+                      - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                        rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                    backupID:
+                      description: Id of the copy in that bank. It is the id of the backup, unless that
+                        bank has lost an earlier copy.
+                      type: string
+                      maxLength: 26
+                      x-kubernetes-validations:
+                      - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                          of a VolumeBackup'
+                        rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+                    phase:
+                      description: 'Pending, Copying, then Completed. After an error Retrying, or Stalled
+                        if someone has to act. While the object is deleted: Deleting, then Deleted, or
+                        Left if the copy stays in its bank.'
+                      type: string
+                      enum:
+                      - Pending
+                      - Copying
+                      - Retrying
+                      - Stalled
+                      - Completed
+                      - Deleting
+                      - Deleted
+                      - Left
+                    reason:
+                      description: One stable CamelCase word that says why.
+                      type: string
+                      maxLength: 128
+                    message:
+                      description: An explanation for people.
+                      type: string
+                      maxLength: 1024
+                    lastTransitionTime:
+                      description: When the phase last changed.
+                      type: string
+                      format: date-time
+                    attempts:
+                      description: How many jobs were started for the copy.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    failures:
+                      description: Number of failures in a row.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    nextTryTime:
+                      description: When the operator retries after a failure.
+                      type: string
+                      format: date-time
+                    completionTime:
+                      description: When the copy was completed.
+                      type: string
+                      format: date-time
+                    progress:
+                      description: How far the copy is.
+                      type: object
+                      required:
+                      - summary
+                      - percent
+                      - bytesTotal
+                      - bytesProcessed
+                      - bytesStored
+                      - bytesReused
+                      - bytesZero
+                      - rateBytesPerSecond
+                      properties:
+                        summary:
+                          description: The most important figures in one line, for example `41 %  212
+                            MiB/s  ETA 3m`.
+                          type: string
+                          maxLength: 1024
+                        percent:
+                          description: Share of the volume that is done. 100 only if all of it is.
+                          type: integer
+                          format: int64
+                          maximum: 100
+                          minimum: 0
+                        bytesTotal:
+                          description: Size of the volume in bytes.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        bytesProcessed:
+                          description: Bytes of the volume that are done.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        bytesStored:
+                          description: Bytes written into the bank, after compression. 0 for a restore.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        bytesReused:
+                          description: Bytes that an earlier backup had already stored.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        bytesZero:
+                          description: Bytes that are zero and need no storage.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        rateBytesPerSecond:
+                          description: Current speed in bytes of the volume per second. 0 if no transfer
+                            runs.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        etaSeconds:
+                          description: Estimated seconds until the transfer is done.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                maxItems: 8
+                x-kubernetes-list-map-keys:
+                - bank
+                x-kubernetes-list-type: map
             x-kubernetes-validations:
             - message: the phases Completed, Failed and Canceled are final
               rule: '!has(oldSelf.phase) || !(oldSelf.phase in [''Canceled'', ''Completed'', ''Failed''])
@@ -4628,7 +5026,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: f6a954f42b270ea0
+    cinderbank.io/schema-hash: 2d407afb48e72008
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5837,7 +6235,6 @@ spec:
                 type: object
                 required:
                 - count
-                - bytes
                 - ranges
                 properties:
                   count:
@@ -5850,6 +6247,11 @@ spec:
                     type: integer
                     format: int64
                     minimum: 0
+                  lostBytes:
+                    description: 'Deprecated: use bytes.'
+                    type: integer
+                    format: int64
+                    minimum: 0
                   ranges:
                     description: The first and last byte of the first 100 ranges, for example 4194304-8388607.
                     type: array
@@ -5857,6 +6259,7 @@ spec:
                       type: string
                       maxLength: 39
                       pattern: ^[0-9]{1,19}-[0-9]{1,19}$
+                      x-kubernetes-preserve-unknown-fields: true
                     maxItems: 100
               resolved:
                 description: The backup that spec.source names. It is determined once, before anything
@@ -6054,6 +6457,28 @@ spec:
                           type: string
                           maxLength: 32768
                     maxItems: 16
+                  backupID:
+                    description: 'Deprecated: use status.backupID.'
+                    type: string
+                    maxLength: 26
+                    x-kubernetes-validations:
+                    - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                        of a VolumeBackup'
+                      rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+                  transport:
+                    description: 'Deprecated: use status.transport. Unset with a device.'
+                    type: string
+                    enum:
+                    - Raw
+                    - Qcow2
+                  volumeType:
+                    description: 'Deprecated: use status.placement.volumeType.'
+                    type: string
+                    maxLength: 1024
+                  availabilityZone:
+                    description: 'Deprecated: use status.placement.availabilityZone.'
+                    type: string
+                    maxLength: 1024
               different:
                 description: Where the scratch volume of a drill differs from the backup, in whole chunks.
                 type: object
@@ -6080,6 +6505,71 @@ spec:
                       maxLength: 39
                       pattern: ^[0-9]{1,19}-[0-9]{1,19}$
                     maxItems: 100
+              drill:
+                description: 'Deprecated: use status.transport, status.different and condition Verified.
+                  Unset with a device.'
+                type: object
+                required:
+                - transport
+                properties:
+                  transport:
+                    description: Format of the image.
+                    type: string
+                    enum:
+                    - Raw
+                    - Qcow2
+                    - Vdi
+                  transportReason:
+                    description: Why this format was chosen, if it is that of status.transport.
+                    type: string
+                    maxLength: 128
+                  compared:
+                    description: True if the whole volume was compared.
+                    type: boolean
+                  different:
+                    description: Where it differs from the backup.
+                    type: object
+                    required:
+                    - count
+                    - differentBytes
+                    - ranges
+                    properties:
+                      count:
+                        description: Number of ranges.
+                        type: integer
+                        format: int64
+                        minimum: 1
+                      differentBytes:
+                        description: Bytes in all ranges.
+                        type: integer
+                        format: int64
+                        minimum: 0
+                      ranges:
+                        description: The first 100 ranges.
+                        type: array
+                        items:
+                          description: A range of the volume.
+                          type: object
+                          required:
+                          - firstByte
+                          - lastByte
+                          properties:
+                            firstByte:
+                              description: Its first byte, counted from 0.
+                              type: integer
+                              format: int64
+                              minimum: 0
+                            lastByte:
+                              description: Its last byte.
+                              type: integer
+                              format: int64
+                              minimum: 0
+                        maxItems: 100
+              manifestDigest:
+                description: 'Deprecated: use status.manifestDigest of the VolumeBackup. Never set.'
+                type: string
+                maxLength: 128
+                pattern: ^[a-z0-9]+:[0-9a-f]+$
             x-kubernetes-validations:
             - message: the phases Completed, Failed and Canceled are final
               rule: '!has(oldSelf.phase) || !(oldSelf.phase in [''Canceled'', ''Completed'', ''Failed''])

@@ -14,7 +14,9 @@ from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+from cinderbank.api.deprecated import DEPRECATED, has_ranges_as_objects, owes_copies, warnings_of
 from cinderbank.config import Settings, installed_version
+from cinderbank.controllers.backup_copies import BackupCopies
 from cinderbank.controllers.bank import BankReconciler, CheckReconciler
 from cinderbank.controllers.bank_copies import CopyReconciler
 from cinderbank.controllers.context import Banks, Clouds, Context, DeviceSettings
@@ -45,7 +47,7 @@ from cinderbank.kube.objects import (
     key_of,
 )
 from cinderbank.kube.queue import Turns, Work, Workers, WorkQueue, reconcile
-from cinderbank.kube.records import KubeEvents, StatusWriter
+from cinderbank.kube.records import KubeEvents, StatusWriter, WriteLimit
 from cinderbank.kube.watch import Informer, Resync
 from cinderbank.logs import configure_logs, redact
 from cinderbank.metrics import Gauges, Metrics
@@ -83,6 +85,8 @@ def run_operator(settings: Settings) -> int:
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stop.set())
     configure_logs(as_json=settings.log_format == "json", level=settings.log_level)
+    for warning in settings.warnings():
+        log.warning("%s", warning)
     deny((*settings.denied_networks, *(() if settings.allow_loopback else LOOPBACK)))
     try:
         api = connect(
@@ -135,7 +139,8 @@ class Operator:
         self._copies = CopyReconciler(self._context, self._banks.reconcile)
         works: dict[str, Work] = {
             BACKUP_BANK: self._copies.reconcile,
-            **{kind: runs.reconcile for kind, runs in self._runs.items()},
+            VOLUME_BACKUP: BackupCopies(self._context, self._runs[VOLUME_BACKUP].reconcile).reconcile,
+            VOLUME_RESTORE: self._runs[VOLUME_RESTORE].reconcile,
             BANK_CHECK: CheckReconciler(self._context).reconcile,
         }
         self._failing = FailingTicks(self._context)
@@ -260,7 +265,11 @@ class Operator:
         seen = self._context.inventory.see(raw)
         if is_in_set(raw):
             self._context.sets.see(seen.key, raw)
+        if seen.key.kind in self._runs and (owes_copies(raw) or has_ranges_as_objects(raw)):
+            self._queue.remind(seen.key)  # for the inventory it is finished
         if seen.must_run:
+            for warning in warnings_of(raw):
+                self._context.events.say(raw, DEPRECATED, warning, warning=True)
             if seen.key.kind in self._runs:
                 self._runs[seen.key.kind].see(seen.key, raw)
             self._queue.add(seen.key, self._rest_seconds(seen.next_try_at))
@@ -336,9 +345,17 @@ class Operator:
         self._jobs = (transfers, checks, collections)
         events = KubeEvents(api, socket.gethostname(), clean=redact)
         clouds = Clouds(secrets, settings.connection_cache_size, folder / "ca", budget)
+        rate = settings.status_write_rate
+        writer = StatusWriter(
+            api,
+            events,
+            count=lambda outcome: metrics.status_writes.labels(outcome).inc(),
+            progress_seconds=settings.progress_interval_seconds,
+            limit=None if rate is None else WriteLimit(rate, settings.status_write_burst),
+        )
         return Context(
             api=api,
-            writer=StatusWriter(api, events, count=lambda outcome: metrics.status_writes.labels(outcome).inc()),
+            writer=writer,
             events=events,
             metrics=metrics,
             inventory=Inventory(),

@@ -95,6 +95,26 @@ class Settings(BaseModel):
     """`true`: a cloud or an S3 store may be at a loopback address, such as a proxy in the operator's Pod. That needs
     `CINDERBANK_JOB_RUNNER=processes`, because Jobs have Pods of their own."""
 
+    status_writes_per_second: float | None = Field(default=None, gt=0, le=1000)
+    """Deprecated: limit the operator with API Priority and Fairness of Kubernetes. Maximum number of status updates per
+    second, of all objects together. If not set: no limit, or 5 if `CINDERBANK_STATUS_WRITE_BURST` is set."""
+    status_write_burst: int = Field(default=20, ge=1, le=10_000)
+    """Deprecated: limit the operator with API Priority and Fairness of Kubernetes. Number of status updates that may
+    exceed `CINDERBANK_STATUS_WRITES_PER_SECOND` at once."""
+    progress_interval_seconds: PositiveSeconds = 10
+    """Deprecated: remove it, and the interval is 10 seconds. Least time between two status updates of an object that
+    change only its progress."""
+
+    @property
+    def status_write_rate(self) -> float | None:
+        """Status updates per second; None for no limit."""
+        return self.status_writes_per_second or (5 if "status_write_burst" in self.model_fields_set else None)
+
+    def warnings(self) -> list[str]:
+        """One for each deprecated setting that is set, with its successor."""
+        told = ((variable_name(name), _meaning(name)) for name in sorted(self.model_fields_set))
+        return [f"{name} still works. {meaning}" for name, meaning in told if meaning.startswith("Deprecated")]
+
     @field_validator("namespaces", "csi_auth_urls", "denied_networks", mode="before")
     @classmethod
     def _split(cls, value: object) -> object:

@@ -65,6 +65,10 @@ GAUGES = {
     "policy_missed_runs": (NAMED, "Number of missed runs since the policy was created."),
     "policy_last_success_timestamp_seconds": (NAMED, "Unix time at which the last good backup was completed."),
     "policy_drilled": (NAMED, "1 if the last restore drill of every volume got every byte back, else 0."),
+    "policy_checked": (
+        NAMED,
+        "Deprecated: use cinderbank_bank_intact. 1 if the last checks of spec.verify found all banks intact, else 0.",
+    ),
     "unprotected_volumes": (
         ("namespace", "secret", "cloud"),
         "Number of volumes of the project that no policy of the namespace selects.",
@@ -79,7 +83,7 @@ GAUGES = {
 }
 """Labels and description of each gauge."""
 ONLY_GROWING = ("policy_missed_runs",)
-"""These are computed like gauges, but for Prometheus they are counters."""
+"""These are computed like gauges, but for Prometheus they are counters. The gauge of the same name is deprecated."""
 
 Gauges = Mapping[str, Mapping[Any, float | None]]
 """The values of gauges in GAUGES, by label value (a tuple if there are several). None is left out."""
@@ -110,6 +114,7 @@ class Metrics(Collector):
             "Bytes of volume data that transfers have processed, by direction (backup, restore).",
             "direction",
         )
+        self.labels["bytes"] = self.labels["processed_bytes"]
         self.durations = {
             f"Volume{what.capitalize()}": self._histogram(
                 f"{what}_duration_seconds",
@@ -176,12 +181,21 @@ class Metrics(Collector):
     def collect(self) -> Iterator[Metric]:
         counted = self._count()
         for name, (labels, text) in GAUGES.items():
-            family = CounterMetricFamily if name in ONLY_GROWING else GaugeMetricFamily
-            gauge = family(f"cinderbank_{name}", text, labels=labels)
-            for of, value in sorted(counted.get(name, {}).items()):
-                if value is not None:
-                    gauge.add_metric(of if isinstance(of, tuple) else (of,), value)
-            yield gauge
+            values = counted.get(name, {})
+            if name in ONLY_GROWING:
+                yield _filled(CounterMetricFamily(f"cinderbank_{name}", text, labels=labels), values)
+            meaning = f"Deprecated: use cinderbank_{name}_total." if name in ONLY_GROWING else text
+            yield _filled(GaugeMetricFamily(f"cinderbank_{name}", meaning, labels=labels), values)
+        processed = {each.labels["direction"]: each.value for found in self.bytes.collect() for each in found.samples}
+        meaning = "Deprecated: use cinderbank_processed_bytes_total."
+        yield _filled(CounterMetricFamily("cinderbank_bytes", meaning, labels=self.labels["bytes"]), processed)
+
+
+def _filled(family: CounterMetricFamily | GaugeMetricFamily, values: Mapping[Any, float | None]) -> Metric:
+    for of, value in sorted(values.items()):
+        if value is not None:
+            family.add_metric(of if isinstance(of, tuple) else (of,), value)
+    return family
 
 
 def metrics_reference() -> str:

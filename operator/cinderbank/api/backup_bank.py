@@ -112,6 +112,8 @@ class CatalogStatus(ApiModel):
     another key. Their condition Ready says why."""
     names_taken: Count = 0
     """Number of backups without a RecoveryPoint because another object already has its name."""
+    foreign_keys: Count | None = None
+    """Deprecated, without a successor: keys among the seals that are not seals are ignored, and not counted."""
     reason: Annotated[str, Field(max_length=64)] | None = None
     """Why the last sync failed; unset if it succeeded."""
     message: Annotated[str, Field(max_length=1024)] | None = None
@@ -150,6 +152,8 @@ class Capabilities(ApiModel):
     conditional_put: bool
     """True if the store can refuse to overwrite an object (If-None-Match), also when several clients write at once. The
     bank is safe without it."""
+    range_reads: bool | None = None
+    """Deprecated, without a successor: the bank does not need reads of a part of an object, so they are not tested."""
 
 
 class EncryptionStatus(ApiModel):

@@ -135,6 +135,8 @@ class RecoveryPointStatus(ApiModel):
     """Disk image format that the content of the volume looks like, if any."""
     base_backup_id: Annotated[str, Field(max_length=26)] | None = None
     """Id of the earlier backup whose unchanged chunks this one shares. A restore does not need that backup."""
+    looked_at_time: Time | None = None
+    """Deprecated: use lastReadTime."""
 
 
 def status_of(
@@ -144,7 +146,7 @@ def status_of(
     the bank contains."""
     conditions = merge_conditions(_conditions(found, degraded), previous, generation, now)
     if isinstance(found, Unreadable):
-        return RecoveryPointStatus(conditions=conditions, last_read_time=now).dump()
+        return RecoveryPointStatus(conditions=conditions, last_read_time=now, looked_at_time=now).dump()
     about = found.about
     server = Server.from_text(about.server)
     claim = claim_of(about.tags, about.volume_metadata)
@@ -152,6 +154,7 @@ def status_of(
     return RecoveryPointStatus(
         conditions=conditions,
         last_read_time=now,
+        looked_at_time=now,
         backup_name=shown_text(about.backup_name, MAX_NAME),
         description=shown_text(about.description, MAX_DESCRIPTION),
         volume_name=shown_text(about.volume_name, MAX_NAME),

@@ -245,7 +245,7 @@ class Temporary(ApiModel):
 
 
 _TERMINAL = ", ".join(f"'{phase}'" for phase in sorted(TERMINAL_PHASES))
-_NOT_READ_BACK = {"observedGeneration", "phase", "conditions", "progress", "temporaries"}
+_NOT_READ_BACK = {"observedGeneration", "phase", "conditions", "progress", "temporaries", "copies"}
 """Fields of status that are never read back. Invalid values in them are ignored."""
 
 
@@ -361,9 +361,13 @@ class RunStatus(ApiModel):
             "temporaries": report.temporaries[:TEMPORARIES_LIMIT],
         }
         try:
-            return cls.model_validate(found)
+            return cls.model_validate(found).with_deprecated(memory, before)
         except ValidationError as wrong:
             raise BrokenInvariant(f"status does not fit its own schema: {wrong}") from wrong
+
+    def with_deprecated(self, memory: Memory, previous: Mapping[str, object]) -> Self:
+        """Returns this status with the values of its deprecated fields."""
+        return self
 
 
 UNSEEN = {"phase": Phase.PENDING.value, "conditions": WAITING}

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Annotated, Literal, Self
 
-from pydantic import AfterValidator, Field
+from pydantic import AfterValidator, Field, ValidationError
 
+from cinderbank.api.backup_bank import COPIED
+from cinderbank.api.deprecated import COPIES_RULES, MOST_COPIES, CopyStatuses, CopyTarget
 from cinderbank.api.run_status import UNSEEN, RunStatus
 from cinderbank.backup import sets
 from cinderbank.backup.server import Server
@@ -127,6 +131,19 @@ class VolumeBackupStatus(RunStatus):
     that its metadata names does not have it any more."""
     server_description: Annotated[str, Field(max_length=256 << 10)] | None = None
     """Like spec.server, as JSON text. Set if the volume turned out to be the only one of a server."""
+    copies: CopyStatuses | None = None
+    """Deprecated: use status.copies of the BackupBank. The copies of spec.copies; condition Copied is True when all
+    exist."""
+
+    def with_deprecated(self, memory: record.Memory, previous: Mapping[str, object]) -> Self:
+        """The copies have a reconciler of their own, so what it has written stays."""
+        if previous.get("copies"):
+            with suppress(ValidationError):
+                before = self.model_validate({name: previous.get(name) for name in ("copies", "conditions")})
+                copied = (each for each in before.conditions or () if each.type == COPIED)
+                conditions = (*(self.conditions or ()), *copied)
+                return self.model_copy(update={"copies": before.copies, "conditions": conditions})
+        return self
 
 
 CancelSwitch = Annotated[
@@ -277,7 +294,7 @@ _ANEW = "create a new VolumeBackup instead"
 
 
 class VolumeBackupSpec(ApiModel):
-    """What to back up, and where to. Only deletionPolicy, cancel and hold can be changed later."""
+    """What to back up, and where to. Only deletionPolicy, cancel, hold and copies can be changed later."""
 
     rules = (
         immutable("source", _ANEW, required=True),
@@ -294,11 +311,18 @@ class VolumeBackupSpec(ApiModel):
                 "server",
                 "incremental",
                 "transport",
-                "encryptedVolumes",
                 "set",
                 "hooks",
             )
         ),
+        # Objects of the first release have Refuse as their default, and `kubectl replace` brings today's.
+        rule(
+            "self.encryptedVolumes == oldSelf.encryptedVolumes"
+            " || oldSelf.encryptedVolumes == 'Refuse' && self.encryptedVolumes == 'Reencrypt'",
+            f"encryptedVolumes cannot be changed; {_ANEW}",
+            field="encryptedVolumes",
+        ),
+        *COPIES_RULES,
         rule(
             "!has(self.source.snapshotID) || !(has(self.set) || has(self.hooks))",
             "source.snapshotID takes no snapshot; remove set and hooks",
@@ -333,10 +357,10 @@ class VolumeBackupSpec(ApiModel):
     """Auto stores only what has changed since the newest usable backup of the same volume that this site has in the
     bank, if there is one. Each backup can still be restored by itself, and any can be deleted. Full stores everything
     again."""
-    transport: Literal["Auto", "Device", "Glance", "Raw", "Vdi"] = "Auto"
+    transport: Literal["Auto", "Device", "Glance", "Raw", "Vdi", "Qcow2"] = "Auto"
     """How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi copy it into a Glance image of that
     format; Vdi has only used data. Glance chooses between these two. Auto uses Device where it can, else Glance;
-    status.noDevice then says why."""
+    status.noDevice then says why. Qcow2 is deprecated and means Glance."""
     encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REENCRYPT
     """What to do with a volume that Cinder encrypts. Reencrypt reads its plain text from a device, and encrypts it with
     the bank's key. EscrowKey copies the ciphertext through Glance, and stores the volume's key from the key manager
@@ -350,6 +374,9 @@ class VolumeBackupSpec(ApiModel):
     hooks: Hooks | None = None
     """Commands that run in Pods of this namespace: in this order before the snapshots, and in reverse order after them.
     They run once for a set. The namespace and the Pods must allow it; see docs/servers.md."""
+    copies: Annotated[tuple[CopyTarget, ...], Field(max_length=MOST_COPIES)] | None = None
+    """Deprecated: use spec.copyTo of the BackupBank. Other banks that get a copy once the backup is Completed. The
+    copies are deleted with the backup. A bank that is removed from this list keeps its copy."""
 
     def to_request(self, name: str) -> BackupRequest:
         """Convert to the request that the rules work with. `name` is metadata.name. Raises InvalidSpec."""
@@ -372,7 +399,7 @@ class VolumeBackupSpec(ApiModel):
             timeouts=self.timeouts.to_domain(),
             retry_limit=self.retry_limit,
             incremental=self.incremental,
-            transport=record.Transport(self.transport),
+            transport=record.Transport("Glance" if self.transport == "Qcow2" else self.transport),
             encrypted_volumes=self.encrypted_volumes,
             tags=self.tags,
             server=None if self.server is None else self.server.to_text(),

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 from pydantic import AfterValidator, Field, ValidationError, create_model
 
+from cinderbank.api.deprecated import DrillCounts, HistoryLimit, PolicyVerify, VerifyStatus, VolumeGroup
 from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import (
@@ -30,12 +31,13 @@ from cinderbank.model import (
     Ruled,
     Time,
     VolumeUUID,
+    exactly_one,
     parse_duration,
     rule,
 )
 from cinderbank.policy import retention as rules_of_retention
 from cinderbank.policy.retention import Why
-from cinderbank.policy.schedule import RunMemory, RunRules, jitter_of, read_timetable
+from cinderbank.policy.schedule import Concurrency, RunMemory, RunRules, jitter_of, read_timetable
 from cinderbank.policy.selection import is_foreign_label, trigger_digest
 
 MAX_LISTED = 20
@@ -89,6 +91,10 @@ class RetentionStatus(ApiModel):
     """Number of VolumeBackups to delete; with dryRun, that would be deleted."""
     preview: Annotated[tuple[Judgement, ...], Field(max_length=MAX_LISTED)] = ()
     """Some of the VolumeBackups: first those to delete, the oldest first, then the newest of those that are kept."""
+    going: Count | None = None
+    """Deprecated: use toDelete."""
+    deleted_in_run: Count | None = None
+    """Deprecated: use status.deletedInRun."""
 
 
 class Unprotected(ApiModel):
@@ -157,11 +163,19 @@ class VolumeBackupPolicyStatus(ApiModel):
     unprotected: Unprotected | None = None
     """Volumes of the project that no policy of this namespace backs up. Only the first policy, by name, of those with
     the same cloud credentials reports them."""
+    drills: DrillCounts | None = None
+    """Deprecated: use condition Drilled. Numbers of the drills of spec.drill."""
+    verify: VerifyStatus | None = None
+    """Deprecated: use status.nextCheckTime of the BackupBank. State of the schedule of spec.verify; condition Checked
+    has the result."""
 
     @classmethod
     def readable(cls, raw: Mapping[str, Any] | None) -> VolumeBackupPolicyStatus:
         """Returns a status without the fields that cannot be read. A policy can go on without any of them."""
         found = raw or {}
+        if isinstance(old := found.get("retention"), Mapping):  # it may have only the deprecated names
+            retention = {"toDelete": old.get("going", 0), **old}
+            found = {"deletedInRun": old.get("deletedInRun", 0), **found, "retention": retention}
         try:
             return cls.model_validate(found)
         except ValidationError as wrong:
@@ -172,7 +186,10 @@ class VolumeBackupPolicyStatus(ApiModel):
         """Returns this status with `memory`, which must survive a restart. `to` reads it again."""
         run = None if memory.run is None else RunUnderWay.model_validate(memory.run)
         found = {each.name: getattr(memory, each.name) for each in fields(memory)}
-        return self.model_copy(update={**found, "run": run})
+        retention = self.retention and self.retention.model_copy(
+            update={"going": self.retention.to_delete, "deleted_in_run": memory.deleted_in_run}
+        )
+        return self.model_copy(update={**found, "run": run, "retention": retention})
 
 
 Keep = Annotated[int, Field(ge=0, le=10_000)] | None
@@ -362,6 +379,20 @@ class PolicyDrill(ApiModel):
     """Volume type of the scratch volumes; an encrypted one needs devices. Defaults to the type of the volume."""
     availability_zone: CinderName | None = None
     """Availability zone of the scratch volumes. Defaults to the zone of the volume."""
+    every: Annotated[int, Field(ge=1, le=1_000_000)] | None = None
+    """Deprecated: use interval, which this overrides. Number of runs from one drilled backup of a volume to the next."""
+    successful_history_limit: Annotated[int, Field(ge=1, le=100)] | None = None
+    """Deprecated: without it the last drill of each volume is kept. Number of passed drills to keep of each volume."""
+    failed_history_limit: HistoryLimit | None = None
+    """Deprecated: without it the last drill of each volume is kept. Number of drills that could not run to keep of each
+    volume; 3 if every is set."""
+
+    def to_history(self) -> rules_of_retention.DrillHistory:
+        passed, failed = (0, 0) if self.every is None else (1, 3)
+        return rules_of_retention.DrillHistory(
+            self.successful_history_limit or passed,
+            failed if self.failed_history_limit is None else self.failed_history_limit,
+        )
 
 
 class PolicyRepeat(ApiModel):
@@ -375,6 +406,8 @@ class PolicyRepeat(ApiModel):
 
 class VolumeBackupPolicySpec(ApiModel):
     """When to back up which volumes, how, and which backups to keep. Every field can be changed at any time."""
+
+    rules = (exactly_one("selector", "group"),)
 
     schedule: Annotated[str, Field(min_length=1, max_length=128)]
     """Schedule in the five fields of cron: minute, hour, day of month, month, day of week; or @hourly, @daily, @weekly,
@@ -394,8 +427,9 @@ class VolumeBackupPolicySpec(ApiModel):
     """Change it to any new text to start a run now. Once the VolumeBackups of that run are created, status.lastTrigger
     has the same text (condition BackupsMade reports any that were rejected). If no volume is selected, the trigger
     waits."""
-    selector: VolumeSelector
-    """Selects volumes of the project. A run takes their snapshots close together, before any data moves."""
+    selector: VolumeSelector | None = None
+    """Selects volumes of the project. A run takes their snapshots close together, before any data moves. It is
+    required, unless the deprecated group is set."""
     max_volumes: Annotated[int, Field(ge=1, le=10_000)] = 1000
     """Maximum number of volumes to back up, as a protection against a selector that matches far too many. Volumes that
     already have backups of this policy come first, then the others by id. Condition Ready says how many are left out.
@@ -413,9 +447,29 @@ class VolumeBackupPolicySpec(ApiModel):
     rpo: Duration | None = None
     """Recovery point objective: the maximum age of the newest good backup of each volume, made by this policy.
     Condition RPOMet says whether it is met, also during an outage of the cloud."""
+    group: VolumeGroup | None = None
+    """Deprecated: use selector, and hooks in the template. The volumes of a Cinder group, which are backed up as a set."""
+    verify: PolicyVerify | None = None
+    """Deprecated: use spec.maintenance.check of the BackupBank. BankChecks of the template's banks, on a schedule."""
+    concurrency_policy: Concurrency | None = None
+    """Deprecated: without it a run skips a volume whose earlier backup is still running, as with Forbid. Allow creates
+    another backup, and Replace also cancels the earlier one; both skip a volume with 10 running backups. It has no
+    effect with group."""
+
+    @property
+    def volumes(self) -> VolumeSelector:
+        """The selector; for a group it matches nothing until the members are known."""
+        return self.selector or VolumeSelector()
+
+    @property
+    def is_one_unit(self) -> bool:
+        """True if all selected volumes need each other."""
+        return bool(self.template.spec.hooks or self.group)
 
     def to_rules(self, uid: str) -> RunRules:
         """Raises InvalidSpec (InvalidSchedule, UnknownTimeZone, ...)."""
+        if (self.selector is None) == (self.group is None):
+            raise InvalidSpec("spec.selector: set exactly one of selector and group")
         jitter = _duration(self.jitter, "spec.jitter") or timedelta()
         return RunRules(
             read_timetable(self.schedule, self.time_zone),

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from collections import abc
+from typing import Annotated, Literal, Self
 
-from pydantic import BeforeValidator, Field, PlainSerializer, WithJsonSchema
+from pydantic import BeforeValidator, Field, PlainSerializer, WithJsonSchema, model_validator
 
 from cinderbank import facts
+from cinderbank.api.deprecated import ByteBounds, Difference, DrillStatus
 from cinderbank.api.run_status import UNSEEN, AccessModes, RunStatus, StorageClassName
 from cinderbank.api.volume_backup import CancelSwitch, RetryLimit, Timeouts
 from cinderbank.facts import MAX_LOST_RANGES, BackupId, BackupSelector, Named
@@ -35,9 +37,10 @@ from cinderbank.model import (
     one_way,
     rule,
 )
+from cinderbank.restore.drill import read_back_as
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import ClaimRequest, OnDelete, RestoreMemory, RestoreRequest
-from cinderbank.runs import record
+from cinderbank.runs import intents, record
 from cinderbank.runs.claim import FileSystem, ReclaimPolicy, VolumeMode
 
 CinderText = Annotated[str, Field(max_length=255)]
@@ -199,19 +202,32 @@ class Plan(ApiModel):
     """Whether the data of the backup exists."""
     warnings: Warnings = ()
     """What would make the restore fail or change its result."""
+    backup_id: BackupULID | None = None
+    """Deprecated: use status.backupID."""
+    transport: Literal["Raw", "Qcow2"] | None = None
+    """Deprecated: use status.transport. Unset with a device."""
+    volume_type: Word | None = None
+    """Deprecated: use status.placement.volumeType."""
+    availability_zone: Word | None = None
+    """Deprecated: use status.placement.availabilityZone."""
 
 
 def _read_range(value: object) -> object:
+    if isinstance(value, dict):
+        return value.get("firstByte"), value.get("lastByte")
     return value.split("-") if isinstance(value, str) else value
 
 
+_RANGE_SCHEMA = {"type": "string", "pattern": "^[0-9]{1,19}-[0-9]{1,19}$", "maxLength": 39}
 ByteRange = Annotated[
     tuple[Count, Count],
     BeforeValidator(_read_range),
     PlainSerializer(lambda found: f"{found[0]}-{found[1]}", return_type=str, when_used="json"),
-    WithJsonSchema({"type": "string", "pattern": "^[0-9]{1,19}-[0-9]{1,19}$", "maxLength": 39}),
+    WithJsonSchema(_RANGE_SCHEMA),
 ]
 """First and last byte."""
+StoredByteRange = Annotated[ByteRange, WithJsonSchema({**_RANGE_SCHEMA, "x-kubernetes-preserve-unknown-fields": True})]
+"""The first release stored it as an object, which the API server would return empty without this extension."""
 
 
 class Ranges(ApiModel):
@@ -225,6 +241,27 @@ class Ranges(ApiModel):
     """The first and last byte of the first 100 ranges, for example 4194304-8388607."""
 
 
+class LostRanges(ApiModel):
+    """Ranges of the volume."""
+
+    count: Annotated[int, Field(ge=1)]
+    """Number of ranges."""
+    total_bytes: Count | None = Field(alias="bytes", default=None)
+    """Bytes in all ranges."""
+    lost_bytes: Count | None = None
+    """Deprecated: use bytes."""
+    ranges: Annotated[tuple[StoredByteRange, ...], Field(max_length=MAX_LOST_RANGES)]
+    """The first and last byte of the first 100 ranges, for example 4194304-8388607."""
+
+    @model_validator(mode="after")
+    def _with_both_names(self) -> Self:
+        found = self.lost_bytes if self.total_bytes is None else self.total_bytes
+        if found is None:
+            raise ValueError("bytes is missing")
+        vars(self).update(total_bytes=found, lost_bytes=found)
+        return self
+
+
 class VolumeRestoreStatus(RunStatus):
     """The state of the restore. Only the operator writes it."""
 
@@ -236,7 +273,7 @@ class VolumeRestoreStatus(RunStatus):
     """Id of the temporary image that was verified to contain the backup's data."""
     required_encryption: Word | None = None
     """How the new volume must be encrypted, if the backup has the plain text of an encrypted volume."""
-    lost: Ranges | None = None
+    lost: LostRanges | None = None
     """Data that is missing in the bank and was replaced by zeros. Only with spec.salvage."""
     resolved: Resolved | None = None
     """The backup that spec.source names. It is determined once, before anything is created."""
@@ -246,6 +283,44 @@ class VolumeRestoreStatus(RunStatus):
     """What a restore would do. Only with spec.dryRun."""
     different: Ranges | None = None
     """Where the scratch volume of a drill differs from the backup, in whole chunks."""
+    drill: DrillStatus | None = None
+    """Deprecated: use status.transport, status.different and condition Verified. Unset with a device."""
+    manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
+    """Deprecated: use status.manifestDigest of the VolumeBackup. Never set."""
+
+    @model_validator(mode="after")
+    def _with_difference_of_drill(self) -> Self:
+        if self.different is None and self.drill is not None and (found := self.drill.different) is not None:
+            ranges = tuple((each.first_byte, each.last_byte) for each in found.ranges)
+            vars(self)["different"] = Ranges(count=found.count, bytes=found.different_bytes, ranges=ranges)
+        return self
+
+    def with_deprecated(self, memory: record.Memory, previous: abc.Mapping[str, object]) -> Self:
+        assert isinstance(memory, RestoreMemory)
+        plan, placed = self.plan, self.placement
+        if plan is not None:
+            told = {
+                "backup_id": self.backup_id,
+                "transport": self.transport if self.transport in ("Raw", "Qcow2") else None,
+                "volume_type": placed and placed.volume_type,
+                "availability_zone": placed and placed.availability_zone,
+            }
+            plan = plan.model_copy(update=told)
+        is_read_back = intents.find(memory, intents.DRILL_IMAGE) or previous.get("drill")  # intents end with the run
+        return self.model_copy(update={"plan": plan, "drill": _drill_status(memory) if is_read_back else None})
+
+
+def _drill_status(memory: RestoreMemory) -> DrillStatus:
+    transport, found, different = read_back_as(memory), memory.different, None
+    if found is not None:
+        ranges = tuple(ByteBounds(first_byte=first, last_byte=last) for first, last in found.ranges)
+        different = Difference(count=found.count, different_bytes=found.lost_bytes, ranges=ranges)
+    return DrillStatus(
+        transport="Raw" if transport is record.Transport.RAW else "Vdi",
+        transport_reason=memory.transport_reason if transport is memory.transport else None,
+        compared=found is not None or (memory.outcome is not None and memory.outcome.phase is record.Phase.COMPLETED),
+        different=different,
+    )
 
 
 class ClaimTarget(ApiModel):

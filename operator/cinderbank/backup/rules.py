@@ -64,7 +64,7 @@ from cinderbank.runs.claim import source_problem
 from cinderbank.runs.clean_up import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of
 from cinderbank.runs.device import clean_device, device_choice, device_kept, device_of, not_attached
 from cinderbank.runs.failure import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
-from cinderbank.runs.record import Outcome, Phase, Transport, known
+from cinderbank.runs.record import Outcome, Phase, Transport, TransportChoice, known
 from cinderbank.runs.rules import (
     HELD,
     HELD_BEAT_SECONDS,
@@ -97,6 +97,7 @@ from cinderbank.runs.steps import (
     Conclude,
     DeleteSnapshot,
     DeleteVolume,
+    FallBack,
     Finish,
     Step,
     Wait,
@@ -414,6 +415,9 @@ def _not_found(o: BackupObserved) -> SourceGone:
 
 
 def image_stage(o: BackupObserved) -> Step:
+    if o.memory.transport is Transport.QCOW2:  # chosen by an earlier release
+        message = "transport Qcow2 is deprecated for backups; continuing with a raw image"
+        return FallBack(TransportChoice(Transport.RAW, "Deprecated", message))
     image = finished_image(o, _upload(o), o.images)
     if isinstance(image, ImageFacts):
         return _image_to_transfer(o, image)

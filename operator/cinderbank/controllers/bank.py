@@ -226,7 +226,7 @@ def _proven(raw: Raw, before: BackupBankStatus) -> StoreCapabilities | None:
     settled = before.observed_generation == raw["metadata"].get("generation")
     if not settled or not is_served(before) or before.capabilities is None:
         return None
-    return StoreCapabilities(**before.capabilities.model_dump())
+    return StoreCapabilities(**before.capabilities.model_dump(exclude={"range_reads"}))
 
 
 def _soon(due: float | None) -> float:

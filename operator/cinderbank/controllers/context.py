@@ -49,6 +49,7 @@ from cinderbank.network import denied
 from cinderbank.openstack.budget import Budget, ProjectLists
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
+from cinderbank.openstack.groups import OpenStackGroups
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.session import Connection, LogIns, connect, parse_cloud
@@ -110,6 +111,10 @@ class Cloud:
     @property
     def nova(self) -> OpenStackNova:
         return OpenStackNova(self.connection)
+
+    @property
+    def groups(self) -> OpenStackGroups:
+        return OpenStackGroups(self.connection)
 
     def for_job(self) -> JobCloud:
         data = self.secret.data

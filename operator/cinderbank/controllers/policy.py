@@ -10,6 +10,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from math import inf
 
+from cinderbank.api.deprecated import DrillCounts
 from cinderbank.api.volume_backup_policy import (
     MAX_LISTED,
     PolicyRepeat,
@@ -19,9 +20,12 @@ from cinderbank.api.volume_backup_policy import (
 )
 from cinderbank.backup.server import Server
 from cinderbank.controllers.context import Context
-from cinderbank.controllers.policy_objects import PolicyObjects
+from cinderbank.controllers.policy_checks import verify
+from cinderbank.controllers.policy_group import holds_snapshot, release, with_members
+from cinderbank.controllers.policy_objects import COPIES_MISSING, PolicyObjects
 from cinderbank.controllers.policy_sets import divide, sets_of, units_of
 from cinderbank.controllers.policy_status import (
+    Checks,
     Outcome,
     PolicyState,
     Tick,
@@ -33,7 +37,16 @@ from cinderbank.controllers.policy_status import (
     remembered_volumes,
     runs_missed,
 )
-from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, InvalidSpec, Permanent, needs_human
+from cinderbank.errors import (
+    BrokenInvariant,
+    CinderbankError,
+    Conflict,
+    Forbidden,
+    InvalidSpec,
+    Permanent,
+    Unavailable,
+    needs_human,
+)
 from cinderbank.facts import Condition, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.inventory import Project
 from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw, time_of
@@ -42,8 +55,18 @@ from cinderbank.lineage import RESTORE_UID
 from cinderbank.model import parse_duration
 from cinderbank.policy.coverage import Coverage, judge_coverage
 from cinderbank.policy.repeats import due_in, pending_repeats, with_repeat
-from cinderbank.policy.retention import Retention, Verdict, Why, drilled, judge, limit_of, needed_together, plan_drills
-from cinderbank.policy.schedule import Judged, Run, RunMemory, RunRules, ended, judge_runs, plan_run
+from cinderbank.policy.retention import (
+    Retention,
+    Runs,
+    Verdict,
+    Why,
+    drilled,
+    judge,
+    limit_of,
+    needed_together,
+    plan_drills,
+)
+from cinderbank.policy.schedule import Concurrency, Judged, Run, RunMemory, RunRules, ended, judge_runs, plan_run
 from cinderbank.policy.selection import (
     Attempt,
     Child,
@@ -86,6 +109,8 @@ class PolicyReconciler:
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Runs one tick; returns the seconds until the next one. Whatever it raises, except Conflict, is first shown in
         the metrics and, if that can be written, in the status."""
+        if holds_snapshot(raw):
+            raw = release(self._context, key, raw)
         try:
             seconds = self._tick(key, raw)
         except Conflict:
@@ -95,7 +120,7 @@ class PolicyReconciler:
             self._show_failure(key, error)
             raise
         self._context.inventory.set_failing(key, is_failing=False)
-        return seconds
+        return min(seconds or inf, self._context.retry_seconds) if holds_snapshot(raw) else seconds
 
     def _show_failure(self, key: Key, error: Exception) -> None:
         if not isinstance(error, CinderbankError):  # its text may have a secret
@@ -126,6 +151,7 @@ class PolicyReconciler:
         credentials = spec.template.spec.cloud_credentials_ref
         tick = Tick(*about, rpo, spec, Project(key.namespace, credentials.secret_name, credentials.cloud_name))
         try:
+            tick = replace(tick, spec=with_members(self._context, key, spec))
             volumes, selection = self._select(tick)
             coverage = self._coverage(tick, volumes, selection)
         except CinderbankError as error:
@@ -145,7 +171,7 @@ class PolicyReconciler:
         selected = frozenset(each.id for each in selection.volumes)
         chosen = within(selection.volumes, tick.spec.max_volumes, {child.volume_id for child in children})
         judged = judge_runs(rules, tick.before.to(RunMemory), children, tick.since, now, selected=bool(selected))
-        units = units_of(chosen, selection.servers, has_hooks=bool(tick.spec.template.spec.hooks))
+        units = units_of(chosen, selection.servers, has_hooks=tick.spec.is_one_unit)
         # Without its own backups, a repeat that was interrupted finds the same volumes again.
         earlier = [
             c for c in children if c.run_at <= now and not (judged.memory.run and c.run_at == judged.memory.run.at)
@@ -168,32 +194,34 @@ class PolicyReconciler:
             mine = [child for child in children if child.volume_id in coverage.lines]
             tick, outcome = self._apply_retention(tick, rules, outcome, mine)
         unprotected = self._unprotected(tick, volumes, frozenset(chosen))
-        outcome = replace(outcome, unprotected=unprotected, drilled=self._drill(tick, selected))
+        checks = self._verify(tick, rules)
+        outcome = self._drill(tick, rules, selected, replace(outcome, unprotected=unprotected, checks=checks))
         standing = self.objects.standing(tick.key, children, coverage.lines)
         status, turns_at = build_status(tick, outcome, selection, standing)
         self._context.writer.write_if_worth_it(tick.raw, status.dump())
         if outcome.memory.run is not None or outcome.more or not (standing.is_proven or standing.error):
             return SHORTEST_DELAY_SECONDS
-        is_waiting = standing.error or coverage.lost or selection.unseen
+        is_waiting = standing.error or coverage.lost or selection.unseen or (checks and checks.is_running)
         longest = self._context.retry_seconds if is_waiting else LONGEST_DELAY_SECONDS
-        return min(longest, *(_until(at, now) for at in (turns_at, judged.next_at, repeat_at)))
+        check_at = checks.status.next_run_time if checks and checks.status else None
+        return min(longest, *(_until(at, now) for at in (turns_at, judged.next_at, repeat_at, check_at)))
 
     # Selection of volumes.
 
     def _select(self, tick: Tick) -> tuple[Sequence[VolumeFacts], Selection]:
         """Returns all volumes of the project, and the selected ones."""
-        include, claimed = self._pattern(tick, tick.spec.selector)
-        exclude, unwanted = self._pattern(tick, tick.spec.selector.exclude)
+        include, claimed = self._pattern(tick, tick.spec.volumes)
+        exclude, unwanted = self._pattern(tick, tick.spec.volumes.exclude)
         volumes = self.objects.volumes(tick.project, claimed.volumes)
         selection = select(volumes, include, exclude, claims_cut=claimed.cut or unwanted.cut)
-        servers, asked = self._servers(tick, tick.spec.selector), tick.spec.selector.servers
+        servers, asked = self._servers(tick, tick.spec.volumes), tick.spec.volumes.servers
         absent = (set(asked.ids if asked else ()) - {each.id for each in servers}).union(selection.absent)
         unseen = {each: claim for each, claim in claimed.names.items() if each in absent and each not in exclude.ids}
         return volumes, replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen)
 
     def _coverage(self, tick: Tick, volumes: Sequence[VolumeFacts], selection: Selection) -> Coverage:
         before, claims = tick.before, Claimed()
-        if tick.spec.selector.persistent_volume_claims or any(c.identity and c.identity.claim for c in tick.children):
+        if tick.spec.volumes.persistent_volume_claims or any(c.identity and c.identity.claim for c in tick.children):
             with suppress(Forbidden):  # an installation without the rights for claims
                 claims = self.objects.claimed(tick.key.namespace, {})
         listed = {VolumeId(each.volume_id) for each in (*before.volumes, *(before.lost_volumes or ()))}
@@ -207,7 +235,7 @@ class PolicyReconciler:
             released,
             include_replaced=bool(tick.spec.retention.include_replaced),
         )
-        if before.observed_selector == tick.spec.selector.digest():
+        if before.observed_selector == tick.spec.volumes.digest():
             return found
         # An edit releases what it drops. What was lost before needs `exclude`.
         let_go = {each.id for each in found.lost} - {each.volume_id for each in before.lost_volumes or ()}
@@ -294,9 +322,12 @@ class PolicyReconciler:
         retention, which may delete what it was rejected for (a quota)."""
         if memory.run is None:
             return Outcome(memory, next_at)
-        plan = plan_run(memory.run, chosen, tick.children)
+        concurrency = tick.spec.concurrency_policy
+        if concurrency is None or tick.spec.group or memory.run.repeat:
+            concurrency = Concurrency.FORBID
+        plan = plan_run(memory.run, chosen, tick.children, concurrency)
         made, refused = 0, list[CinderbankError]()
-        has_hooks = bool(tick.spec.template.spec.hooks)
+        has_hooks = tick.spec.is_one_unit
         divided = divide(sorted(chosen), selection.servers, has_hooks=has_hooks)
         everything = [*(each.id for each in selection.volumes), *selection.unseen]
         units = units_of(everything, selection.servers, has_hooks=has_hooks)
@@ -306,6 +337,9 @@ class PolicyReconciler:
             if made == BATCH:
                 break
             try:
+                for child in tick.children if concurrency is Concurrency.REPLACE else ():
+                    if child.volume_id == volume_id and child.state is ChildState.WORKING:
+                        self.objects.cancel_child(tick.key, child)
                 server = self._server_of(tick, selection, volume_id, memory.run)
                 self.objects.create_child(
                     tick.key, tick.spec, volume_id, memory.run, server, sets[volume_id], chosen[volume_id]
@@ -357,7 +391,10 @@ class PolicyReconciler:
             return tick, outcome
         limited = limit_of(retention, len({each.child.volume_id for each in verdicts}))
         try:
-            going, found_lost = self._verified(tick, rules, limited, outcome)
+            going, found_lost, uncopied = self._verified(tick, rules, limited, outcome)
+            if uncopied and not going:
+                message = f"older backups are kept until {min(uncopied)} has the copies of its spec.copies"
+                outcome = replace(outcome, retention_error=Unavailable(message, reason=COPIES_MISSING))
             outcome = replace(outcome, lost=list(dict.fromkeys([*lost, *found_lost])))
             # if the policy has changed, the next tick decides by its new rules
             if going and self.objects.is_unchanged(tick.raw):
@@ -369,11 +406,12 @@ class PolicyReconciler:
 
     def _verified(
         self, tick: Tick, rules: RunRules, limited: Retention, outcome: Outcome
-    ) -> tuple[list[Verdict], list[str]]:
-        """Returns at most BATCH backups to delete, as decided by what the API server and the bank have now, and the
-        names of backups that are missing from the bank. Reads as many volumes at once as there may be deletions, and
-        more only if there is nothing to delete in these."""
+    ) -> tuple[list[Verdict], list[str], list[str]]:
+        """Returns at most BATCH backups to delete, as decided by what the API server and the bank have now, the
+        names of backups that are missing from the bank, and of those that lack a copy. Reads as many volumes at once as
+        there may be deletions, and more only if there is nothing to delete in these."""
         lost: list[str] = []
+        uncopied: list[str] = []
         zone, lines = rules.timetable.zone, outcome.coverage.watched
         for state, min_good in ((ChildState.FAILED, 0), (ChildState.GOOD, limited.min_good)):
             going: list[Verdict] = []
@@ -388,11 +426,12 @@ class PolicyReconciler:
                 verdicts = judge(limited, (c for c in truth if c.volume_id in some), zone, spent, needed, lines)
                 going += [v for v in verdicts if not v.kept and v.child.state is state]
                 lost += [v.child.name for v in verdicts if v.child.state is ChildState.LOST]
+                uncopied += [v.child.name for v in verdicts if v.child.reason == COPIES_MISSING]
                 if len(going) >= BATCH:
                     break
             if going:
-                return going[:BATCH], lost
-        return [], lost
+                return going[:BATCH], lost, uncopied
+        return [], lost, uncopied
 
     def _prune(self, tick: Tick, outcome: Outcome, going: Sequence[Verdict]) -> tuple[Tick, Outcome]:
         """Deletes backups. Writes their number to the status first, so that an interruption never leads to more
@@ -420,17 +459,18 @@ class PolicyReconciler:
     # Drills: each is a VolumeRestore that is named after its backup, so none is created twice, and the next tick
     # continues after an interruption.
 
-    def _drill(self, tick: Tick, selected: frozenset[VolumeId]) -> Condition | None:
-        """Creates the drills that are due and deletes old ones; returns the condition Drilled. An error is reported in
-        it and stops no backup. Raises only Conflict."""
+    def _drill(self, tick: Tick, rules: RunRules, selected: frozenset[VolumeId], outcome: Outcome) -> Outcome:
+        """Creates the drills that are due and deletes old ones; returns `outcome` with the condition Drilled. An error
+        is reported in it and stops no backup. Raises only Conflict."""
         asked = tick.spec.drill
         if asked is None:
-            return None
+            return outcome
         made = self._context.inventory.children(tick.key.namespace, tick.key.name, VOLUME_RESTORE)
         most_at_once = 0 if tick.spec.suspend else asked.max_concurrent
         try:
             interval = parse_duration(asked.interval, "spec.drill.interval")
-            plan = plan_drills(interval, most_at_once, tick.children, made, selected, tick.now)
+            distance = interval if asked.every is None else Runs(asked.every, rules.timetable)
+            plan = plan_drills(distance, most_at_once, tick.children, made, selected, tick.now, asked.to_history())
             for child in plan.start:
                 self.objects.create_drill(tick.key, tick.spec, child)
             for each in plan.delete:
@@ -439,8 +479,25 @@ class PolicyReconciler:
             raise
         except CinderbankError as error:  # the next tick tries again
             self._context.metrics.error(error.reason)
-            return Condition("Drilled", "False", error.reason, error.message)
-        return drilled(made, selected, plan.waiting)
+            return replace(outcome, drilled=Condition("Drilled", "False", error.reason, error.message))
+        states = [each.state for each in made]
+        counts = DrillCounts(
+            working=states.count(ChildState.WORKING) + len(plan.start),
+            waiting=plan.waiting,
+            found_different=states.count(ChildState.DIFFERENT),
+        )
+        return replace(outcome, drilled=drilled(made, selected, plan.waiting), drills=counts)
+
+    def _verify(self, tick: Tick, rules: RunRules) -> Checks | None:
+        """As `_drill`, for the BankChecks of spec.verify."""
+        if tick.spec.verify is None:
+            return None
+        try:
+            return verify(self.objects, tick, tick.spec.verify, rules)
+        except CinderbankError as error:
+            self._context.metrics.error(error.reason)
+            status = tick.before.verify and tick.before.verify.model_copy(update={"next_run_time": None})
+            return Checks(status, Condition("Checked", "False", error.reason, error.message), is_running=True)
 
 
 def _until(at: datetime | None, now: datetime) -> float:

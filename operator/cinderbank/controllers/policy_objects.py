@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import cache
 from typing import Any, Generic, TypeVar
 
+from cinderbank.api.deprecated import GROUP_TAG, owes_copies
 from cinderbank.api.volume_backup import BackupSet
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.backup.server import Server
@@ -57,6 +58,8 @@ FORGOTTEN_SECONDS = 1500.0
 """When an unused answer is dropped. An idle policy asks every ten minutes."""
 MOST_PROOFS = 200
 """Maximum number of backups that one tick looks up in the bank for its status."""
+MOST_TAGS = 32
+COPIES_MISSING = "CopiesMissing"
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -293,12 +296,20 @@ class PolicyObjects:
 
         Checks in the bank that the newest `min_good` good backups of each volume exist, and all members of its newest
         groups; those that are missing, damaged or unreadable have the state LOST. With 0 the bank is not read.
+        One that lacks a copy of its spec.copies is WORKING, with the reason COPIES_MISSING: the copies of an older
+        backup go with it, and may be the only ones.
         """
         path = collection_path(VOLUME_BACKUP, key.namespace)
         found = {child.name: child for child in others if child.volume_id not in volumes}
         labels = f"{POLICY_LABEL}={key.name},{VOLUME_LABEL} in ({','.join(sorted(volumes))})"
         # the items of a list have no kind, which is not needed here
-        listed = [child for raw in self._api.list_all(path, labels) if (child := child_of(raw)) is not None]
+        listed = [
+            replace(child, state=ChildState.WORKING, reason=COPIES_MISSING)
+            if child.state is ChildState.GOOD and owes_copies(raw)
+            else child
+            for raw in self._api.list_all(path, labels)
+            if (child := child_of(raw)) is not None
+        ]
         found |= {child.name: child for child in listed}
         if not min_good:
             return tuple(found.values())
@@ -360,9 +371,21 @@ class PolicyObjects:
             body["server"] = server.dump()
         if in_set is not None:
             body["set"] = in_set.dump()
-        self._create(VOLUME_BACKUP, key, name, others, labels, body)
+        if spec.group is not None and len(body["tags"]) < MOST_TAGS:
+            body["tags"][GROUP_TAG] = spec.group.group_id
+        self.create(VOLUME_BACKUP, key, name, others, labels, body)
 
-    def _create(
+    def cancel_child(self, key: Key, child: Child) -> None:
+        """Cancels exactly this VolumeBackup. Idempotent."""
+        patch = {"metadata": {"uid": child.uid}, "spec": {"cancel": True}}
+        with suppress(Conflict, SourceGone):
+            self._api.merge_patch(object_path(VOLUME_BACKUP, key.namespace, child.name), patch)
+
+    def labelled(self, kind: str, key: Key) -> Iterator[Raw]:
+        """Yields the objects with the label of this policy. Only their names prove that it has created them."""
+        return self._api.list_all(collection_path(kind, key.namespace), f"{POLICY_LABEL}={key.name}")
+
+    def create(
         self,
         kind: str,
         key: Key,
@@ -442,7 +465,7 @@ class PolicyObjects:
             "drill": True,
             **({"target": target} if target else {}),
         }
-        there = self._create(VOLUME_RESTORE, key, name, spec.template.to_labels(), labels, body)
+        there = self.create(VOLUME_RESTORE, key, name, spec.template.to_labels(), labels, body)
         if there is None or (there.get("spec") or {}).get("drill") is True:
             return
         # An old CustomResourceDefinition drops the unknown field spec.drill, which leaves an ordinary restore.
@@ -456,6 +479,9 @@ class PolicyObjects:
         )
 
     def delete_drill(self, namespace: str, name: str, uid: str) -> None:
+        self.delete(VOLUME_RESTORE, namespace, name, uid)
+
+    def delete(self, kind: str, namespace: str, name: str, uid: str) -> None:
         """Deletes exactly this object. Idempotent."""
         with suppress(Conflict, SourceGone):
-            self._api.delete(object_path(VOLUME_RESTORE, namespace, name), uid)
+            self._api.delete(object_path(kind, namespace, name), uid)

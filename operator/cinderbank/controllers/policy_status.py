@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from cinderbank import facts
+from cinderbank.api.deprecated import DrillCounts, VerifyStatus
 from cinderbank.api.volume_backup_policy import (
     MAX_LISTED,
     MOST_RELEASED,
@@ -50,8 +51,10 @@ NOTHING_SELECTED = (
     " volume list --long` or `openstack server list --long`, using the credentials of"
     " spec.template.spec.cloudCredentialsRef"
 )
-
-
+NOT_ONE_MOMENT = (
+    "the volumes of the group are backed up from snapshots that are taken close together, not at one moment; add"
+    " spec.template.spec.hooks that freeze the application (docs/servers.md)"
+)
 TOO_MANY_CLAIMS = (
     f"more than {MOST_CLAIMS} PersistentVolumeClaims have the labels of spec.selector: only the"
     " first by name are used; select them by more labels, and create several policies"
@@ -183,6 +186,15 @@ class Tick(PolicyState):
 
 
 @dataclass(frozen=True, slots=True)
+class Checks:
+    """The state of spec.verify after a tick."""
+
+    status: VerifyStatus | None
+    checked: facts.Condition
+    is_running: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Outcome:
     """What a tick has done, for the status."""
 
@@ -206,6 +218,8 @@ class Outcome:
     repeat_at: datetime | None = None
     was_repeat: bool = False
     """True if the run that ended at this tick was a repeat."""
+    drills: DrillCounts | None = None
+    checks: Checks | None = None
 
 
 def build_status(
@@ -224,6 +238,8 @@ def build_status(
     retention = _retention(tick, outcome, conditions)
     if outcome.drilled is not None:
         conditions.append(outcome.drilled)
+    if outcome.checks is not None:
+        conditions.append(outcome.checks.checked)
     ends = [before.last_success_time, *(child.ended_at for child in newest.values())]
     status = before.model_copy(
         update={
@@ -238,7 +254,9 @@ def build_status(
             "oldest_recovery_point": _oldest(tick, owed, standing.points),
             "lost_volumes": _worst_first(coverage.lost, newest) or None,
             "released_volume_ids": tuple(sorted(coverage.released)[:MOST_RELEASED]) or None,
-            "observed_selector": tick.spec.selector.digest(),
+            "observed_selector": tick.spec.volumes.digest(),
+            "drills": outcome.drills,
+            "verify": outcome.checks and outcome.checks.status,
             "retention": retention,
             "unprotected": _unprotected(outcome.unprotected),
         }
@@ -251,7 +269,7 @@ def _health(tick: Tick, outcome: Outcome, selection: Selection, standing: Standi
     selected = {each.id for each in selection.volumes}
     succeeded, needs_person = backups_succeeded(standing.children, selected, outcome.repeat_at)
     others = [succeeded, *([consistent(standing.children, selected)] if tick.spec.template.spec.hooks else [])]
-    not_made = outcome.not_made
+    not_made, group = outcome.not_made, tick.spec.group
     if outcome.left_out is None or outcome.was_repeat:
         not_made = not_made or _previous(tick.before, "BackupsMade")
     silent = [c.name for c in tick.children if c.no_status_since and tick.now - c.no_status_since > NO_STATUS_LIMIT]
@@ -270,11 +288,18 @@ def _health(tick: Tick, outcome: Outcome, selection: Selection, standing: Standi
         found = blocked(standing.error)
     elif needs_person:
         found = stalled(succeeded.reason, succeeded.message)
+    elif group is not None and group.consistency != "Preferred" and not tick.spec.template.spec.hooks:
+        found = stalled("NotOneMoment", f"spec.group.consistency is {group.consistency}, but {NOT_ONE_MOMENT}")
     elif bad := [each for each in others if each.status == "False"]:
         found = ready(bad[0].reason, f"{bad[0].message}. {usual[0].message}")
     else:
         found = usual
-    return [*found, *others]
+    if group is None:
+        return [*found, *others]
+    moment = replace(others[-1], type="OneMoment")
+    if not tick.spec.template.spec.hooks:
+        moment = Condition("OneMoment", "False", "NotOneMoment", NOT_ONE_MOMENT)
+    return [*found, *others, moment]
 
 
 def _rpo(
@@ -329,7 +354,7 @@ def blocked_status(
     standing = standing or Standing(about.children, newest_good(about.children))
     conditions = [*(stalled(error.reason, error.message) if human else retrying(error))]
     # An outage of the cloud does not change these.
-    for type_ in ("BackupsMade", "Drilled"):
+    for type_ in ("BackupsMade", "Drilled", "Checked"):
         if (previous := _previous(before, type_)) is not None:
             conditions.append(previous)
     met, turns_at = _rpo(about, known, standing) if known else _rpo_without_volumes(about)

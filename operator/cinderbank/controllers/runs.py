@@ -12,9 +12,10 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, ClassVar, cast
 
+from cinderbank.api.deprecated import has_ranges_as_objects
 from cinderbank.api.run_status import RunStatus
 from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
-from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.api.volume_restore import LostRanges, VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.backup.freeze import holds_freeze
 from cinderbank.backup.room import backup_standings
 from cinderbank.backup.set_rules import SetContext
@@ -361,6 +362,13 @@ class RestoreReconciler(Reconciler):
     kind = RESTORE
     spec = VolumeRestoreSpec
     status = VolumeRestoreStatus
+
+    def reconcile(self, key: Key, raw: Raw) -> float | None:
+        if has_ranges_as_objects(raw):
+            lost = LostRanges.read(raw["status"]["lost"], "status.lost").dump()
+            patch = {"metadata": {"resourceVersion": raw["metadata"]["resourceVersion"]}, "status": {"lost": lost}}
+            raw = self._context.api.merge_patch(f"{object_path(key.kind, key.namespace, key.name)}/status", patch)
+        return super().reconcile(key, raw)
 
     def named(self, namespace: str, spec: VolumeRestoreSpec, memory: RestoreMemory) -> Named:
         resolved = memory.resolved

@@ -333,6 +333,7 @@ def _figures(policy: VolumeBackupPolicy) -> dict[str, float | None]:
         "policy_backups_failing": policy.holds("BackupsSucceeded") is False or hooks_failed,
         "policy_rpo_met": policy.holds("RPOMet"),
         "policy_drilled": policy.holds("Drilled"),
+        "policy_checked": policy.holds("Checked"),
         "policy_volumes_selected": max(0, status.volumes_selected),
         "policy_volumes_covered": max(0, status.volumes_covered),
         "policy_missed_runs": max(0, status.missed),

@@ -17,6 +17,7 @@ import time
 import uuid
 from collections import OrderedDict, deque
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
@@ -41,6 +42,8 @@ an object that is too large."""
 _REFUSED = re.compile("webhook|too large")
 """In a 500: a webhook does not answer, or etcd refuses the size."""
 REFUSED_AGAIN = Curve(5, 300)
+LONGEST_WAIT_SECONDS = 10.0
+"""The longest that a write waits for the limit: it occupies a worker thread."""
 
 
 def apply_status(api: KubeApi, target: Mapping[str, Any], status: Mapping[str, Any]) -> dict[str, Any]:
@@ -50,6 +53,39 @@ def apply_status(api: KubeApi, target: Mapping[str, Any], status: Mapping[str, A
     # always /status: an apply on the main resource would create an object that is gone
     path = object_path(target["kind"], metadata["namespace"], metadata["name"])
     return api.apply(f"{path}/status", body, FIELD_MANAGER)
+
+
+def remove_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
+    """Removes our finalizer, which `target` must have. Raises Conflict if the object has changed since it was read."""
+    where = f"/metadata/finalizers/{target['metadata']['finalizers'].index(FINALIZER)}"
+    return _patch(api, target, {"op": "test", "path": where, "value": FINALIZER}, {"op": "remove", "path": where})
+
+
+def _patch(api: KubeApi, target: Mapping[str, Any], *operations: Mapping[str, Any]) -> dict[str, Any]:
+    """Patches the object only if it is exactly as it was read; else raises Conflict."""
+    metadata = target["metadata"]
+    path = object_path(target["kind"], metadata["namespace"], metadata["name"])
+    tests = [{"op": "test", "path": f"/metadata/{key}", "value": metadata[key]} for key in ("uid", "resourceVersion")]
+    return api.json_patch(path, [*tests, *operations], FIELD_MANAGER)
+
+
+class WriteLimit:
+    """Allows `burst` writes at once, then `per_second`; thread-safe."""
+
+    def __init__(self, per_second: float, burst: int, clock: Callable[[], float] = time.monotonic) -> None:
+        self._per_second, self._burst, self._clock = per_second, burst, clock
+        self._left, self._counted_at = float(burst), clock()
+        self._lock = threading.Lock()
+
+    def take(self, *, may_owe: bool) -> float:
+        """Returns the seconds until a write is allowed. It is counted if that is now, or with `may_owe`."""
+        with self._lock:
+            now = self._clock()
+            self._left = min(self._burst, self._left + (now - self._counted_at) * self._per_second)
+            self._counted_at = now
+            seconds = max(0.0, (1 - self._left) / self._per_second)
+            self._left -= may_owe or not seconds
+            return seconds
 
 
 class StatusWriter:
@@ -65,7 +101,11 @@ class StatusWriter:
         *,
         count: Callable[[str], None] = lambda outcome: None,
         clock: Callable[[], float] = time.monotonic,
+        progress_seconds: float = 10.0,
+        limit: WriteLimit | None = None,
     ) -> None:
+        self._progress_seconds = progress_seconds
+        self._limit = limit
         self._api = api
         self._events = events
         self._count = count
@@ -84,10 +124,16 @@ class StatusWriter:
             self._count("unchanged")
             return None
         only_progress = _without_progress(status) == _without_progress(previous)
-        if only_progress and "progress" in previous and not self._progress_is_due(target, status):
+        may_skip = only_progress and "progress" in previous
+        if may_skip and (not self._progress_is_due(target, status) or self._wait_seconds(may_owe=False)):
             self._count("held_back")
             return None
-        return self.write_now(target, status)
+        if not may_skip and (seconds := self._wait_seconds(may_owe=True)):
+            time.sleep(min(seconds, LONGEST_WAIT_SECONDS))
+        return self._write(target, status)
+
+    def _wait_seconds(self, *, may_owe: bool) -> float:
+        return 0.0 if self._limit is None else self._limit.take(may_owe=may_owe)
 
     def forget(self, uid: str) -> None:
         with self._lock:
@@ -95,18 +141,24 @@ class StatusWriter:
             self._refused.pop(uid, None)
 
     def _progress_is_due(self, target: Mapping[str, Any], status: Mapping[str, Any]) -> bool:
-        """True every 10 s if the progress grew by at least 1 %, else every 30 s."""
+        """True at the interval if the progress grew by at least 1 %, else not before 30 s."""
         with self._lock:
             last = self._written.get(target["metadata"]["uid"])
         if last is None:
             return True
         seconds = self._clock() - last
-        return seconds >= 30 or (seconds >= 10 and _percent(status) - _percent(target["status"]) >= 1)
+        return seconds >= self._progress_seconds and (
+            seconds >= 30 or _percent(status) - _percent(target["status"]) >= 1
+        )
 
     def write_now(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
         """Writes the status. It is durable when this returns. Raises Unavailable (StatusRefused) if the API server refuses
         it, with a growing `retry_after_seconds`, as the cause can be corrected. An Event reports the refusal, because
-        the object itself cannot."""
+        the object itself cannot. It counts for the limit, and never waits for it."""
+        self._wait_seconds(may_owe=True)
+        return self._write(target, status)
+
+    def _write(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
         size_bytes = len(json.dumps(status))
         if size_bytes > STATUS_LIMIT_BYTES:
             name = target["metadata"]["name"]
@@ -167,17 +219,12 @@ class KubeRecords:
             return
         where = "/metadata/finalizers/-" if present else "/metadata/finalizers"
         value: object = FINALIZER if present else [FINALIZER]
-        self._patch({"op": "add", "path": where, "value": value})
+        self._target = _patch(self._api, self._target, {"op": "add", "path": where, "value": value})
 
     def remove_finalizer(self) -> None:
-        present = self._finalizers()
-        if FINALIZER not in present:
-            return
-        where = f"/metadata/finalizers/{present.index(FINALIZER)}"
-        try:
-            self._patch({"op": "test", "path": where, "value": FINALIZER}, {"op": "remove", "path": where})
-        except SourceGone:
-            return
+        if FINALIZER in self._finalizers():
+            with suppress(SourceGone):
+                self._target = remove_finalizer(self._api, self._target)
 
     def event(self, reason: str, message: str, *, warning: bool = False) -> None:
         self._events.say(self._target, reason, message, warning=warning)
@@ -188,15 +235,6 @@ class KubeRecords:
 
     def _finalizers(self) -> list[str]:
         return list(self._target["metadata"].get("finalizers") or ())
-
-    def _patch(self, *operations: Mapping[str, Any]) -> None:
-        """Patches the object only if it is exactly as this tick has read it; else raises Conflict."""
-        metadata = self._target["metadata"]
-        path = object_path(self._target["kind"], metadata["namespace"], metadata["name"])
-        tests = [
-            {"op": "test", "path": f"/metadata/{key}", "value": metadata[key]} for key in ("uid", "resourceVersion")
-        ]
-        self._target = self._api.json_patch(path, [*tests, *operations], FIELD_MANAGER)
 
 
 def _without_progress(status: Mapping[str, Any]) -> dict[str, Any]:

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
+from itertools import islice
 from math import inf
 from zoneinfo import ZoneInfo
 
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
+from cinderbank.policy.schedule import Timetable
 from cinderbank.policy.selection import Child, ChildState, newest_good
 from cinderbank.policy.together import BOUND, Kind, Lines, complete_groups, histories, server_histories
 
@@ -293,22 +295,56 @@ class DrillPlan:
     """Drills that have ended and are not the last one of their volume. One that found a difference is never deleted."""
 
 
+@dataclass(frozen=True, slots=True)
+class Runs:
+    """A distance between two backups of a volume, counted in runs."""
+
+    count: int
+    timetable: Timetable
+
+    def lie_between(self, earlier: Child, later: Child, children: Iterable[Child]) -> bool:
+        """Retention deletes backups, so the times of the schedule count too; those of triggers only have backups."""
+        made = {c.first_run_at for c in children if c.volume_id == later.volume_id and c.first_run_at > earlier.run_at}
+        if len(made) >= self.count and later.run_at > earlier.run_at:
+            return True
+        times = islice(self.timetable.times_after(earlier.run_at), self.count)
+        return all(at <= later.run_at for at in times)
+
+
+@dataclass(frozen=True, slots=True)
+class DrillHistory:
+    """How many drills of each volume are kept, by their result. The last one is kept in any case."""
+
+    passed: int = 0
+    failed: int = 0
+
+
+ONLY_THE_LAST = DrillHistory()
+
+
 def plan_drills(
-    interval: timedelta,
+    interval: timedelta | Runs,
     most_at_once: int,
     children: Iterable[Child],
     drills: Sequence[Child],
     selected: Collection[VolumeId],
     now: datetime,
+    history: DrillHistory = ONLY_THE_LAST,
 ) -> DrillPlan:
     """Decides which drills to create and to delete. With `most_at_once` 0, none is created."""
     # later ones were made while the clock was wrong
     children, drills = ([each for each in made if each.run_at <= now] for made in (children, drills))
     last = _newest(drills)
+    per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
+    for child in children:
+        per_volume[child.volume_id].append(child)
     due = []
     for volume_id, child in newest_good(children).items():
         drill = last.get(volume_id)
-        is_due = drill is None or child.run_at - drill.run_at >= interval
+        if isinstance(interval, Runs):
+            is_due = drill is None or interval.lie_between(drill, child, per_volume[volume_id])
+        else:
+            is_due = drill is None or child.run_at - drill.run_at >= interval
         if is_due and volume_id in selected and not child.encrypted:
             due.append((drill is not None and drill.run_at.timestamp(), volume_id, child))
     working = sum(each.state is ChildState.WORKING for each in drills)
@@ -316,10 +352,13 @@ def plan_drills(
     free = [child for _, volume_id, child in sorted(due) if volume_id not in busy]
     start = tuple(free[: max(0, min(BATCH, most_at_once - working))])
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
-    kept = _newest(ended)
-    return DrillPlan(
-        start, len(due) - len(start), tuple(each for each in ended if each is not kept[each.volume_id])[:BATCH]
-    )
+    kept = {each.name for each in _newest(ended).values()}
+    seen: Counter[tuple[VolumeId, ChildState]] = Counter()
+    for each in sorted(ended, key=lambda drill: drill.run_at, reverse=True):
+        seen[each.volume_id, each.state] += 1
+        if seen[each.volume_id, each.state] <= (history.passed if each.state is ChildState.GOOD else history.failed):
+            kept.add(each.name)
+    return DrillPlan(start, len(due) - len(start), tuple(each for each in ended if each.name not in kept)[:BATCH])
 
 
 def _newest(drills: Iterable[Child]) -> dict[VolumeId, Child]:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
+from enum import StrEnum
 from functools import lru_cache
 from hashlib import blake2b
 from itertools import islice, takewhile
@@ -356,9 +358,23 @@ class RunPlan:
     backups, or a cloud that finishes nothing, would create VolumeBackups without end."""
 
 
-def plan_run(run: Run, selected: Iterable[VolumeId], children: Sequence[Child]) -> RunPlan:
+class Concurrency(StrEnum):
+    ALLOW = "Allow"
+    FORBID = "Forbid"
+    REPLACE = "Replace"
+
+
+MOST_AT_WORK = 10
+"""Maximum number of running backups of one volume, if there may be several."""
+
+
+def plan_run(
+    run: Run, selected: Iterable[VolumeId], children: Sequence[Child], concurrency: Concurrency = Concurrency.FORBID
+) -> RunPlan:
     made = {child.volume_id for child in children if child.run_at == run.at}
-    at_work = {child.volume_id for child in children if child.state is ChildState.WORKING}
+    working = Counter(child.volume_id for child in children if child.state is ChildState.WORKING)
+    most = 1 if concurrency is Concurrency.FORBID else MOST_AT_WORK
+    at_work = {volume_id for volume_id, count in working.items() if count >= most}
     todo = [volume_id for volume_id in selected if volume_id not in made]
     return RunPlan(tuple(each for each in todo if each not in at_work), tuple(each for each in todo if each in at_work))
 

@@ -159,11 +159,14 @@ def drill_stage(o: RestoreObserved) -> Step | None:
     return not_readable(o, upload) or transfer_step(o) or StartComparison(image.id)
 
 
-def _upload(memory: RestoreMemory) -> Upload:
+def read_back_as(memory: RestoreMemory) -> Transport:
     """The scratch volume is read back as VDI, which contains only used data. But it is read back as it was restored if
     that was raw, and raw if its content looks like a disk image, which Cinder would unpack."""
-    is_raw = memory.transport is Transport.RAW or memory.content_format
-    return Upload(intents.DRILL_IMAGE, intents.COMPARE, Transport.AUTO, Transport.RAW if is_raw else Transport.VDI)
+    return Transport.RAW if memory.transport is Transport.RAW or memory.content_format else Transport.VDI
+
+
+def _upload(memory: RestoreMemory) -> Upload:
+    return Upload(intents.DRILL_IMAGE, intents.COMPARE, Transport.AUTO, read_back_as(memory))
 
 
 def read_back(o: RestoreObserved, volume: VolumeFacts) -> Step:

@@ -22,7 +22,7 @@ KEYWORDS = {
     "type", "format", "description", "default", "enum", "required", "properties", "items",
     "additionalProperties", "minLength", "maxLength", "pattern", "minimum", "maximum",
     "minItems", "maxItems", "maxProperties", "x-kubernetes-validations",
-    "x-kubernetes-list-type", "x-kubernetes-list-map-keys",
+    "x-kubernetes-list-type", "x-kubernetes-list-map-keys", "x-kubernetes-preserve-unknown-fields",
 }  # fmt: skip
 
 

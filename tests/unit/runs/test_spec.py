@@ -202,8 +202,8 @@ def test_fields_of_a_newer_release_are_dropped() -> None:
         (backup(cancel="perhaps"), "spec.cancel is 'perhaps'"),
         (backup(deletionPolicy="Drop"), "spec.deletionPolicy is 'Drop'"),
         (
-            backup(transport="Qcow2"),
-            "spec.transport is 'Qcow2': Input should be 'Auto', 'Device', 'Glance', 'Raw' or 'Vdi'",
+            backup(transport="Vmdk"),
+            "spec.transport is 'Vmdk': Input should be 'Auto', 'Device', 'Glance', 'Raw', 'Vdi' or 'Qcow2'",
         ),
     ],
 )

@@ -1,0 +1,114 @@
+"""Backups and restores that a release has stored continue from each of their steps, and can be deleted there."""
+
+from dataclasses import replace
+from datetime import datetime
+
+import pytest
+
+from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, identity_of
+from cinderbank.facts import LostRanges
+from cinderbank.model import adapter
+from cinderbank.runs.record import Record
+from tests.crash.simulation import BackupSimulation, RestoreSimulation, run
+from tests.fakes.bank import Session
+from tests.fakes.cloud import Image, Snapshot, Volume
+from tests.fakes.records import FakeObject
+from tests.stage.releases import RELEASES, stored
+
+STATES = {
+    (release, scenario): [each for each in lines if each["scenario"] == scenario]
+    for release in RELEASES
+    for lines in [stored(release, "runs")]
+    for scenario in dict.fromkeys(each["scenario"] for each in lines)
+}
+
+
+def continued(state):
+    """Today's operator, with the object, the cloud and the bank of this state."""
+    raw = state["object"]
+    is_backup = raw["kind"] == "VolumeBackup"
+    site, reconciler = (BackupSimulation(), BackupReconciler) if is_backup else (RestoreSimulation(), RestoreReconciler)
+    site.clock.advance((datetime.fromisoformat(state["time"]) - site.clock.now()).total_seconds() + 30)
+    site.cloud._ids = state["ids"]
+    for name, kind in (("volumes", Volume), ("snapshots", Snapshot), ("images", Image)):
+        setattr(site.cloud, name, {each["id"]: adapter(kind).validate_python(each) for each in state[name]})
+    site.bank.sessions = adapter(dict[str, Session]).validate_python(state["sessions"])
+    site.bank.pins = set(map(tuple, state["pins"]))
+    spec = reconciler.spec.read(raw["spec"], "spec")
+    request = spec.to_request("db") if is_backup else spec.to_request(spec.source.bank.backup_id, "main")
+    site.stored = FakeObject(
+        Record(identity_of(raw), request, reconciler.status.remembered(raw["status"])), site.faults
+    )
+    return site
+
+
+def spoiled(site):
+    """Changes the bytes of the scratch volume after each tick. True once the drill has ended."""
+    for volume in site.cloud.volumes.values():
+        volume.content = "other bytes"
+    outcome = site.stored.record.memory.outcome
+    return outcome is not None and outcome.final
+
+
+def left_in_the_cloud(site):
+    site.clock.advance(60)
+    site.cloud.settle()
+    temporary = [each.name for each in site.cloud.volumes.values() if each.name.startswith("cinderbank-")]
+    return [*temporary, *site.cloud.snapshots, *site.cloud.images]
+
+
+@pytest.mark.parametrize(("release", "scenario"), STATES)
+def test_a_run_ends_as_it_would_have_from_each_step(release, scenario):
+    expected = STATES[release, scenario][-1]["object"]["status"]["outcome"]
+    for state in STATES[release, scenario]:
+        site = continued(state)
+        run(site, until=spoiled if scenario == "drill-that-differs" else None)
+        outcome = site.stored.record.memory.outcome
+        assert (outcome.phase, outcome.final) == (expected["phase"], True), (state["step"], outcome)
+        assert (left_in_the_cloud(site), site.bank.pins) == ([], set()), state["step"]
+        if scenario in ("backup", "qcow2"):
+            [source], [session] = site.cloud.volumes.values(), site.bank.sessions.values()
+            assert (session.sealed, session.content) == (True, source.content), state["step"]
+        elif scenario == "restore":
+            assert [each.content for each in site.cloud.volumes.values()] == ["data"], state["step"]
+
+
+@pytest.mark.parametrize(("release", "scenario"), STATES)
+def test_a_run_can_be_deleted_at_each_step(release, scenario):
+    for state in STATES[release, scenario]:
+        site = continued(state)
+        site.stored.delete()
+        assert run(site).stored.gone, state["step"]
+        assert (left_in_the_cloud(site), site.bank.pins) == ([], set()), state["step"]
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_lost_and_different_ranges_are_remembered(release):
+    salvaged, drilled = (continued(STATES[release, each][-1]) for each in ("salvage", "drill-that-differs"))
+    assert salvaged.stored.record.memory.lost == LostRanges(1, 4096, ((8192, 12287),))
+    assert drilled.stored.record.memory.different.count == 1
+
+
+@pytest.mark.parametrize(
+    ("scenario", "path"),
+    [
+        ("salvage", "lost.lostBytes"),
+        ("dry-run", "plan.backupID"),
+        ("dry-run", "plan.transport"),
+        ("dry-run", "plan.volumeType"),
+        ("dry-run", "plan.availabilityZone"),
+        ("drill", "drill.transport"),
+        ("drill", "drill.compared"),
+        ("drill-that-differs", "drill.different"),
+    ],
+)
+def test_a_deprecated_status_field_has_the_value_that_its_release_wrote(scenario, path):
+    state = STATES["40f5e9e", scenario][-1]
+    site = continued(state)
+    site.stored.change(replace(site.stored.record, identity=replace(site.stored.record.identity, generation=2)))
+    result = site.tick()
+    written = RestoreReconciler.status.of(
+        result.memory, result.report, state["object"]["status"], 2, site.clock.now()
+    ).dump()
+    outer, inner = path.split(".")
+    assert written[outer][inner] == state["object"]["status"][outer][inner]

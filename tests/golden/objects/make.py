@@ -1,0 +1,192 @@
+"""Writes the stored objects of a release, with the code and the fakes of that release.
+
+    python -m tests.golden.objects.make RELEASE [--cluster]
+
+| file | has |
+|---|---|
+| samples/ | its deploy/samples |
+| runs.jsonl | a VolumeBackup or VolumeRestore after each of its steps, with what cloud and bank had then |
+| policies.jsonl | a VolumeBackupPolicy during and after a run, with its VolumeBackups |
+| cluster.jsonl | all objects of a real cluster in which its samples have completed; needs --cluster and the rig |
+
+A file that exists is never written again.
+"""
+
+import hashlib
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from dataclasses import asdict, replace
+from pathlib import Path
+
+VOLUME = "0f6c2d7e-6d3e-4a52-9d6c-0a4e5b1f7c11"
+CLOUD = {"secretName": "openstack", "cloudName": "openstack"}
+FIRST = "40f5e9e"
+
+
+def main(release):
+    from tests.stage.releases import GOLDEN, unpack
+
+    folder = GOLDEN / release
+    with tempfile.TemporaryDirectory() as temporary:
+        tree = unpack(release, Path(temporary))
+        if not (folder / "samples").exists():
+            shutil.copytree(tree / "deploy/samples", folder / "samples")
+        environment = {**os.environ, "PYTHONPATH": f"{tree}/operator:{tree}"}
+        for name in ("runs", "policies"):
+            if not (path := folder / f"{name}.jsonl").exists():
+                command = [sys.executable, __file__, release, name]
+                path.write_bytes(subprocess.check_output(command, cwd=tree, env=environment))
+        if not (path := folder / "cluster.jsonl").exists() and "--cluster" in sys.argv:
+            path.write_text("".join(f"{json.dumps(each)}\n" for each in cluster(release, tree)))
+
+
+def cluster(release, tree):
+    from tests.stage.installation import Installation
+    from tests.stage.required import required_rig
+    from tests.stage.site import Stage
+
+    with Installation(Stage(required_rig()).site("a"), release) as old:
+        old.start(tree)
+        old.complete_samples()
+        return old.objects()
+
+
+# The rest runs in the tree of the release.
+
+
+def runs(release):
+    from tests.crash import simulation
+    from tests.fakes import bank, transfers
+
+    if release == FIRST:
+        from cinderbank.api.v1alpha1 import backup_status, restore_status
+        from cinderbank.api.v1alpha1.volume_backup import VolumeBackupSpec
+        from cinderbank.api.v1alpha1.volume_restore import VolumeRestoreSpec
+        from cinderbank.domain.facts import LostRanges
+        from cinderbank.domain.record import Transport
+
+        writers = {"VolumeBackup": backup_status.status_of, "VolumeRestore": restore_status.status_of}
+        bank.sha512_of = transfers.sha512_of = lambda content: content.encode().hex()  # a status needs hex digits
+    else:
+        from cinderbank.backup.api import VolumeBackupSpec, VolumeBackupStatus
+        from cinderbank.restore.api import VolumeRestoreSpec, VolumeRestoreStatus
+
+        from cinderbank.facts import LostRanges
+        from cinderbank.runs.record import Transport
+
+        writers = {"VolumeBackup": VolumeBackupStatus.of, "VolumeRestore": VolumeRestoreStatus.of}
+
+    def backup(**spec):
+        site = simulation.BackupSimulation(volume_id=VOLUME, transport=Transport(spec.get("transport", "Auto")))
+        site.cloud.volumes.clear()
+        site.cloud.add_volume(VOLUME, status="in-use")
+        spec |= {"source": {"volumeID": VOLUME}, "cloudCredentialsRef": CLOUD, "bankRef": {"name": "main"}}
+        return site, "VolumeBackup", VolumeBackupSpec.read(spec, "spec")
+
+    def restore(**spec):
+        site = simulation.RestoreSimulation(**spec)
+        [(backup_id, session)] = site.bank.sessions.items()
+        session.data_bytes = 256 << 20
+        source = {"bank": {"bankRef": {"name": "main"}, "backupID": backup_id}}
+        return (
+            site,
+            "VolumeRestore",
+            VolumeRestoreSpec.read({**spec, "source": source, "cloudCredentialsRef": CLOUD}, ""),
+        )
+
+    scenarios = {
+        "backup": backup(),
+        "restore": restore(),
+        "dry-run": restore(dry_run=True),
+        "salvage": restore(salvage=True),
+        "drill": restore(drill=True),
+        "drill-that-differs": restore(drill=True),
+        **({"qcow2": backup(transport="Qcow2")} if release == FIRST else {}),
+    }
+    salvage = scenarios["salvage"][0].transfers
+    observe, lost = salvage.observe, LostRanges(1, 4096, ((8192, 12287),))
+    salvage.observe = lambda: replace(found, lost=lost) if hasattr(found := observe(), "lost") else found
+    for name, (site, kind, spec) in scenarios.items():
+        status, step = None, None
+        while True:
+            result = site.tick()
+            record, cloud = site.stored.record, site.cloud
+            memory = record.memory
+            if digest := getattr(memory, "manifest_digest", None):
+                memory = replace(memory, manifest_digest=f"sha256:{hashlib.sha256(digest.encode()).hexdigest()}")
+            if site.stored.report is not None:
+                status = writers[kind](memory, site.stored.report, status, 1, site.clock.now()).dump()
+            if name == "drill-that-differs":
+                for volume in cloud.volumes.values():
+                    volume.content = "other bytes"
+            if result.step not in (step, "Wait", "Idle"):
+                step, identity = result.step, record.identity
+                metadata = {
+                    "namespace": identity.namespace,
+                    "name": identity.name,
+                    "uid": identity.uid,
+                    "generation": 1,
+                }
+                metadata["finalizers"] = ["cinderbank.io/protect"] if identity.has_finalizer else []
+                yield {
+                    "scenario": name,
+                    "step": step,
+                    "object": {"kind": kind, "metadata": metadata, "spec": spec.dump(), "status": status},
+                    "time": site.clock.now(),
+                    "ids": cloud._ids,
+                    **{
+                        part: [*map(asdict, getattr(cloud, part).values())]
+                        for part in ("volumes", "snapshots", "images")
+                    },
+                    "sessions": {backup_id: asdict(each) for backup_id, each in site.bank.sessions.items()},
+                    "pins": sorted(site.bank.pins),
+                }
+            if result.requeue_after_seconds is None:
+                break
+            site.clock.advance(result.requeue_after_seconds)
+
+
+def policies(release):
+    if release == FIRST:
+        from tests.unit.kube.test_policies import House
+
+        from tests.unit.policy.children import volume
+
+        verify = {"schedule": "0 5 * * *", "samplePercent": 10}
+        spec = {"drill": {"every": 2}, "verify": verify, "retention": {"keepLast": 1}}
+    else:
+        from tests.unit.policy.children import volume
+        from tests.unit.policy.test_work import House
+
+        spec = {"drill": {"interval": "48h"}, "retention": {"keepLast": 1}}
+
+    def state(scenario):
+        return {"scenario": scenario, "time": house.clock.now(), "objects": house.kube.objects}
+
+    house = House(**spec)
+    house.days(2)
+    yield state("between-runs")
+    house = House(**spec)
+    house.clouds.found = [volume(number) for number in range(1, 23)]  # more than one tick creates backups of
+    house.clock.advance(86400)
+    house.tick()
+    yield state("during-a-run")
+    if release == FIRST:
+        from tests.crash.policy_simulation import GroupSimulation
+
+        house = GroupSimulation()
+        while not house.children():
+            house.look()
+        yield state("during-a-run-of-a-group")
+
+
+if __name__ == "__main__":
+    if sys.argv[2:] in (["runs"], ["policies"]):
+        for line in {"runs": runs, "policies": policies}[sys.argv[2]](sys.argv[1]):
+            print(json.dumps(line, default=str, separators=(",", ":")))
+    else:
+        main(sys.argv[1])

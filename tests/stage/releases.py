@@ -1,0 +1,38 @@
+"""The earlier releases: their source trees, samples and stored objects."""
+
+import io
+import json
+import subprocess
+import tarfile
+from pathlib import Path
+
+import yaml
+
+ROOT = Path(__file__).resolve().parents[2]
+GOLDEN = ROOT / "tests/golden/objects"
+RELEASES = ("40f5e9e", "1ea27619")
+
+
+def unpack(release, folder):
+    """Writes the source tree of a release into `folder`, and returns that."""
+    packed = subprocess.run(["git", "archive", release], cwd=ROOT, capture_output=True)
+    if packed.returncode:
+        raise RuntimeError(
+            f"git does not have the commit {release}: {packed.stderr.decode().strip()}."
+            " In a shallow clone run `git fetch --unshallow`"
+        )
+    with tarfile.open(fileobj=io.BytesIO(packed.stdout)) as archive:
+        archive.extractall(folder)
+    return folder
+
+
+def samples(release):
+    """Returns the objects of its deploy/samples by the path of their file, without .yaml."""
+    folder = GOLDEN / release / "samples"
+    files = sorted(path for path in folder.rglob("*.yaml") if path.name != "kustomization.yaml")
+    return {str(path.relative_to(folder).with_suffix("")): yaml.safe_load(path.read_text()) for path in files}
+
+
+def stored(release, name):
+    """Returns the lines of one of its files."""
+    return [json.loads(line) for line in (GOLDEN / release / f"{name}.jsonl").read_text().splitlines()]
