@@ -24,6 +24,7 @@ nav:
 - Tutorial: tutorial.md
 - Set up:
   - Install: getting-started.md
+  - Upgrade: upgrade.md
   - Set up a bank: banks.md
   - Choose an S3 store: stores.md
   - Encrypt a bank: encryption.md
