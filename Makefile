@@ -27,7 +27,7 @@ check: .venv/ready ## What needs no rig: style, types, layers, unit, crash
 
 nightly: .venv/ready ## Hours, niced: the model 100,000 times, fuzzing, two sites at once, ...
 	@$(VENV)/uv sync --locked --quiet --inexact --group nightly
-	@nice -n 15 $(VENV)/python tests/nightly.py $(PARTS)
+	@nice -n 15 $(VENV)/python -m tests.nightly $(PARTS)
 
 bench: ## Beside cinder-backup, restic, borg, ...: writes docs/benchmarks.md (PARTS=, ROUNDS=, QUICK=1)
 	@$(PYTHON) -m tests.rig preflight bench

@@ -1,6 +1,7 @@
-"""Runs the long tests, one after the other: `make nightly [PARTS="model fuzz"]`.
+"""Runs the long tests: `make nightly [PARTS="model fuzz"]`.
 
-If a part fails, the later ones still run. A table at the end shows all results, and the exit code is 1.
+Each line of output begins with its part. If a part fails, the later ones still run.
+A table at the end shows all results, and the exit code is 1.
 """
 
 from __future__ import annotations
@@ -9,7 +10,10 @@ import os
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+from tests import rings
 
 ROOT = Path(__file__).resolve().parent.parent
 FUZZ_SECONDS = 600
@@ -35,15 +39,19 @@ WITHOUT_RIG = {
     "sets": pytest("tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"),
     "watch": pytest("tests/unit/kube/test_watch.py"),
 }
-ON_THE_RIG = {
-    "ui": pytest("-s", "tests/e2e/test_ui.py"),
-    "shell": pytest("tests/e2e/test_without_kubernetes.py"),
-    "installed": pytest("tests/e2e/test_installed.py"),
-    "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
+SIDE_BY_SIDE = {
     "two-sites": pytest("-s", "tests/e2e/test_two_sites.py"),
-    "quota": pytest("tests/crash/test_quota.py", "tests/e2e/test_quota.py"),
-    "hooks": pytest("-s", "tests/e2e/test_hooks.py", "tests/integration/test_sample_hooks.py"),
     "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
+    "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
+    "shell": pytest("tests/e2e/test_without_kubernetes.py"),
+    "ui": pytest("-s", "tests/e2e/test_ui.py"),
+    "quota": pytest("tests/crash/test_quota.py", "tests/e2e/test_quota.py"),
+    "installed": pytest("tests/e2e/test_installed.py"),
+}
+"""They share the rig, each in a project of its own. The longest come first."""
+AT_ONCE = 3
+ALONE = {
+    "hooks": pytest("-s", "tests/e2e/test_hooks.py", "tests/integration/test_sample_hooks.py"),
     "servers": pytest("-s", "tests/e2e/test_servers.py"),
     "upgrade": pytest("tests/e2e/test_upgrade.py", "tests/integration/test_earlier_installations.py"),
     "in-cluster": pytest("-s", "tests/e2e/test_in_cluster.py"),
@@ -53,8 +61,8 @@ ON_THE_RIG = {
     # The last one: it leaves volumes that Cinder cannot delete.
     "contents": pytest("tests/e2e/test_image_content.py"),
 }
-PARTS = WITHOUT_RIG | ON_THE_RIG
-NEEDS_RIG = set(ON_THE_RIG)
+PARTS = WITHOUT_RIG | SIDE_BY_SIDE | ALONE
+NEEDS_RIG = {*SIDE_BY_SIDE, *ALONE}
 
 
 def main(chosen: list[str]) -> int:
@@ -73,17 +81,23 @@ def main(chosen: list[str]) -> int:
     }
 
     def run(*arguments: str) -> int:
-        command = [sys.executable, *arguments]
-        print("$", " ".join(command), flush=True)
-        return subprocess.run(command, cwd=ROOT, env=environment, check=False).returncode
+        return subprocess.run([sys.executable, *arguments], cwd=ROOT, env=environment, check=False).returncode
 
-    rows = []
-    names = chosen or list(PARTS)
-    starts_rig = bool(NEEDS_RIG & set(names)) and run("-m", "tests.rig", "status", "--quiet") != 0
-    for name in names:
+    def run_part(name: str) -> tuple[str, int, float]:
         started = time.monotonic()
-        code = run("-m", "tests.rig", "up") if name in NEEDS_RIG else 0
-        rows.append((name, code or run(*PARTS[name]), time.monotonic() - started))
+        own = {"CINDERBANK_NIGHTLY_PART": name} if name in SIDE_BY_SIDE else {}
+        code = run("-m", "tests.rig", "up") if name in ALONE else 0
+        has_passed = not code and rings.run(name, [sys.executable, *PARTS[name]], environment | own)
+        return name, not has_passed, time.monotonic() - started
+
+    names = [name for name in PARTS if name in chosen or not chosen]
+    starts_rig = bool(NEEDS_RIG & set(names)) and run("-m", "tests.rig", "status", "--quiet") != 0
+    rows = [run_part(name) for name in names if name in WITHOUT_RIG]
+    if sharing := [name for name in names if name in SIDE_BY_SIDE]:
+        run("-m", "tests.rig", "up")  # if this fails, so does each part
+        with ThreadPoolExecutor(AT_ONCE) as pool:
+            rows += pool.map(run_part, sharing)
+    rows += [run_part(name) for name in names if name in ALONE]
     if starts_rig:
         run("-m", "tests.rig", "down")
     print("\npart            result    seconds")

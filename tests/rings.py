@@ -72,11 +72,11 @@ def environment() -> dict[str, str]:
     return {**os.environ, "PYTHONPATH": f"{ROOT / 'operator'}{os.pathsep}{ROOT}"}
 
 
-def run(name: str, command: list[str]) -> bool:
+def run(name: str, command: list[str], variables: dict[str, str] | None = None) -> bool:
     """Returns true if it passed."""
     print(f"{name:<11} $ {' '.join(command)}\n", end="", flush=True)
     with subprocess.Popen(
-        command, cwd=ROOT, env=environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+        command, cwd=ROOT, env=variables or environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT
     ) as child:
         assert child.stdout is not None
         for line in child.stdout:

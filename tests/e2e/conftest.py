@@ -21,7 +21,7 @@ from tests.stage.operator_process import OperatorProcess
 from tests.stage.required import required_rig
 from tests.stage.site import Site, Stage
 
-WORKER = os.environ.get("PYTEST_XDIST_WORKER")
+WORKER = os.environ.get("PYTEST_XDIST_WORKER") or os.environ.get("CINDERBANK_NIGHTLY_PART")
 """The name of this process among those that run tests side by side."""
 NAMESPACES = 6
 """An operator gets so many new ones at a time. Each costs five watches."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 
 import pytest
 
@@ -10,13 +11,14 @@ from cinderbank.kube.hooks import ANNOTATION
 from tests.e2e.test_claims import STORAGE_CLASS, bound, claim, gone_from_cinder
 from tests.stage import devices, image
 from tests.stage.databases import allow_hooks
-from tests.stage.namespace import condition
+from tests.stage.namespace import Refused, condition
 from tests.stage.person import Person
 from tests.stage.site import OPERATOR_NAMESPACE, backup
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods]
 
 LIMIT_SECONDS = 600
+DEPLOYMENT = "deployment/cinderbank-operator"
 HOOK = {
     "name": "state",
     "podSelector": {"matchLabels": {"app": "data"}},
@@ -28,18 +30,21 @@ HOOK = {
 @pytest.fixture
 def site(stage):
     """Site A, whose operator is the Pod of deploy/cinderbank.yaml with the code of this tree."""
+    found = stage.site("a")
     with devices.nodes(stage):
-        yield stage.site("a")
-        print(stage.site("a").namespace(OPERATOR_NAMESPACE).run("logs", "deployment/cinderbank-operator", "--tail=100"))
-        stage.site("a").namespace(OPERATOR_NAMESPACE).run("scale", "deployment", "--all", "--replicas=0")
+        yield found
+        system = found.namespace(OPERATOR_NAMESPACE)
+        with suppress(Refused):  # it may not have started
+            print(system.run("logs", DEPLOYMENT, "--tail=100"))
+        system.run("scale", DEPLOYMENT, "--replicas=0")
 
 
 def start_operator(site, namespace):
     settings = {**devices.enable(site), "CINDERBANK_NAMESPACES": namespace}
-    system, deployment = site.namespace(OPERATOR_NAMESPACE), "deployment/cinderbank-operator"
-    system.run("set", "image", deployment, f"*={image.push(site.stage.rig)}")
-    system.run("set", "env", deployment, *(f"{name}={value}" for name, value in settings.items()))
-    system.run("scale", deployment, "--replicas=1")
+    system = site.namespace(OPERATOR_NAMESPACE)
+    system.run("set", "image", DEPLOYMENT, f"*={image.push(site.stage.rig)}")
+    system.run("set", "env", DEPLOYMENT, *(f"{name}={value}" for name, value in settings.items()))
+    system.run("scale", DEPLOYMENT, "--replicas=1")
 
 
 def pod(stage, name):
@@ -72,7 +77,7 @@ def test_a_claim_in_use_is_frozen_backed_up_and_restored_through_devices(stage, 
     site.furnish(home, prefix=home.name, maintenance={"suspend": True})
     start_operator(site, home.name)
     allow_hooks(home)
-    home.wait("serviceaccount", "default", bool)
+    home.wait("serviceaccount", "default", bool, seconds=LIMIT_SECONDS)
     home.apply(STORAGE_CLASS, claim("data", "cinder"), pod(stage, "data"))
     written = in_pod(home, "data", "head -c 9M /dev/urandom > /data/table; sha256sum /data/table")
 
