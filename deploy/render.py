@@ -76,12 +76,14 @@ def kustomize_resources(helm: str) -> dict[str, str]:
     """kustomize lets a folder use neither a file nor a kustomization above it, so each folder has its objects."""
     chart = rendered(helm, "persistentVolumes=true", "image.repository=cinderbank")
     whole = "deploy/cinderbank.yaml, or the chart"
+    # Without a namespace, the account of a RoleBinding is that of its own, wherever a kustomization puts it.
+    own_rights = chart.of("jobs", "replicas", "running").replace(f"  namespace: {NAMESPACE}\n", "")
     files = {
         "base/namespace.yaml": (whole, NAMESPACE_OBJECT),
         "base/service-account.yaml": (whole, chart.of("operator", kind="ServiceAccount")),
         "base/service.yaml": (whole, chart.of("operator", kind="Service")),
         "base/deployment.yaml": (whole, chart.of("operator", kind="Deployment")),
-        "base/jobs-and-lease.yaml": (whole, chart.of("jobs", "replicas", "running")),
+        "base/jobs-and-lease.yaml": (whole, own_rights),
         "rbac-cluster/operator.yaml": (whole, chart.of("rights")),
         "rbac-cluster/users.yaml": (whole, chart.of("users")),
         "overlays/namespaced/role.yaml": (

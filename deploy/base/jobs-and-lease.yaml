@@ -81,7 +81,6 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: cinderbank-operator
-  namespace: cinderbank-system
 ---
 # Source: cinderbank/templates/replicas.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -98,7 +97,6 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: cinderbank-operator
-  namespace: cinderbank-system
 ---
 # Source: cinderbank/templates/jobs.yaml
 # What the operator makes the Pods of its Jobs from; it adds arguments and the job's Secret.

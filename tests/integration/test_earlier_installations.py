@@ -189,17 +189,18 @@ def test_a_kustomization_of_a_user_patches_and_moves_the_operator(resource, name
     shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
     metadata = f"{{name: {OPERATOR_ACCOUNT}, {named}}}"
     patch = f"{{apiVersion: apps/v1, kind: Deployment, metadata: {metadata}, spec: {{replicas: 3}}}}"
-    own = {
+    kustomization = {
         "resources": [resource],
         "namespace": "backup",
         "images": [{"name": "localhost/cinderbank", "newName": "localhost/mine"}],
         "patches": [{"patch": patch}],
     }
-    (tmp_path / "kustomization.yaml").write_text(json.dumps(own))
+    (tmp_path / "kustomization.yaml").write_text(json.dumps(kustomization))
     objects = list(yaml.load_all(shell("kubectl kustomize", tmp_path, site.cluster.kubectl), yaml.CSafeLoader))
     [deployment] = [each["spec"] for each in objects if each["kind"] == "Deployment"]
     [job] = [each for each in objects if each["kind"] == "PodTemplate"]
     assert deployment["replicas"] == 3
     for each in (deployment, job):
         assert each["template"]["spec"]["containers"][0]["image"].startswith("localhost/mine:")
-    assert {who["namespace"] for each in objects for who in each.get("subjects", ())} == {"backup"}
+    own = [each for each in objects if each["metadata"]["name"] in ("cinderbank-jobs", "cinderbank-lease")]
+    assert [who["namespace"] for each in own for who in each.get("subjects", ())] == ["backup"] * 2
