@@ -384,9 +384,10 @@ def _is_over(store: ObjectStore, key: SealKey) -> bool:
 
 
 def _tomb(store: ObjectStore, key: SealKey) -> bool:
-    """Write the tombstone unless it exists. Returns True when the roll of this deletion was written already."""
+    """Write the tombstone unless one with volume and cause exists. Returns True when the roll of this deletion was
+    written already."""
     tomb = _read_tomb(store, *key.session)
-    if tomb is None or tomb.volume_id is None:
+    if tomb is None or tomb.volume_id is None or tomb.cause is None:
         store.put(layout.tomb(*key.session), Tomb(key.volume_id, Cause.DELETING).dump())
         return False
     # A lost roll is written again.
@@ -401,6 +402,7 @@ def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_roll_new
     known = inventory.of_volume(store, volume)
     had_tomb = key.session in known.tombs
     known.tombs.setdefault(key.session, None)
+    known.voided.discard(key)  # a full store has kept the old tombstone
     if key.backup_id in known.pinned(volume) or len(known.parts) > MOST_BACKUPS:
         return True
     judge = Judge(store, known, keys, lambda moment: False, frozenset([key.backup_id]))

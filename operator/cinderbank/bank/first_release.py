@@ -84,7 +84,7 @@ def second_copies(store: ObjectStore, known: Inventory) -> Iterator[str]:
     It does not know them. So it deletes the tombstone after 30 days, and they would be a backup again.
     """
     for key in sorted(known.seals.keys() | known.parts.keys()):
-        if not has_its_tomb(store, known, key.session):
+        if key in known.voided or not has_its_tomb(store, known, key.session):
             continue
         yield from (row.key for row in store.list_keys(layout.second(layout.seal(*key))))
         if key.backup_id not in known.pinned((key.site, key.volume_id)):

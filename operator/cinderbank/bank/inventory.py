@@ -152,13 +152,17 @@ class Inventory:
     """Seals of which a copy exists, including VOID ones, with the time when the store received them."""
     intents: dict[tuple[str, str], Intent | None] = field(default_factory=dict)
     """By site and session or reader; None for an intent that cannot be read."""
+    voided: set[SealKey] = field(default_factory=set)
+    """Sessions with a manifest that the first release has ended, with a tombstone, because it found no seal. Nobody has
+    deleted them, and they may be backups whose seals were lost."""
 
     def is_open(self, session: SessionRef) -> bool:
         return session in self.intents
 
     def pinned(self, volume: Volume) -> set[BackupId]:
-        """Return the backups of this volume that writers or readers pin."""
-        return {
+        """Return the backups of this volume that writers or readers pin, and the `voided` ones: they keep what they
+        need although they may have a tombstone."""
+        return {key.backup_id for key in self.voided if (key.site, key.volume_id) == volume} | {
             base.backup_id
             for intent in self.intents.values()
             if intent is not None
@@ -218,7 +222,17 @@ def of_bank(store: ObjectStore) -> Inventory:
                 if seal is not None:
                     found.seals[seal] = row.last_modified
     found.intents = _intents_of(store, sites)
+    found.voided = set(_voided(store, found))
     return found
+
+
+def _voided(store: ObjectStore, known: Inventory) -> Iterator[SealKey]:
+    """Yield the sessions for `Inventory.voided`. Sends a GET for each one that has both a tombstone and parts."""
+    for key in known.parts:
+        with suppress(DataCorrupt):
+            tomb = state.read_tomb(store, *key.session) if key.session in known.tombs else None
+            if tomb and tomb.cause is None and state.was_voided(store, key) and state.has_manifest(store, key):
+                yield key
 
 
 def _intents_of(store: ObjectStore, sites: Iterable[str]) -> dict[tuple[str, str], Intent | None]:
@@ -236,6 +250,7 @@ def of_volume(store: ObjectStore, volume: Volume) -> Inventory:
         found.sessions |= {SessionRef(site, session) for session in roll.over | roll.live}
     found.tombs |= {SessionRef(site, each): put_at for each, put_at in state.tombs(store, site)}
     found.intents = _intents_of(store, state.sites(store))
+    found.voided = set(_voided(store, found))
     return found
 
 

@@ -13,6 +13,7 @@ When a backup is missing or cannot be read, all chunks that it might need are ke
 A backup that exists (`state.exists`) keeps what it needs, whatever a roll says: its deletion may have been undone.
 
 The first release wrote no rolls. Its deletions count as interrupted ones, and get their rolls after the same time.
+Its tombstone beside a VOID seal and a manifest is no deletion: that session counts as pinned (`Inventory.voided`).
 
 A bitmap marks the chunks that live backups name. A chunk has the same number (its place in the volume) in every backup
 that uses it. So all backups of a volume are processed together, one *window* of numbers after the other. Memory holds
@@ -201,12 +202,13 @@ class Judge:
         of_volume = [Roll(roll.live | found.undeleted, roll.over) for roll in rolls]
         noted = {each for roll in of_volume for each in roll.deleted}
         reasons: list[str] = []
-        unnoted = (stored - noted).union(*(roll.live for roll in rolls)) - self._deleting
+        voided = {key.backup_id for key in known.voided if (key.site, key.volume_id) == volume}
+        unnoted = (stored - noted).union(*(roll.live for roll in rolls)) - self._deleting - voided
         found.unrolled = {each for each in unnoted if self._is_of_first_release(SessionRef(site, each))}
         waiting = stored & (noted | found.unrolled)
         if found.unrolled and (first := self._first_roll(volume, found.unrolled, reasons)) is not None:
             of_volume.append(first)
-        for session in sorted(stored - waiting):
+        for session in sorted(stored - waiting - voided):
             key = SealKey(site, session, volume_id)
             if SessionRef(site, session) not in known.tombs and session not in self._deleting:
                 continue
@@ -390,7 +392,7 @@ class Judge:
         """Return why it is not known what all of these sessions need; empty when it is known."""
         for session in sorted(live):
             key = SealKey(volume[0], session, volume[1])
-            if SessionRef(volume[0], session) in self._inventory.tombs:
+            if key.session in self._inventory.tombs and key not in self._inventory.voided:
                 if self._never_lent(key):
                     continue
                 # A later roll replaces this one.

@@ -323,6 +323,17 @@ def _require_digest(name: str, digests: set[str], body: bytes) -> bytes:
     return body
 
 
+def _voided(key: SealKey) -> Flaw:
+    """It is not sealed again: a collection of the first release may be deleting it, whatever is written now."""
+    which = f"{key.backup_id} FILE --site {key.site}"
+    problem = (
+        f"{key.backup_id} of site {key.site} has a manifest, but the first release of cinderbank found no seal and ended"
+        f" it; it may be a backup whose seal was lost. `cinderbank bank export {which} --salvage` writes what is left of"
+        f" it. Its chunks are kept until `cinderbank bank delete {key.backup_id} --site {key.site} --yes` deletes it"
+    )
+    return Flaw(Kind.SEAL, layout.manifest(*key), problem, key, mendable=False)
+
+
 def mend_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
     """Restore every copy that is lost, is archived, or has another size than the other one. Returns their number.
 
@@ -386,6 +397,7 @@ class Repair:
                 if (volume[0], each) not in alive and SealKey(volume[0], each, volume[1]) not in sealed
             ]
             yield from self._of_volume(volume, sessions, silent, judge)
+        yield from map(_voided, sorted(known.voided))
         yield from self._vanished()
         yield from self._readers(alive)
         for ref in sorted(unknown):
@@ -527,7 +539,8 @@ class Repair:
         of_volume = self._known.rolls.get(volume, {}).values()
         over: set[BackupId] = set().union(*(roll.over for roll in of_volume))
         for lender in sorted(lenders - over):
-            if SessionRef(key.site, lender) in self._known.tombs:
+            lending = SealKey(key.site, lender, key.volume_id)
+            if lending.session in self._known.tombs and lending not in self._known.voided:
                 return f"backup {lender}, which it borrows from, was just deleted; run the repair again"
         if not lenders & over:
             return ""
@@ -573,6 +586,7 @@ class Repair:
         tombs = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
         lost = {each for each, tomb in tombs.items() if tomb and tomb.cause is Cause.DELETED}
         owed = {each for each, tomb in tombs.items() if tomb and tomb.cause is None}
+        owed -= {key.backup_id for key in self._known.voided if key.site == site}
         keys = (SealKey(site, each, volume_id) for each in silent if (site, each) not in self._known.tombs)
         if owed and any(state.has_manifest(self._store, key) for key in keys):
             lost |= owed

@@ -156,6 +156,14 @@ def seal_state(store: ObjectStore, key: SealKey) -> str:
     return "" if found is None else found.seal.state
 
 
+def was_voided(store: ObjectStore, key: SealKey) -> bool:
+    """Return True when the first copy of the seal is VOID, whatever the second one says: a collection has ended this
+    session because it found no seal. Raises DataCorrupt."""
+    name = layout.seal(*key)
+    body = store.get(name, MAX_CONTROL_BYTES)
+    return body is not None and Seal.parse(body, name).state == SEAL_VOID
+
+
 def may_be_sealed(store: ObjectStore, key: SealKey) -> bool:
     """True when the seal is OK or cannot be read."""
     return seal_state(store, key) in (SEAL_OK, SEAL_DAMAGED)

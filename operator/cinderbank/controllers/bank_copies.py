@@ -155,9 +155,12 @@ def delete_copy(source: StoredBank, target: StoredBank, copy: Unwanted) -> bool:
     """Deletes a copy if the tombstone says that a user deleted its backup. Returns False if it must be called again."""
     try:
         tomb = state.read_tomb(source.store, source.site, copy.backup_id)
+        if tomb is None or tomb.volume_id is None or tomb.cause not in (Cause.DELETING, Cause.DELETED):
+            return True
+        # The first release also wrote a tombstone for a lost seal. Maintenance may have given that a cause since.
+        if state.was_voided(source.store, SealKey(source.site, copy.backup_id, tomb.volume_id)):
+            return True
     except DataCorrupt:
-        return True
-    if tomb is None or tomb.cause is Cause.DISCARDED:
         return True
     return target.delete(source.site, copy.copy_id)
 

@@ -13,7 +13,8 @@ from cinderbank.bank.check import Checker, Level, Outcome, Plan
 from cinderbank.bank.collect import CollectRules, collect
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.keyring import read_key_file
-from cinderbank.bank.marks import Intent, Tomb
+from cinderbank.bank.marks import VOID, Intent, Tomb, canonical
+from cinderbank.bank.remains import Remains, find_traces
 from cinderbank.bank.repair import Kind, Repair
 from cinderbank.errors import DataCorrupt
 from cinderbank.transfer.backup import run_backup
@@ -33,6 +34,9 @@ WITHOUT_SECOND_COPIES = ["format-1/plain", "format-1/incremental", "format-1/enc
 def numbered(number):
     """The id of a session of tests/golden/make_banks.py."""
     return f"01KAPZ5J3VQ6Z0C4M8T2R7W9{number:02}"
+
+
+FIRST_TOMB = GOLDEN / "40f5e9e/deletion/bank" / layout.tomb(SITE, numbered(1))
 
 
 class Golden:
@@ -81,11 +85,27 @@ class Golden:
 
     def delete_as_the_first_release(self, number, *chunks):
         """It writes a tombstone without a cause, and deletes first copies and the chunks that nothing needs."""
-        tomb = GOLDEN / "40f5e9e/deletion/bank" / layout.tomb(SITE, numbered(1))
-        self.store.put(layout.tomb(SITE, numbered(number)), tomb.read_bytes())
+        self.store.put(layout.tomb(SITE, numbered(number)), FIRST_TOMB.read_bytes())
         self.take(self.keys(f"{SITE}/seals/{numbered(number)}") + self.keys(f"{SITE}/backups/", numbered(number)))
         self.take(layout.chunk(SITE, numbered(session), 1, index) for session, index in chunks)
         del self.backups[SITE, numbered(number)]
+
+    def void_as_the_first_release(self, number):
+        """When it finds a manifest without the first copy of its seal, it writes a VOID seal and a tombstone."""
+        seal = json.loads(VOID.dump())
+        del seal["sum"]
+        self.store.put(layout.seal(SITE, numbered(number), VOLUME), canonical(seal))
+        self.store.put(layout.tomb(SITE, numbered(number)), FIRST_TOMB.read_bytes())
+        return self.backups.pop((SITE, numbered(number)))
+
+    def salvaged(self, number):
+        remains = Remains(self.store, find_traces(self.store, SITE, numbered(number)), None)
+        return hashlib.sha512(
+            b"".join(
+                bytes(piece.read() if piece.read else remains.geometry.chunk_length(piece.index))
+                for piece in remains.pieces()
+            )
+        ).hexdigest()
 
 
 @pytest.mark.parametrize("name", DELETIONS + HISTORIES)
@@ -193,6 +213,37 @@ def test_repair_seals_a_backup_that_borrows_from_a_deletion_without_a_roll():
     assert Kind.SEAL in dict(golden.flaws())
     assert all(flaw.mendable for flaw in Repair(golden.store, None, golden.store.now, mends=True).run())
     assert golden.contents() == golden.backups
+
+
+@pytest.mark.parametrize("earlier_pauses_days", [(), (0,), (0, 31)], ids=["single", "second copies", "on a roll"])
+@pytest.mark.parametrize(("voided", "other"), [(2, 3), (3, 2)])
+def test_a_backup_that_the_first_release_has_voided_is_reported_and_kept(voided, other, earlier_pauses_days):
+    golden = Golden("40f5e9e/deletion")
+    if earlier_pauses_days:
+        golden.maintain(*earlier_pauses_days)
+    digest = golden.void_as_the_first_release(voided)
+    objects = golden.keys(numbered(voided))
+    reported = [(Kind.SEAL, layout.manifest(SITE, numbered(voided), VOLUME))]
+    assert golden.flaws() == reported
+    assert golden.maintain(0, 31, 31) == []
+    assert [flaw.mendable for flaw in Repair(golden.store, None, golden.store.now, mends=True).run()] == [False]
+    assert golden.bank().delete(SITE, numbered(other))
+    assert golden.maintain(0, 31, 31) == []
+    assert golden.flaws() == reported
+    assert golden.keys(numbered(voided)) == objects
+    assert golden.salvaged(voided) == digest
+    assert golden.bank().delete(SITE, numbered(voided))
+    assert golden.maintain(0) == golden.flaws() == golden.keys("chunks/") == []
+
+
+def test_repair_seals_a_backup_that_borrows_from_one_that_the_first_release_has_voided():
+    golden = Golden("40f5e9e/deletion")
+    digest = golden.void_as_the_first_release(2)
+    golden.take([layout.seal(SITE, numbered(3), VOLUME)])
+    list(Repair(golden.store, None, golden.store.now, mends=True).run())
+    golden.maintain(0, 31)
+    assert golden.contents() == golden.backups
+    assert golden.salvaged(2) == digest
 
 
 def test_second_copies_do_not_bring_back_what_the_first_release_deletes():

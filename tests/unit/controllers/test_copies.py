@@ -32,6 +32,7 @@ from tests.fakes.backups import SITE, VOLUME, back_up, sample
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import FakeContext
 from tests.fakes.copies import Pair, read_all
+from tests.unit.bank.test_upgrade import FIRST_TOMB
 
 CONTENT = sample("trz")
 OLD, MIDDLE, NEW = (BackupId(f"01KAPZ5J3VQ6Z0C4M8T2R7W9X{digit}") for digit in "ABC")
@@ -408,6 +409,23 @@ def test_no_copy_goes_because_its_backup_is_absent(left: str) -> None:
         house.banks.source.put(layout.tomb(SITE, OLD), Tomb(VOLUME, Cause.DISCARDED).dump())
     if left == "a damaged tomb":
         house.banks.source.put(layout.tomb(SITE, OLD), b"x")
+    house.pass_time(KEPT_AFTER_DELETION * 2)
+    house.settle()
+    assert house.copies() == {OLD}
+
+
+@pytest.mark.parametrize("left", ["a tomb without a cause", "a VOID seal", "a VOID and a second seal"])
+def test_no_copy_goes_by_a_tomb_that_the_first_release_may_have_written_for_a_lost_seal(left: str) -> None:
+    house = House(OLD)
+    house.settle()
+    store, seal = house.banks.source, layout.seal(SITE, OLD, VOLUME)
+    if left != "a VOID and a second seal":
+        store.delete_many([seal, layout.second(seal)])
+    if left == "a tomb without a cause":
+        store.put(layout.tomb(SITE, OLD), FIRST_TOMB.read_bytes())
+    else:
+        store.put(seal, VOID.dump())
+        store.put(layout.tomb(SITE, OLD), Tomb(VOLUME, Cause.DELETED).dump())  # as maintenance rewrites it
     house.pass_time(KEPT_AFTER_DELETION * 2)
     house.settle()
     assert house.copies() == {OLD}
