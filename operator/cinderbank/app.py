@@ -48,6 +48,7 @@ from cinderbank.kube.objects import (
 )
 from cinderbank.kube.queue import Turns, Work, Workers, WorkQueue, reconcile
 from cinderbank.kube.records import KubeEvents, StatusWriter, WriteLimit
+from cinderbank.kube.running import RunningWork
 from cinderbank.kube.watch import Informer, Resync
 from cinderbank.logs import configure_logs, redact
 from cinderbank.metrics import Gauges, Metrics
@@ -154,7 +155,12 @@ class Operator:
         self._workers: Workers[Key] = Workers(
             self._queue, self._work, settings.max_concurrent_ticks, self._context.metrics.error
         )
-        self._queue.add(Key(CONFIG_MAP, "", "left-in-cloud", ""))
+        self._chores = {
+            "left-in-cloud": self._context.left.clean,
+            "running": RunningWork(api, own_namespace(), self._context.inventory).publish,
+        }
+        for name in self._chores:
+            self._queue.add(Key(CONFIG_MAP, "", name, ""))
         self._informer = Informer(
             self._on_event, settings.namespaces, on_refused=self._check_namespace, is_lost=namespaces.is_lost
         )
@@ -221,7 +227,7 @@ class Operator:
     def _work(self, key: Key) -> float | None:
         """Does the work of one key of the queue; returns the seconds until it is due again."""
         if key.kind == CONFIG_MAP:
-            return self._context.left.clean()
+            return self._chores[key.name]()
         if key.kind == NAMESPACE:
             return self._namespaces.check(key.name)
         rest_seconds = self._namespaces.rest_seconds(key.namespace)

@@ -15,11 +15,11 @@ import yaml
 from cinderbank.errors import Forbidden
 from cinderbank.kube.claims import KubeClaims
 from tests.rig.helm import helm
-from tests.rig.up import up
 from tests.stage.cloud import until
 from tests.stage.docs import blocks, shell
 from tests.stage.namespace import Namespace
-from tests.stage.site import OPERATOR_NAMESPACE, PERSISTENT_VOLUMES, ROOT, Site
+from tests.stage.operator_process import OperatorProcess
+from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, PERSISTENT_VOLUMES, ROOT, Site, backup
 
 DOCS = {path.name: path.read_text() for path in (ROOT / "docs").glob("*.md")}
 REPOSITORY = "registry.example.org/cinderbank"
@@ -114,9 +114,9 @@ def test_the_network_policy_keeps_from_what_is_listed(folder: Path) -> None:
 @pytest.fixture
 def beside(site: Site) -> Iterator[Namespace]:
     """For a second operator in the cluster."""
-    up(only=("helm",))
     namespace = site.namespace(f"install-{os.urandom(3).hex()}")
     yield namespace
+    run(f"helm uninstall cinderbank --namespace {namespace.name} --ignore-not-found", ROOT, namespace)
     namespace.delete("namespace", namespace.name)
 
 
@@ -134,6 +134,34 @@ def test_helm_installs_upgrades_and_uninstalls(folder: Path, beside: Namespace) 
     run(f"helm uninstall cinderbank --namespace {beside.name}", folder, beside)
     assert beside.get("deployment", "cinderbank-operator") is None
     assert beside.get("clusterrole", f"cinderbank-operator:{beside.name}") is None
+
+
+def test_an_uninstallation_warns_while_work_runs(folder: Path, beside: Namespace, site: Site) -> None:
+    values = f"--set crds=false,replicas=0 --set 'namespaces={{{beside.name}}}'"
+    run(f"{WITH_HELM.rstrip()} --namespace {beside.name} {values}", folder, beside)
+    kubeconfig = site.cluster.kubeconfig_for_service_account(beside.name, OPERATOR_ACCOUNT)
+    operator = OperatorProcess(kubeconfig, folder / "operator.log", {"CINDERBANK_NAMESPACES": beside.name})
+    waiting = backup("db", source={"volumeID": "11111111-2222-4333-8444-555555555555"})
+    warning = "cinderbank is removed while work runs (backups: 1, restores: 0)"
+
+    def would_say() -> str:
+        return run(
+            f"kubectl -n {beside.name} delete configmap cinderbank-running --dry-run=server 2>&1", folder, beside
+        )
+
+    beside.apply(waiting)
+    operator.start()
+    try:
+        until(lambda: warning in would_say(), 240, "the warning")
+        beside.delete("vbk", "db")
+        until(lambda: "Warning" not in would_say(), 240, "the end of the warning")
+        beside.apply(waiting)
+        until(lambda: warning in would_say(), 240, "the warning")
+    finally:
+        operator.stop()
+        beside.run("patch", "vbk", "db", "--type=merge", "-p", '{"metadata": {"finalizers": null}}')
+    assert warning in run(f"helm uninstall cinderbank --namespace {beside.name} 2>&1", folder, beside)
+    assert beside.get("deployment", "cinderbank-operator") is None
 
 
 def test_kubectl_installs_the_image_that_a_kustomization_names_and_uninstalls(folder: Path, site: Site) -> None:
