@@ -19,7 +19,7 @@ from tests.rig import kubernetes
 from tests.rig.rig import Rig
 
 DEPLOY = Path(__file__).resolve().parent.parent / "deploy"
-MANIFESTS = ("cinderbank.yaml", "persistent-volumes.yaml")
+MANIFESTS = ("cinderbank.yaml", "persistent-volumes.yaml", "devices.yaml", "hooks.yaml")
 ACCOUNT = "cinderbank-operator"
 
 
@@ -31,6 +31,12 @@ class Right(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.verb} {self.resource}" + (f".{self.group}" if self.group else "")
+
+
+MAY_BE_UNUSED = {
+    Right("", "pods/exec", "create"),  # the audit log shows an exec over WebSocket as a get
+    Right("storage.k8s.io", "volumeattachments", "get"),  # asked only while a Pod waits for its volume
+}
 
 
 def granted() -> set[Right]:
@@ -74,7 +80,7 @@ def main() -> int:
         counts.update(asked(cluster.folder))
     for right in sorted(rights):
         print(f"{counts[right, True]:8} {right}")
-    unused = sorted(right for right in rights if not counts[right, True])
+    unused = sorted(right for right in rights - MAY_BE_UNUSED if not counts[right, True])
     lacking = sorted({right for right, is_allowed in counts if not is_allowed} - rights)
     for right in unused:
         print(f"never used: {right}")
