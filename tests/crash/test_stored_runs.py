@@ -112,3 +112,22 @@ def test_a_deprecated_status_field_has_the_value_that_its_release_wrote(scenario
     ).dump()
     outer, inner = path.split(".")
     assert written[outer][inner] == state["object"]["status"][outer][inner]
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_restore_that_was_flattening_leaves_only_its_volume(is_deleted):
+    for state in stored("40f5e9e", "flatten"):
+        site, status = continued(state), state["object"]["status"] or {}
+        for volume in site.cloud.volumes.values():
+            volume.parent = volume.parent if volume.snapshot_id else ""  # or Glance would keep the image
+        if is_deleted:
+            site.stored.delete()
+        run(site)
+        assert left_in_the_cloud(site) == [], state["step"]
+        kept = [(each.id, each.content) for each in site.cloud.volumes.values()]
+        if "outcome" in status:
+            assert kept == [(status["volumeID"], "data")], state["step"]
+        else:
+            assert kept == ([] if is_deleted else [(site.stored.record.memory.created_volume_id, "data")]), state[
+                "step"
+            ]

@@ -38,6 +38,17 @@ def test_every_deprecated_field_applies_with_strict_validation(home):
     assert found["spec"]["group"]["consistency"] == "Preferred"
 
 
+@pytest.mark.parametrize("release", RELEASES)
+def test_every_stored_object_and_its_status_are_valid(home, release):
+    objects = [
+        {**raw, "metadata": {"name": f"{raw['metadata']['name'][:50]}-{release}"}} for raw in stored(release, "cluster")
+    ]
+    listed = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+    home.run("apply", *STRICT, "-f-", stdin=listed)
+    found = json.loads(home.run("apply", *STRICT, "--subresource=status", "-ojson", "-f-", stdin=listed))["items"]
+    assert [each["status"] for each in found] == [each["status"] for each in objects]
+
+
 def test_a_manifest_replaces_the_backup_that_has_the_defaults_of_its_release(home):
     backup = samples("40f5e9e")["backup"]
     spec = stored("40f5e9e", "runs")[0]["object"]["spec"]

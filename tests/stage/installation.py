@@ -90,7 +90,7 @@ class Installation:
         return self.home.wait(kind, name, lambda o: condition(o, type_).get("status") == "True", seconds=SECONDS)
 
     def objects(self, kinds=KINDS, *words):
-        return json.loads(self.home.run("get", kinds, *words, "-o", "json", "--show-managed-fields"))["items"]
+        return json.loads(self.home.run("get", kinds, *words, "-o", "json"))["items"]
 
     def backups_of(self, policy):
         return [each["metadata"]["name"] for each in self.objects("vbk", "-l", f"cinderbank.io/policy={policy}")]

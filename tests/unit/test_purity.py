@@ -42,6 +42,7 @@ RULES = [
     "restore/drill",
     "restore/encryption",
     "restore/fidelity",
+    "restore/flattening",
     "restore/placement",
     "restore/rules",
     "runs/claim_metadata",

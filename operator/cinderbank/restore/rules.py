@@ -10,6 +10,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 |---|---|---|
 | ended | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
 | untouched | the object was deleted before it got our finalizer | Idle |
+| flattening | the first release has begun to flatten the volume | see restore.flattening |
 | restored | the volume is ready and its claim bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
 | ending | the restore has failed or was canceled | clean-up: transfer, device, claim, volume, image, secret; UnpinReader, Finish |
 | canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
@@ -81,6 +82,7 @@ from cinderbank.restore.encryption import (
     wrong_image,
 )
 from cinderbank.restore.fidelity import differences, put_back
+from cinderbank.restore.flattening import flattening
 from cinderbank.restore.handover import give_image_back
 from cinderbank.restore.placement import Offered, damage_of, make_plan, place, summary
 from cinderbank.restore.steps import (
@@ -627,6 +629,7 @@ def _first_image(o: RestoreObserved) -> ImageFacts | None:
 RULES = (
     ended,
     untouched,
+    flattening,
     restored,
     ending,
     canceled,

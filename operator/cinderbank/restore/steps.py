@@ -17,6 +17,7 @@ from cinderbank.facts import (
     LostRanges,
     Resolved,
     Selection,
+    SnapshotFacts,
     TransferSucceeded,
     VolumeEncryption,
     VolumeFacts,
@@ -115,6 +116,8 @@ class RestoreObserved(Observed):
     """Observed at the same time."""
     drill_images: Sequence[ImageFacts] = ()
     """For a drill: the images through which its scratch volume is read back."""
+    snapshots: Sequence[SnapshotFacts] = field(default=(), kw_only=True)
+    """Only for a restore that the first release has begun to flatten."""
     secrets: Sequence[str] = ()
     """Ids of our secrets in the key manager. Like the next two fields, observed only if the backup is of an encrypted
     volume."""

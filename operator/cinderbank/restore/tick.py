@@ -10,6 +10,7 @@ from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_t
 from cinderbank.restore.device import with_own_volumes
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import mark_of, with_secrets
+from cinderbank.restore.flattening import with_snapshots
 from cinderbank.restore.handover import has_left_bank, may_be_in_use
 from cinderbank.restore.placement import Offered, Survey
 from cinderbank.restore.room import with_quota_for, with_quota_to_begin
@@ -68,6 +69,7 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
         seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
     if request.drill:
         seen = with_drill_images(seen, context)
+    seen = if_readable(seen, lambda o: with_snapshots(o, context))
     seen = with_secrets(seen, context, cleaning=cleaning)
     if cleaning:
         return seen if intents.find(memory, intents.PERSISTENT_VOLUME) is None else with_claim(seen, context)

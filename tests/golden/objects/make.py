@@ -6,6 +6,7 @@
 |---|---|
 | samples/ | its deploy/samples |
 | runs.jsonl | a VolumeBackup or VolumeRestore after each of its steps, with what cloud and bank had then |
+| flatten.jsonl | the same for a restore that flattens its volume; only the first release does that |
 | policies.jsonl | a VolumeBackupPolicy during and after a run, with its VolumeBackups |
 | cluster.jsonl | all objects of a real cluster in which its samples have completed; needs --cluster and the rig |
 
@@ -20,6 +21,7 @@ import subprocess
 import sys
 import tempfile
 from dataclasses import asdict, replace
+from functools import partial
 from pathlib import Path
 
 VOLUME = "0f6c2d7e-6d3e-4a52-9d6c-0a4e5b1f7c11"
@@ -36,7 +38,7 @@ def main(release):
         if not (folder / "samples").exists():
             shutil.copytree(tree / "deploy/samples", folder / "samples")
         environment = {**os.environ, "PYTHONPATH": f"{tree}/operator:{tree}"}
-        for name in ("runs", "policies"):
+        for name in ("runs", "policies", *(["flatten"] if release == FIRST else [])):
             if not (path := folder / f"{name}.jsonl").exists():
                 command = [sys.executable, __file__, release, name]
                 path.write_bytes(subprocess.check_output(command, cwd=tree, env=environment))
@@ -52,13 +54,15 @@ def cluster(release, tree):
     with Installation(Stage(required_rig()).site("a"), release) as old:
         old.start(tree)
         old.complete_samples()
+        old.home.run("patch", "bank", "main", "--type=merge", "-p", '{"spec": {"catalog": {"interval": "5s"}}}')
+        old.home.wait("bank", "main", lambda o: o["status"].get("catalog", {}).get("recoveryPoints") == 3, seconds=60)
         return old.objects()
 
 
 # The rest runs in the tree of the release.
 
 
-def runs(release):
+def runs(release, flattens=False):
     from tests.crash import simulation
     from tests.fakes import bank, transfers
 
@@ -88,7 +92,7 @@ def runs(release):
         return site, "VolumeBackup", VolumeBackupSpec.read(spec, "spec")
 
     def restore(**spec):
-        site = simulation.RestoreSimulation(**spec)
+        site = simulation.RestoreSimulation(**spec | {"transport": Transport(spec.get("transport", "Auto"))})
         [(backup_id, session)] = site.bank.sessions.items()
         session.data_bytes = 256 << 20
         source = {"bank": {"bankRef": {"name": "main"}, "backupID": backup_id}}
@@ -110,6 +114,14 @@ def runs(release):
     salvage = scenarios["salvage"][0].transfers
     observe, lost = salvage.observe, LostRanges(1, 4096, ((8192, 12287),))
     salvage.observe = lambda: replace(found, lost=lost) if hasattr(found := observe(), "lost") else found
+    if flattens:
+        scenarios = {"flatten": restore(transport="Raw")}
+        scenarios["flatten"][0].cloud.clones_images = True
+        scenarios["flatten"][0].cloud.busy_with_children = False
+    return states(scenarios, writers)
+
+
+def states(scenarios, writers):
     for name, (site, kind, spec) in scenarios.items():
         status, step = None, None
         while True:
@@ -185,8 +197,9 @@ def policies(release):
 
 
 if __name__ == "__main__":
-    if sys.argv[2:] in (["runs"], ["policies"]):
-        for line in {"runs": runs, "policies": policies}[sys.argv[2]](sys.argv[1]):
+    parts = {"runs": runs, "policies": policies, "flatten": partial(runs, flattens=True)}
+    if sys.argv[-1] in parts:
+        for line in parts[sys.argv[-1]](sys.argv[1]):
             print(json.dumps(line, default=str, separators=(",", ":")))
     else:
         main(sys.argv[1])

@@ -1,0 +1,34 @@
+"""The objects that the operator of a release has left in a real cluster are read without loss."""
+
+import pytest
+
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.kube.known import known_of
+from tests.stage.releases import RELEASES, stored
+
+KINDS = {each.kind: each for each in RESOURCES}
+
+
+def leaves(value, path=""):
+    if isinstance(value, dict | list):
+        for name, each in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from leaves(each, f"{path}.{name}")
+    else:
+        yield path, value
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_every_value_of_every_kind_is_read(release):
+    objects = stored(release, "cluster")
+    assert {each["kind"] for each in objects} == KINDS.keys()
+    for raw in objects:
+        for part in ("spec", "status"):
+            read = getattr(KINDS[raw["kind"]], part).read(raw[part], part).dump()
+            assert set(leaves(raw[part])) - set(leaves(read)) == set(), raw["metadata"]["name"]
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_what_has_completed_needs_no_tick(release):
+    completed = [each for each in stored(release, "cluster") if each["status"].get("phase") == "Completed"]
+    assert {each["kind"] for each in completed} == {"VolumeBackup", "VolumeRestore", "BankCheck"}
+    assert all(known_of(each).finished for each in completed)
