@@ -45,7 +45,7 @@ rules:
   resources: ["volumebackups", "volumerestores", "backupbanks", "bankchecks", "volumebackuppolicies"]
   verbs: ["get", "list", "watch"]
 - apiGroups: ["cinderbank.io"]  # our finalizer; cancel and deletionPolicy of the backups that a policy has made
-  resources: ["volumebackups", "volumerestores"]
+  resources: ["volumebackups", "volumerestores", "volumebackuppolicies"]
   verbs: ["patch"]
 - apiGroups: ["cinderbank.io"]  # what policies and banks make (backups, drills, checks) and delete again
   resources: ["volumebackups", "volumerestores", "bankchecks"]

@@ -25,14 +25,16 @@ ORDINARY = frozenset({
     "Attaching", "BackingOff", "BindingClaim", "Freezing", "JobSuspended", "Settling", "Starting", "Thawing", "WaitingForSet",
     "InUse", "NotCommitted", "NotCompared", "NotObserved",
     "Checking", "Copying",
-    "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoDrillYet", "Suspended", "VolumesNotSelected",
+    "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoCheckYet",
+    "NoDrillYet", "Suspended", "VolumesNotSelected",
 })  # fmt: skip
 """Work in progress, or what the spec asks for."""
 
 PASSING = frozenset({
     "NoCheckSlot", "NoCollectionSlot", "NoTransferSlot", "WaitingForQuota",
     "CheckRunning", "CollectionRunning", "TransferRunning", "PodEnding", "PodLost",
-    "BackupNotCompleted", "Detaching", "ImageBusy", "ImageNotActive", "VolumeBusy", "WaitingForHookPods",
+    "BackupNotCompleted", "CopiesMissing",
+    "Detaching", "ImageBusy", "ImageNotActive", "VolumeBusy", "WaitingForHookPods",
     "Conflict", "KubernetesUnavailable", "NotConfirmed", "OutcomeUnknown", "TransientError",
 })  # fmt: skip
 """Something holds the work up, and waiting is enough."""

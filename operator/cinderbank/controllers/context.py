@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import logging
 import os
 import threading
 from collections.abc import Callable, Collection, Iterable
@@ -52,13 +53,15 @@ from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.groups import OpenStackGroups
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.openstack.session import Connection, LogIns, connect, parse_cloud
+from cinderbank.openstack.session import TOKEN_TYPES, Connection, LogIns, connect, parse_cloud
 from cinderbank.ports.clock import Clock, Identities
 from cinderbank.process import write_secret_files
 from cinderbank.runs.record import Timeouts
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
 from cinderbank.transfer.pipeline import limits_for
+
+log = logging.getLogger(__name__)
 
 CLOUDS_YAML = "clouds.yaml"
 CACERT = "cacert"
@@ -157,6 +160,8 @@ class Clouds:
 
     def _connect(self, secret: Secret, cloud_name: str, cacert: Path | None) -> Cloud:
         entry = parse_cloud(secret.data[CLOUDS_YAML], cloud_name)
+        if entry.auth_type in TOKEN_TYPES:
+            log.warning("%s: auth_type token is deprecated, as a token expires; use an application credential", secret)
         connection = connect(
             entry,
             cacert=cacert,

@@ -40,13 +40,15 @@ def request_of(raw: Mapping[str, Any]) -> Request:
     """Returns what the spec asks for. Raises InvalidSpec, also if it names an object of a cluster."""
     if raw["kind"] == VOLUME_BACKUP.kind:
         backup = VolumeBackupSpec.read(raw["spec"], "spec")
-        if backup.source.persistent_volume_claim is None and not raw["spec"].keys() & {"set", "hooks"}:
+        if backup.source.persistent_volume_claim is None and not raw["spec"].keys() & {"set", "hooks", "copies"}:
             return backup.to_request(raw["metadata"]["name"])
     else:
         restore = VolumeRestoreSpec.read(raw["spec"], "spec")
         if (bank := restore.source.bank) is not None and restore.target.persistent_volume_claim is None:
             return replace(restore.to_request(BackupId(bank.backup_id or ""), bank.bank_ref.name), site=bank.site)
-    raise InvalidSpec("claims, hooks, sets and names of objects need a cluster; name only volumes or ids of backups")
+    raise InvalidSpec(
+        "claims, hooks, sets, copies and names of objects need a cluster; name only volumes or ids of backups"
+    )
 
 
 class FileRecords:

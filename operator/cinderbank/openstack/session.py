@@ -54,9 +54,11 @@ DEPTH_LIMIT = 20
 NODE_LIMIT = 50_000
 """Number of values after every alias is replaced by what it names. A file of 64 KiB without aliases has fewer."""
 
-AuthType = Literal["password", "v3password", "v3applicationcredential"]
+AuthType = Literal["password", "v3password", "v3applicationcredential", "token", "v3token"]
 """Other types prompt (v3oidcdeviceauthz), run programs or read files of this machine (v3kerberos,
-v3oauth2mtlsclientcredential, v3k8s...), expire within hours (token), or have no token that Cinder accepts."""
+v3oauth2mtlsclientcredential, v3k8s...), or have no token that Cinder accepts."""
+TOKEN_TYPES = ("token", "v3token")
+"""Deprecated: a token expires within hours."""
 
 _NAME_OF_THEIRS = re.compile(r"(tag handle|alias|anchor) ['\"].*", re.DOTALL)
 
@@ -275,7 +277,7 @@ def _implied_auth_type(auth: Mapping[str, str]) -> str:
     """The default if auth_type is missing. The SDK would use password and fail with an unclear message."""
     if "application_credential_id" in auth or "application_credential_name" in auth:
         return "v3applicationcredential"
-    return "password"
+    return "token" if "token" in auth and "password" not in auth else "password"
 
 
 def auth_plugin(cloud: Cloud) -> BaseAuthPlugin:
@@ -300,6 +302,8 @@ def _needed(cloud: Cloud) -> tuple[str, ...]:
     """Without these, Keystone would refuse the login, or return a token that Cinder does not accept."""
     if cloud.auth_type == "v3applicationcredential":
         return ("application_credential_id|application_credential_name", "application_credential_secret")
+    if cloud.auth_type in TOKEN_TYPES:
+        return ("token",)
     return ("username|user_id", "password", "project_id|project_name|trust_id")
 
 

@@ -146,7 +146,7 @@ def test_rules_name_our_kinds() -> None:
     ]
     changed = {"volumebackups", "volumerestores"}
     made = {*changed, "bankchecks"}
-    assert found == [worked_on, changed, made, worked_on, mirrored, mirrored]
+    assert found == [worked_on, {*changed, "volumebackuppolicies"}, made, worked_on, mirrored, mirrored]
 
 
 def test_users_write_neither_status_nor_mirrors() -> None:

@@ -69,9 +69,16 @@ def test_a_run_with_an_unanswered_request_stays_only_for_its_clean_up(folder: Ru
     assert [(run.name, run.is_over) for run in folder.idle()] == [(unsure.name, True)]
 
 
-def test_a_claim_is_refused_before_any_run_is_recorded(folder: RunFolder, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"source": {"persistentVolumeClaim": {"name": "db"}}},
+        {"source": {"volumeID": "11111111-2222-4333-8444-555555555555"}, "copies": [{"bankRef": {"name": "other"}}]},
+    ],
+)
+def test_what_needs_a_cluster_is_refused_before_any_run_is_recorded(folder: RunFolder, tmp_path: Path, spec) -> None:
     with pytest.raises(InvalidSpec, match="need a cluster"):
-        folder.begin([DB, wanted(backup("", source={"persistentVolumeClaim": {"name": "db"}}))])
+        folder.begin([DB, wanted(backup("", **spec))])
     assert list(tmp_path.iterdir()) == []
 
 

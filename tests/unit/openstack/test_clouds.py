@@ -49,6 +49,8 @@ def test_all_values_are_texts_and_secrets_are_not_shown() -> None:
     [
         ("application_credential_id: a, application_credential_secret: b", "v3applicationcredential"),
         ("username: a, password: b, project_name: c", "password"),
+        ("token: a, project_id: c", "token"),
+        ("token: old, username: a, password: b, project_name: c", "password"),
     ],
 )
 def test_an_auth_type_that_is_left_out_follows_from_the_rest(auth: str, auth_type: str) -> None:
