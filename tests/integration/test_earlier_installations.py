@@ -38,6 +38,7 @@ TODAY = {
 NO_PODS = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "no-pods"}, "spec": {"hard": {"pods": 0}}}
 OURS = "--selector=app.kubernetes.io/name=cinderbank"
 nightly = pytest.mark.nightly
+"""For what needs the git history: `make test` also runs in a shallow clone, or in an archive."""
 
 
 class Cluster:
@@ -129,6 +130,7 @@ def cluster(site: Site, tmp_path: Path) -> Iterator[Cluster]:
         site.install()
 
 
+@nightly
 @pytest.mark.parametrize("release", [FIRST, SECOND])
 def test_every_path_of_a_release_is_still_there(release: str) -> None:
     paths = shell(f"git ls-tree -r --name-only {release} crds deploy", ROOT).split()
@@ -136,6 +138,7 @@ def test_every_path_of_a_release_is_still_there(release: str) -> None:
     assert [each for each in paths if not (ROOT / each).exists()] == []
 
 
+@nightly
 def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Cluster) -> None:
     cluster.install(FIRST, NAMESPACED)
     with cluster.keeping_a_backup():
@@ -161,9 +164,8 @@ def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, 
     cluster.assert_is_today_s()
 
 
-@pytest.mark.parametrize(
-    ("release", "earlier"), [(FIRST, WHOLE), pytest.param(SECOND, ONE_FILE, marks=nightly)], ids=["first", "second"]
-)
+@nightly
+@pytest.mark.parametrize(("release", "earlier"), [(FIRST, WHOLE), (SECOND, ONE_FILE)], ids=["first", "second"])
 def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluster: Cluster) -> None:
     cluster.install(release, earlier.replace("--server-side", "--server-side --force-conflicts"))
     with cluster.keeping_a_backup():
