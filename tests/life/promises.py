@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.client.cluster import condition, title
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BackupSelector
 from cinderbank.kube.paths import object_path
 from tests.life.jobs import read
@@ -101,7 +101,7 @@ class Promises:
         # That BackupBank refuses all work. A command with a bank file has no such guard, and searches the bank.
         without_key = StoredBank(self.site.stores["cinderbank"], "shell", read_only=True)
         for each in self.newest("nightly"):
-            with suppress(InvalidSpec):
+            with suppress(InvalidSpec, Unavailable):  # either stops the restore
                 found = without_key.select(BackupSelector(volume_name=each.disk.name))
                 assert not each.is_encrypted, f"older in silence: {each.id} needs a key, and the search gives {found}"
 
