@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from cinderbank.kube.running import NAME as RUNNING
 from cinderbank.metrics import GAUGES, Metrics
 from tests.rig.helm import helm
 from tests.rig.up import up
@@ -215,7 +216,7 @@ def test_the_chart_s_alerts_are_the_rule_file_s(promtool: str, tmp_path: Path) -
     command = [helm(), "template", "cinderbank", CHART, "--namespace", "here", "--set", "monitoring.enabled=true"]
     command += ["--set", "monitoring.labels.release=prometheus", "--set", "monitoring.dashboard=true"]
     said = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
-    found = {each["kind"]: each for each in yaml.safe_load_all(said) if each}
+    found = {each["kind"]: each for each in yaml.safe_load_all(said) if each and each["metadata"]["name"] != RUNNING}
     assert json.loads(found["ConfigMap"]["data"]["cinderbank.json"]) == DASHBOARD
     assert found["ConfigMap"]["metadata"]["labels"]["grafana_dashboard"] == "1"
     rule, monitor, service = (found[kind] for kind in ("PrometheusRule", "ServiceMonitor", "Service"))

@@ -571,6 +571,8 @@ MIRROR = f"{GROUP}/recoverypoints"
 BACKUPS = f"{GROUP}/volumebackups"
 CHANGED = (BACKUPS, f"{GROUP}/volumerestores")
 """In their finalizers, and what a policy cancels or gives up."""
+PATCHED = (*CHANGED, f"{GROUP}/volumebackuppolicies")
+"""The first release leaves a finalizer on a policy."""
 MADE = (*CHANGED, f"{GROUP}/bankchecks")
 """By policies and by the maintenance of a bank."""
 
@@ -578,7 +580,7 @@ MADE = (*CHANGED, f"{GROUP}/bankchecks")
 def test_the_operator_may_do_what_it_does(cluster: Cluster) -> None:
     asked = [
         *((verb, kind) for kind in KINDS for verb in ("get", "list", "watch")),
-        *(("patch", kind) for kind in CHANGED),
+        *(("patch", kind) for kind in PATCHED),
         *(("patch", f"{kind}/status") for kind in (*KINDS, MIRROR)),
         *((verb, MIRROR) for verb in ("get", "list", "create", "delete")),
         ("get", "/secrets"),
@@ -610,7 +612,7 @@ def test_the_operator_may_do_no_more(cluster: Cluster) -> None:
             for verb in ("create", "update", "delete", "deletecollection")
             if not (verb in ("create", "delete") and kind in MADE)
         ),
-        *(("patch", kind) for kind in KINDS if kind not in CHANGED),
+        *(("patch", kind) for kind in KINDS if kind not in PATCHED),
         *((verb, MIRROR) for verb in ("update", "patch", "watch", "deletecollection")),
         *((verb, "/secrets") for verb in ("list", "watch", "create", "patch", "delete")),
         *((verb, "/persistentvolumeclaims") for verb in ("update", "patch", "watch")),
