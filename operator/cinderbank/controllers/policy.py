@@ -251,6 +251,9 @@ class PolicyReconciler:
                 let_go &= {c.volume_id for c in tick.children} - {
                     c.volume_id for c in tick.children if c.run_at > tick.since
                 }
+            # Applied anew: no edit has dropped what this very selector has chosen.
+            digest = tick.spec.volumes.digest()
+            let_go -= {c.volume_id for c in tick.children if c.selector == digest}
         if let_go:
             message = f"{len(let_go)} volumes are no longer backed up: {', '.join(sorted(let_go)[:5])}"
             self._context.events.say(tick.raw, "VolumesReleased", message)

@@ -32,6 +32,7 @@ from cinderbank.policy.selection import (
     MOST_CLAIMS,
     POLICY_LABEL,
     REPEAT_LABEL,
+    SELECTOR_LABEL,
     TRIGGER_LABEL,
     VOLUME_LABEL,
     Attempt,
@@ -360,7 +361,7 @@ class PolicyObjects:
         It has no owner reference, so it stays when the policy is deleted, also by a GitOps tool. It gets the labels of
         the template, but no label or annotation of the policy itself."""
         name = child_name(key.name, volume_id, run.at)
-        others = spec.template.to_labels()
+        others = {**spec.template.to_labels(), SELECTOR_LABEL: spec.volumes.digest()}
         if run.trigger:
             others = {**others, TRIGGER_LABEL: trigger_digest(run.trigger)}
         if attempt is not None:

@@ -120,6 +120,8 @@ VOLUME_LABEL = "cinderbank.io/volume-id"
 RUN_LABEL = "cinderbank.io/run"
 TRIGGER_LABEL = "cinderbank.io/trigger"
 """Digest of the trigger that started the run. If the status is lost, the same trigger does not start another one."""
+SELECTOR_LABEL = "cinderbank.io/selector"
+"""A digest of the selector that chose the volume. It outlasts the status of the policy."""
 REPEAT_LABEL = "cinderbank.io/repeat"
 """RUN-NUMBER: the run that this backup repeats, and for which time."""
 
@@ -220,6 +222,8 @@ class Child:
     attempt: Attempt | None = None
     identity: Identity | None = None
     """None until it has found its volume."""
+    selector: str = ""
+    """Value of SELECTOR_LABEL; empty for a backup of an earlier release."""
 
     @property
     def first_run_at(self) -> datetime:

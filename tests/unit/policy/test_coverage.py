@@ -79,6 +79,17 @@ def test_a_loss_outlasts_the_status_and_ends_with_the_volume():
     assert lost(house) == []
 
 
+@pytest.mark.parametrize(("names", "expected"), [("v*", [1]), ("v[23]", [])])
+def test_a_loss_outlasts_a_policy_that_is_applied_anew_with_its_selector(names, expected):
+    house = House()
+    nights(house, 1)
+    house.clouds.found[0] = volume(1, "other")
+    assert lost(house) == [1]
+    del house.kube.objects[f"{POLICIES}/nightly"]
+    house.put("nightly", selector={"volumeNames": [names]})
+    assert lost(house) == lost(house) == expected
+
+
 def test_a_relabelled_claim_is_lost_although_a_copy_is_selected():
     house = with_claims()
     restore(house, 4, "v1")
