@@ -113,14 +113,12 @@ class SiteWork:
 
     def _collect(self) -> None:
         while not self._stop.is_set():
-            self.collect(beside_deletions=True)
+            self.collect()
             self._stop.wait(COLLECT_SECONDS)
 
-    def collect(self, *, beside_deletions: bool = False) -> dict[str, Any]:
+    def collect(self) -> dict[str, Any]:
         """A collection from a shell, beside those of the operators; its report."""
-        report = self._shell.collect(beside_deletions=beside_deletions)
-        for kept in report.get("kept", ()):  # the last collections, when all is quiet, must keep nothing
-            print(f"a collection at {self.letter} has skipped a volume: {kept}")
+        report = self._shell.collect()
         overtaken = "" if report["refusal"] is None else " that was overtaken"
         self._ledger.count(f"{self.letter} collection{overtaken}")
         return report

@@ -13,7 +13,7 @@ from typing import Any
 from tests.rig.sigv4 import Keys
 from tests.stage.operator_process import ROOT
 
-KEPT, OVERTAKEN = 1, 75
+OVERTAKEN = 75
 LIMIT_SECONDS = 600.0
 """The timeout is generous: it only has to detect a hang."""
 
@@ -46,9 +46,9 @@ class BankShell:
         }
         self.file.write_text(json.dumps(rows))  # JSON is YAML
 
-    def collect(self, *, beside_deletions: bool = False) -> dict[str, Any]:
+    def collect(self) -> dict[str, Any]:
         """Run `gc --run` without a limit on deletions, and return its report. `refusal` is set if another collection
-        was faster. Only `beside_deletions` may it skip a volume."""
+        was faster."""
         words = ["gc", "--run", "--max-delete-percent", "100", "-o", "json"]
         done = subprocess.run(
             [sys.executable, "-m", "cinderbank", "bank", *words, "--bank", str(self.file)],
@@ -57,6 +57,6 @@ class BankShell:
             text=True,
             timeout=LIMIT_SECONDS,
         )
-        assert done.returncode in (0, OVERTAKEN, *[KEPT] * beside_deletions), done.stderr + done.stdout
+        assert done.returncode in (0, OVERTAKEN), done.stderr
         # An error ends it without a report: another collection has just freed what this one had listed.
         return dict(json.loads(done.stdout)) if done.stdout else {"refusal": done.stderr}

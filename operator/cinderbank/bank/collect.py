@@ -20,6 +20,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
@@ -28,13 +29,16 @@ from cinderbank.bank.deletion import Plan, Planner, Sweeper
 from cinderbank.bank.inventory import Inventory, Volume
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey, SessionRef
-from cinderbank.bank.marks import VOID, Roll
+from cinderbank.bank.marks import VOID, Cause, Roll
 from cinderbank.bank.needs import DEAD_AFTER, ENDED_KEPT, ROLL_NOT_DUE, Judge, Needs
 from cinderbank.bank.store import ObjectStore, ask_clock, is_older
 from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupId, JobFailed
 
 log = logging.getLogger(__name__)
+
+DELETION_TAKES = timedelta(minutes=10)
+"""A deletion that has not written its roll after this time counts as interrupted."""
 
 Progress = Callable[[str], None]
 """Called with a short text about the current step."""
@@ -188,6 +192,9 @@ class Collection:
             report.live_backups += sum(backup.is_sealed for backup in needs.live.values())
             if needs.kept == ROLL_NOT_DUE:
                 log.info("volume %s of site %s: %s", volume[1], volume[0], needs.kept)
+            elif needs.kept and self._is_changing(volume, sessions, known):
+                log.info("volume %s of site %s is left for the next collection: %s", volume[1], volume[0], needs.kept)
+                report.complete = False
             elif needs.kept:
                 report.kept.append(KeptVolume(*volume, needs.kept))
         self._tell_plan(planner.plan)
@@ -195,6 +202,25 @@ class Collection:
             self._require_young()
             self._delete(known, planner.plan, judged, stale)
             self._remove_tombs(known)
+
+    def _is_changing(self, volume: Volume, sessions: set[BackupId], known: Inventory) -> bool:
+        """Return True when a backup of this volume is being deleted, or was since the bank was listed. The listings
+        then contradict each other, which looks like a loss. It decides only what is reported, not what is deleted."""
+        site, volume_id = volume
+        rolls = known.rolls.get(volume, {})
+        members = sessions.union(*(roll.live for roll in rolls.values()))
+        for backup_id, put_at in state.tombs(self._store, site):
+            if backup_id not in members:
+                continue
+            if SessionRef(site, backup_id) not in known.tombs:
+                return True
+            if put_at is not None and not is_older(put_at, DELETION_TAKES, self._now):
+                with suppress(DataCorrupt):
+                    tomb = state.read_tomb(self._store, site, backup_id)
+                    if tomb is not None and tomb.cause is Cause.DELETING:
+                        return True
+        # Last: a deletion writes its roll before it marks its tombstone as Deleted.
+        return dict(inventory.read_rolls(self._store, site, volume_id)) != rolls
 
     def _ask_clock(self) -> None:
         try:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from itertools import count
 
 import pytest
 
-from cinderbank.bank import layout
+from cinderbank.bank import deletion, layout
 from cinderbank.bank.collect import CollectReport
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.marks import BaseRef, Roll, Tomb
@@ -235,3 +236,33 @@ def test_a_beat_keeps_a_session_that_takes_longer_than_a_day() -> None:
     assert collection(store, SITE).broken_sessions == 0
     scheduler.finish(writer)
     assert bank_on(store).find(NEW) is not None
+
+
+@pytest.mark.parametrize("deleted", [OLD, NEW])
+@pytest.mark.parametrize("head_start", [0, 8, 16, 24, 32])
+def test_a_collection_beside_a_deletion_reports_no_loss(deleted: BackupId, head_start: int) -> None:
+    """The deletion makes `head_start` requests before the collection, and the rest between any two of its requests."""
+    for before in count():
+        store = MemoryStore()
+        bank_on(store).open()
+        write(store, SITE, FIRST, CONTENT)
+        write(store, SITE, OLD, CONTENT, base_of(SealKey(SITE, FIRST, VOLUME)))
+        write(store, SITE, NEW, CHANGED, base_of())
+        deletion.delete(store, SITE, FIRST)
+        reports = []
+        scheduler = Scheduler(store)
+        deleter = scheduler.start("d", lambda stepped: deletion.delete(stepped, SITE, deleted))
+        collector = scheduler.start("c", lambda stepped, into=reports: into.append(collection(stepped, SITE)))
+        for actor, requests in ((deleter, head_start), (collector, before)):
+            for _ in range(requests):
+                if not actor.done:
+                    scheduler.step(actor)
+        was_first = collector.done
+        for actor in (deleter, collector):
+            while not actor.done:
+                scheduler.step(actor)
+        assert [(report.refusal, report.kept) for report in reports] == [(None, [])], before
+        if was_first:
+            break
+    assert collection(store, SITE).complete
+    assert orphans(store) == set()

@@ -183,6 +183,7 @@ def test_who_asks_for_a_backup_without_its_seal_is_sent_to_the_repair(
 
 def interrupt_deletion(bank: ShellBank) -> None:
     bank.store.put(layout.tomb(SITE, BACKUPS[1]), Tomb(VOLUME, Cause.DELETING).dump())
+    bank.store.now += timedelta(hours=1)
 
 
 def lose_all_but_chunks(bank: ShellBank) -> None:
