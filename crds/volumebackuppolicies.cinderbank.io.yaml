@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 9af034d52b75d6fe
+    cinderbank.io/schema-hash: d948c577f451a6cf
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -859,6 +859,87 @@ spec:
                     format: int64
                     maximum: 100
                     minimum: 0
+              restore:
+                description: 'How a new PersistentVolumeClaim is filled whose dataSourceRef names this
+                  policy. Unset: from the newest backup of a claim with its namespace and name, of any
+                  site. See docs/kubernetes-volumes.md.'
+                type: object
+                properties:
+                  bankRef:
+                    description: The BackupBank to read from. Defaults to that of the template.
+                    type: object
+                    required:
+                    - name
+                    properties:
+                      name:
+                        description: Name of an object in this namespace.
+                        type: string
+                        maxLength: 253
+                        x-kubernetes-validations:
+                        - message: must be the name of a Kubernetes object in this namespace, such as
+                            openstack
+                          rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                  site:
+                    description: Only backups that this site wrote. Defaults to any site.
+                    type: string
+                    maxLength: 63
+                    x-kubernetes-validations:
+                    - message: must be a short name of lower-case letters, digits and -, such as paris-1
+                      rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
+                  asOf:
+                    description: The snapshot must not be later than this. Defaults to the present time.
+                    type: string
+                    format: date-time
+                  mappings:
+                    description: Volume types and zones to use instead of those of the backed-up volume.
+                    type: object
+                    properties:
+                      volumeType:
+                        description: 'Old volume type to new one, for example ssd: nvme.'
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 255
+                          minLength: 1
+                        maxProperties: 64
+                        x-kubernetes-validations:
+                        - message: a name must have 1 to 255 characters
+                          rule: self.all(key, key.size() >= 1 && key.size() <= 255)
+                      availabilityZone:
+                        description: 'Old availability zone to new one, for example az1: nova.'
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 255
+                          minLength: 1
+                        maxProperties: 64
+                        x-kubernetes-validations:
+                        - message: a name must have 1 to 255 characters
+                          rule: self.all(key, key.size() >= 1 && key.size() <= 255)
+                      storageClass:
+                        description: 'Old StorageClass of the claim to new one, for example fast: premium.'
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 255
+                          minLength: 1
+                        maxProperties: 64
+                        x-kubernetes-validations:
+                        - message: a name must have 1 to 255 characters
+                          rule: self.all(key, key.size() >= 1 && key.size() <= 255)
+                  emptyIfNone:
+                    description: Gives a claim an empty volume if the bank has no backup of it. Without
+                      it such a claim stays Pending.
+                    type: object
+                    required:
+                    - bankID
+                    properties:
+                      bankID:
+                        description: status.bankID of the BackupBank. A wrong bucket or prefix has no
+                          backups either, so no other bank proves it.
+                        type: string
+                        maxLength: 64
+                        minLength: 1
               rpo:
                 description: 'Recovery point objective: the maximum age of the newest good backup of each
                   volume, made by this policy. Condition RPOMet says whether it is met, also during an

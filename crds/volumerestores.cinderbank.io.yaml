@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2d407afb48e72008
+    cinderbank.io/schema-hash: 03a79edb916d2301
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -250,11 +250,27 @@ spec:
                               type: string
                               maxLength: 32768
                         maxItems: 16
+                      emptyIfNone:
+                        description: Creates an empty volume if the bank has no backup of the target claim.
+                          It needs a claim that exists, and the mode Reserve. Without it the restore fails
+                          if no backup matches.
+                        type: object
+                        required:
+                        - bankID
+                        properties:
+                          bankID:
+                            description: status.bankID of the BackupBank. A wrong bucket or prefix has
+                              no backups either, so no other bank proves it.
+                            type: string
+                            maxLength: 64
+                            minLength: 1
                     x-kubernetes-validations:
                     - message: set exactly one of backupID and selector
                       rule: '[has(self.backupID), has(self.selector)].filter(one, one).size() == 1'
                     - message: site can only be set with backupID; with a selector set selector.site
                       rule: '!has(self.site) || has(self.backupID)'
+                    - message: emptyIfNone needs a selector
+                      rule: '!has(self.emptyIfNone) || has(self.selector)'
                   recoveryPointRef:
                     description: A RecoveryPoint in this namespace. The catalogue of a BackupBank creates
                       them.
@@ -270,9 +286,25 @@ spec:
                         - message: must be the name of a Kubernetes object in this namespace, such as
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                  undoRef:
+                    description: A Completed VolumeRestore in this namespace that has replaced the volume
+                      of the target claim. The claim gets the kept volume back; no backup is read. It
+                      needs the mode Replace.
+                    type: object
+                    required:
+                    - name
+                    properties:
+                      name:
+                        description: Name of an object in this namespace.
+                        type: string
+                        maxLength: 253
+                        x-kubernetes-validations:
+                        - message: must be the name of a Kubernetes object in this namespace, such as
+                            openstack
+                          rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
                 x-kubernetes-validations:
-                - message: set exactly one of backupRef, bank and recoveryPointRef
-                  rule: '[has(self.backupRef), has(self.bank), has(self.recoveryPointRef)].filter(one,
+                - message: set exactly one of backupRef, bank, recoveryPointRef and undoRef
+                  rule: '[has(self.backupRef), has(self.bank), has(self.recoveryPointRef), has(self.undoRef)].filter(one,
                     one).size() == 1'
               cloudCredentialsRef:
                 description: Credentials for the OpenStack project that gets the new volume.
@@ -411,12 +443,56 @@ spec:
                         - btrfs
                       reclaimPolicy:
                         description: 'What happens to the Cinder volume when the claim is deleted: Retain
-                          keeps it, Delete deletes it.'
+                          keeps it, Delete deletes it. Inherit takes the policy of the replaced volume,
+                          else that of the StorageClass, else Retain.'
                         type: string
                         default: Retain
                         enum:
                         - Delete
                         - Retain
+                        - Inherit
+                      mode:
+                        description: Create (the default) creates the claim. Reserve only reserves the
+                          volume for a claim of this name, and waits until one is bound to it. Replace
+                          restores while the claim is in use, then deletes the claim and its Pods, and
+                          creates the claim again; the old volume is kept. See docs/rollback.md.
+                        type: string
+                        enum:
+                        - Create
+                        - Reserve
+                        - Replace
+                      oldVolume:
+                        description: 'With Replace: the PersistentVolume that the claim has now; empty
+                          if it has none. The restore fails if it has another, so a manifest that is applied
+                          again replaces nothing.'
+                        type: string
+                        maxLength: 253
+                      set:
+                        description: 'With Replace: the restores whose claims are swapped together.'
+                        type: object
+                        required:
+                        - name
+                        - size
+                        properties:
+                          name:
+                            description: Name of the set. Use a new name each time.
+                            type: string
+                            maxLength: 63
+                            x-kubernetes-validations:
+                            - message: must be a name of lower-case letters, digits and -, such as shop-1
+                              rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
+                          size:
+                            description: Number of VolumeRestores in the set.
+                            type: integer
+                            format: int64
+                            maximum: 256
+                            minimum: 1
+                    x-kubernetes-validations:
+                    - message: 'the mode Replace, and no other, needs oldVolume: the column VOLUME of
+                        `kubectl get pvc`'
+                      rule: (has(self.mode) && self.mode == 'Replace') == has(self.oldVolume)
+                    - message: set needs the mode Replace
+                      rule: (has(self.mode) && self.mode == 'Replace') || !has(self.set)
               mappings:
                 description: Names to use instead of those of the backed-up volume. spec.target takes
                   precedence.
@@ -435,6 +511,17 @@ spec:
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
                   availabilityZone:
                     description: 'Old availability zone to new one, for example az1: nova.'
+                    type: object
+                    additionalProperties:
+                      type: string
+                      maxLength: 255
+                      minLength: 1
+                    maxProperties: 64
+                    x-kubernetes-validations:
+                    - message: a name must have 1 to 255 characters
+                      rule: self.all(key, key.size() >= 1 && key.size() <= 255)
+                  storageClass:
+                    description: 'Old StorageClass of the claim to new one, for example fast: premium.'
                     type: object
                     additionalProperties:
                       type: string
@@ -584,6 +671,14 @@ spec:
                 has(self.target.description) || has(self.target.sizeGiB) || has(self.target.bootable)
                 || has(self.target.persistentVolumeClaim) || has(self.target.metadata) && self.target.metadata.size()
                 > 0)'
+            - message: source.undoRef needs target.persistentVolumeClaim with the mode Replace
+              rule: '!has(self.source.undoRef) || (has(self.target) && has(self.target.persistentVolumeClaim)
+                && has(self.target.persistentVolumeClaim.mode) && self.target.persistentVolumeClaim.mode
+                == ''Replace'')'
+            - message: source.bank.emptyIfNone needs target.persistentVolumeClaim with the mode Reserve
+              rule: '!has(self.source.bank) || !has(self.source.bank.emptyIfNone) || (has(self.target)
+                && has(self.target.persistentVolumeClaim) && has(self.target.persistentVolumeClaim.mode)
+                && self.target.persistentVolumeClaim.mode == ''Reserve'')'
             - fieldPath: .timeouts
               message: timeouts cannot be changed; create a new VolumeRestore instead
               rule: has(self.timeouts) == has(oldSelf.timeouts) && (!has(self.timeouts) || self.timeouts
@@ -1321,26 +1416,28 @@ spec:
                     maxLength: 1024
                   volumeTypeWhy:
                     description: Why this type. Requested in spec.target, Mapped by spec.mappings, SameName
-                      as before, or the cloud's Default.
+                      as before, what the Claim needs, or the cloud's Default.
                     type: string
                     enum:
                     - Requested
                     - Mapped
                     - SameName
                     - Default
+                    - Claim
                   availabilityZone:
                     description: Requested availability zone.
                     type: string
                     maxLength: 1024
                   availabilityZoneWhy:
                     description: Why this zone. Requested in spec.target, Mapped by spec.mappings, SameName
-                      as before, or the cloud's Default.
+                      as before, what the Claim needs, or the cloud's Default.
                     type: string
                     enum:
                     - Requested
                     - Mapped
                     - SameName
                     - Default
+                    - Claim
                   warnings:
                     description: Set if type or zone differ from those of the backed-up volume.
                     type: array
@@ -1487,6 +1584,56 @@ spec:
                       maxLength: 39
                       pattern: ^[0-9]{1,19}-[0-9]{1,19}$
                     maxItems: 100
+              swap:
+                description: How far the claim is on its way to the new volume. Only with the modes Reserve
+                  and Replace.
+                type: object
+                required:
+                - stage
+                - time
+                properties:
+                  stage:
+                    description: 'Reserved: the new volume is whole, and waits for the claim. Only with
+                      the mode Replace follow Committed (so are all of the set; it cannot be canceled
+                      any more), Closed (no new Pod can use the old claim) and Stopped (none uses it).'
+                    type: string
+                    enum:
+                    - Reserved
+                    - Committed
+                    - Closed
+                    - Stopped
+                  time:
+                    description: When this stage began.
+                    type: string
+                    format: date-time
+                  oldVolume:
+                    description: The PersistentVolume that the claim had. It is kept, with the reclaim
+                      policy Retain.
+                    type: string
+                    maxLength: 253
+                  oldVolumeID:
+                    description: Id of its volume in Cinder.
+                    type: string
+                    maxLength: 64
+                  claimUID:
+                    description: Uid of the old claim.
+                    type: string
+                    maxLength: 64
+                  claimFields:
+                    description: Owners, size and data source of the old claim, as JSON. The new claim
+                      gets them.
+                    type: string
+                    maxLength: 8192
+              sizeGiB:
+                description: Size of the new volume in GiB, if its claim needs more than spec.target.sizeGiB
+                  or the backup give.
+                type: integer
+                format: int64
+                minimum: 0
+              empty:
+                description: True if the bank has no backup of the claim, so that it gets an empty volume,
+                  as emptyIfNone asks.
+                type: boolean
               drill:
                 description: 'Deprecated: use status.transport, status.different and condition Verified.
                   Unset with a device.'

@@ -19,6 +19,7 @@ from cinderbank.config import Settings, installed_version
 from cinderbank.controllers.backup_copies import BackupCopies
 from cinderbank.controllers.bank import BankReconciler, CheckReconciler
 from cinderbank.controllers.bank_copies import CopyReconciler
+from cinderbank.controllers.claim_restores import ClaimRestores
 from cinderbank.controllers.context import Banks, Clouds, Context, DeviceSettings
 from cinderbank.controllers.devices import delete_device
 from cinderbank.controllers.failing import FailingTicks
@@ -271,6 +272,7 @@ class Operator:
         seen = self._context.inventory.see(raw)
         if is_in_set(raw):
             self._context.sets.see(seen.key, raw)
+        self._context.claim_restores.see(seen.key, raw)
         if seen.key.kind in self._runs and (owes_copies(raw) or has_ranges_as_objects(raw)):
             self._queue.remind(seen.key)  # for the inventory it is finished
         if seen.must_run:
@@ -327,6 +329,7 @@ class Operator:
         for work in self._runs.values():
             work.forget(key)
         self._context.sets.forget(key)
+        self._context.claim_restores.forget(key)
         self._banks.forget(key)
         self._copies.forget(key)
         for jobs in self._jobs:
@@ -379,6 +382,7 @@ class Operator:
             sets=SetIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
             csi_auth_urls=settings.csi_auth_urls,
             devices=DeviceSettings(settings.devices and as_pods, own_namespace(), settings.cross_az_attach),
+            claim_restores=ClaimRestores(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
         )
 
     def _runner(self, api: KubeApi, kind: Kind, slots: int, as_pods: bool, spare_pods: int = 1) -> Runner:

@@ -12,6 +12,7 @@ from pydantic import AfterValidator, Field, ValidationError, create_model
 
 from cinderbank.api.deprecated import DrillCounts, HistoryLimit, PolicyVerify, VerifyStatus, VolumeGroup
 from cinderbank.api.volume_backup import VolumeBackupSpec
+from cinderbank.api.volume_restore import EmptyIfNone, Mappings
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import (
     AGE,
@@ -27,8 +28,10 @@ from cinderbank.model import (
     Duration,
     Matching,
     ObjectName,
+    ObjectRef,
     Resource,
     Ruled,
+    SiteName,
     Time,
     VolumeUUID,
     exactly_one,
@@ -404,6 +407,21 @@ class PolicyRepeat(ApiModel):
     """Wait between a failure and the first repeat. Each further wait is four times as long."""
 
 
+class PolicyRestore(ApiModel):
+    """How a new PersistentVolumeClaim is filled whose dataSourceRef names this policy."""
+
+    bank_ref: ObjectRef | None = None
+    """The BackupBank to read from. Defaults to that of the template."""
+    site: SiteName | None = None
+    """Only backups that this site wrote. Defaults to any site."""
+    as_of: Time | None = None
+    """The snapshot must not be later than this. Defaults to the present time."""
+    mappings: Mappings | None = None
+    """Volume types and zones to use instead of those of the backed-up volume."""
+    empty_if_none: EmptyIfNone | None = None
+    """Gives a claim an empty volume if the bank has no backup of it. Without it such a claim stays Pending."""
+
+
 class VolumeBackupPolicySpec(ApiModel):
     """When to back up which volumes, how, and which backups to keep. Every field can be changed at any time."""
 
@@ -444,6 +462,9 @@ class VolumeBackupPolicySpec(ApiModel):
     drill: PolicyDrill | None = None
     """Restore drills: regularly, a backup of each volume is restored into a scratch volume, compared and deleted there.
     See docs/verification.md."""
+    restore: PolicyRestore | None = None
+    """How a new PersistentVolumeClaim is filled whose dataSourceRef names this policy. Unset: from the newest backup of
+    a claim with its namespace and name, of any site. See docs/kubernetes-volumes.md."""
     rpo: Duration | None = None
     """Recovery point objective: the maximum age of the newest good backup of each volume, made by this policy.
     Condition RPOMet says whether it is met, also during an outage of the cloud."""

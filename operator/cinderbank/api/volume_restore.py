@@ -10,7 +10,8 @@ from pydantic import BeforeValidator, Field, PlainSerializer, WithJsonSchema, mo
 from cinderbank import facts
 from cinderbank.api.deprecated import ByteBounds, Difference, DrillStatus
 from cinderbank.api.run_status import UNSEEN, AccessModes, RunStatus, StorageClassName
-from cinderbank.api.volume_backup import CancelSwitch, RetryLimit, Timeouts
+from cinderbank.api.volume_backup import CancelSwitch, RetryLimit, ShortName, Timeouts
+from cinderbank.errors import InvalidSpec
 from cinderbank.facts import MAX_LOST_RANGES, BackupId, BackupSelector, Named
 from cinderbank.model import (
     AGE,
@@ -32,6 +33,7 @@ from cinderbank.model import (
     Time,
     VolumeUUID,
     Word,
+    adapter,
     exactly_one,
     immutable,
     one_way,
@@ -40,8 +42,9 @@ from cinderbank.model import (
 from cinderbank.restore.drill import read_back_as
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import ClaimRequest, OnDelete, RestoreMemory, RestoreRequest
+from cinderbank.restore.swap_facts import MOST_MEMBERS, ClaimMode, SwapStage, Undone
 from cinderbank.runs import intents, record
-from cinderbank.runs.claim import FileSystem, ReclaimPolicy, VolumeMode
+from cinderbank.runs.claim import MOST_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode
 
 CinderText = Annotated[str, Field(max_length=255)]
 """Cinder's limit for names, descriptions and metadata values."""
@@ -91,6 +94,13 @@ class Selector(ApiModel):
     backups that a check found damaged are excluded."""
 
 
+class EmptyIfNone(ApiModel):
+    """Gives the claim an empty volume if it is proven that the bank has no backup of it, from any site or time."""
+
+    bank_id: Annotated[str, Field(min_length=1, max_length=64)]
+    """status.bankID of the BackupBank. A wrong bucket or prefix has no backups either, so no other bank proves it."""
+
+
 class BankSource(ApiModel):
     """A backup in a bank, from any site."""
 
@@ -100,6 +110,7 @@ class BankSource(ApiModel):
             "!has(self.site) || has(self.backupID)",
             "site can only be set with backupID; with a selector set selector.site",
         ),
+        rule("!has(self.emptyIfNone) || has(self.selector)", "emptyIfNone needs a selector"),
     )
 
     bank_ref: ObjectRef
@@ -113,6 +124,9 @@ class BankSource(ApiModel):
     warnings: Warnings | None = None
     """With backupID: the warnings of the plan that chose this backup. `cinderbank restore` sets them, and
     status.resolved repeats them. They change nothing else."""
+    empty_if_none: EmptyIfNone | None = None
+    """Creates an empty volume if the bank has no backup of the target claim. It needs a claim that exists, and the mode
+    Reserve. Without it the restore fails if no backup matches."""
 
     def to_domain(self) -> Named:
         return Named(BackupId(self.backup_id or ""), self.bank_ref.name, self.site)
@@ -121,7 +135,7 @@ class BankSource(ApiModel):
 class RestoreSource(ApiModel):
     """The backup to restore. Exactly one field must be set."""
 
-    rules = (exactly_one("backupRef", "bank", "recoveryPointRef"),)
+    rules = (exactly_one("backupRef", "bank", "recoveryPointRef", "undoRef"),)
 
     backup_ref: ObjectRef | None = None
     """A VolumeBackup in this namespace. The backup is read from the bank in its bankRef."""
@@ -129,10 +143,13 @@ class RestoreSource(ApiModel):
     """A backup in a bank, by its id or by criteria. It needs no VolumeBackup."""
     recovery_point_ref: ObjectRef | None = None
     """A RecoveryPoint in this namespace. The catalogue of a BackupBank creates them."""
+    undo_ref: ObjectRef | None = None
+    """A Completed VolumeRestore in this namespace that has replaced the volume of the target claim. The claim gets the
+    kept volume back; no backup is read. It needs the mode Replace."""
 
 
-Why = Literal["Requested", "Mapped", "SameName", "Default"]
-_WHY = " Requested in spec.target, Mapped by spec.mappings, SameName as before, or the cloud's Default."
+Why = Literal["Requested", "Mapped", "SameName", "Default", "Claim"]
+_WHY = " Requested in spec.target, Mapped by spec.mappings, SameName as before, what the Claim needs, or the cloud's Default."
 
 
 class Resolved(ApiModel):
@@ -262,6 +279,24 @@ class LostRanges(ApiModel):
         return self
 
 
+class SwapStatus(ApiModel):
+    """How far the claim is on its way to the new volume."""
+
+    stage: SwapStage
+    """Reserved: the new volume is whole, and waits for the claim. Only with the mode Replace follow Committed (so are all
+    of the set; it cannot be canceled any more), Closed (no new Pod can use the old claim) and Stopped (none uses it)."""
+    at: Time = Field(alias="time")
+    """When this stage began."""
+    old_volume: Annotated[str, Field(max_length=253)] = ""
+    """The PersistentVolume that the claim had. It is kept, with the reclaim policy Retain."""
+    old_volume_id: Annotated[str, Field(max_length=64)] = ""
+    """Id of its volume in Cinder."""
+    claim_uid: Annotated[str, Field(max_length=64)] = Field(alias="claimUID", default="")
+    """Uid of the old claim."""
+    claim_fields: Annotated[str, Field(max_length=MOST_FIELDS_CHARACTERS)] = ""
+    """Owners, size and data source of the old claim, as JSON. The new claim gets them."""
+
+
 class VolumeRestoreStatus(RunStatus):
     """The state of the restore. Only the operator writes it."""
 
@@ -283,6 +318,12 @@ class VolumeRestoreStatus(RunStatus):
     """What a restore would do. Only with spec.dryRun."""
     different: Ranges | None = None
     """Where the scratch volume of a drill differs from the backup, in whole chunks."""
+    swap: SwapStatus | None = None
+    """How far the claim is on its way to the new volume. Only with the modes Reserve and Replace."""
+    target_gib: Count | None = Field(alias="sizeGiB", default=None)
+    """Size of the new volume in GiB, if its claim needs more than spec.target.sizeGiB or the backup give."""
+    is_empty: bool | None = Field(alias="empty", default=None)
+    """True if the bank has no backup of the claim, so that it gets an empty volume, as emptyIfNone asks."""
     drill: DrillStatus | None = None
     """Deprecated: use status.transport, status.different and condition Verified. Unset with a device."""
     manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
@@ -323,8 +364,28 @@ def _drill_status(memory: RestoreMemory) -> DrillStatus:
     )
 
 
+class RestoreSet(ApiModel):
+    """VolumeRestores that swap their volumes in one restart, once all of them are whole. If one fails, all do."""
+
+    name: ShortName
+    """Name of the set. Use a new name each time."""
+    size: Annotated[int, Field(ge=1, le=MOST_MEMBERS)]
+    """Number of VolumeRestores in the set."""
+
+
+_REPLACES = "(has(self.mode) && self.mode == 'Replace')"
+
+
 class ClaimTarget(ApiModel):
     """The PersistentVolumeClaim that gets the new volume. Unset fields default to those of the backed-up claim."""
+
+    rules = (
+        rule(
+            f"{_REPLACES} == has(self.oldVolume)",
+            "the mode Replace, and no other, needs oldVolume: the column VOLUME of `kubectl get pvc`",
+        ),
+        rule(f"{_REPLACES} || !has(self.set)", "set needs the mode Replace"),
+    )
 
     name: ObjectName
     """Name of the PersistentVolumeClaim in this namespace. It is created if it does not exist. An existing claim is
@@ -341,7 +402,25 @@ class ClaimTarget(ApiModel):
     backed-up claim, then to the driver's default. If the driver does not recognise the volume's content, it formats the
     volume at the first mount: for raw data set volumeMode to Block."""
     reclaim_policy: ReclaimPolicy = ReclaimPolicy.RETAIN
-    """What happens to the Cinder volume when the claim is deleted: Retain keeps it, Delete deletes it."""
+    """What happens to the Cinder volume when the claim is deleted: Retain keeps it, Delete deletes it. Inherit takes the
+    policy of the replaced volume, else that of the StorageClass, else Retain."""
+    mode: ClaimMode | None = None
+    """Create (the default) creates the claim. Reserve only reserves the volume for a claim of this name, and waits until
+    one is bound to it. Replace restores while the claim is in use, then deletes the claim and its Pods, and creates the
+    claim again; the old volume is kept. See docs/rollback.md."""
+    old_volume: Annotated[str, Field(max_length=253)] | None = None
+    """With Replace: the PersistentVolume that the claim has now; empty if it has none. The restore fails if it has
+    another, so a manifest that is applied again replaces nothing."""
+    set: RestoreSet | None = None
+    """With Replace: the restores whose claims are swapped together."""
+
+    def to_request(self, mappings: Mappings) -> ClaimRequest:
+        """Raises InvalidSpec."""
+        if (self.mode is ClaimMode.REPLACE) != (self.old_volume is not None):
+            raise InvalidSpec("spec.target.persistentVolumeClaim: the mode Replace, and no other, needs oldVolume")
+        given = {**self.model_dump(exclude_none=True), "storage_classes": mappings.storage_class or {}}
+        found: ClaimRequest = adapter(ClaimRequest).validate_python(given)
+        return found
 
 
 class RestoreTarget(ApiModel):
@@ -386,9 +465,12 @@ class Mappings(ApiModel):
     """Old volume type to new one, for example ssd: nvme."""
     availability_zone: Mapping = Field(default_factory=dict)
     """Old availability zone to new one, for example az1: nova."""
+    storage_class: Mapping | None = None
+    """Old StorageClass of the claim to new one, for example fast: premium."""
 
 
 _ANEW = "create a new VolumeRestore instead"
+_HAS_MODE = "has(self.target) && has(self.target.persistentVolumeClaim) && has(self.target.persistentVolumeClaim.mode)"
 
 DRILL_RULES = (
     rule(
@@ -414,6 +496,15 @@ class VolumeRestoreSpec(ApiModel):
         immutable("cloudCredentialsRef", _ANEW, required=True),
         *(immutable(each, _ANEW) for each in ("target", "mappings", "dryRun", "drill")),
         *DRILL_RULES,
+        rule(
+            f"!has(self.source.undoRef) || ({_HAS_MODE} && self.target.persistentVolumeClaim.mode == 'Replace')",
+            "source.undoRef needs target.persistentVolumeClaim with the mode Replace",
+        ),
+        rule(
+            "!has(self.source.bank) || !has(self.source.bank.emptyIfNone)"
+            f" || ({_HAS_MODE} && self.target.persistentVolumeClaim.mode == 'Reserve')",
+            "source.bank.emptyIfNone needs target.persistentVolumeClaim with the mode Reserve",
+        ),
         *(immutable(each, _ANEW) for each in ("timeouts", "retryLimit", "transport", "salvage")),
         one_way("cancel", "cancel cannot be set back to false; " + _ANEW),
     )
@@ -472,7 +563,9 @@ class VolumeRestoreSpec(ApiModel):
             dry_run=self.dry_run,
             drill=self.drill,
             salvage=self.salvage,
-            claim=None if claim is None else claim.to(ClaimRequest),
+            claim=None if claim is None else claim.to_request(self.mappings),
+            undoes=None if self.source.undo_ref is None else Undone(self.source.undo_ref.name),
+            empty_in_bank=None if bank is None or bank.empty_if_none is None else bank.empty_if_none.bank_id,
             cancel=self.cancel,
             on_delete=self.on_delete,
             timeouts=self.timeouts.to_domain(),

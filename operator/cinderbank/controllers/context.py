@@ -32,6 +32,7 @@ from cinderbank.bank.crypto import KeyEncryptionKey, parse_kek
 from cinderbank.bank.health import BankHealth, OtherWriters, naming_missing_rights, read, sign, validate
 from cinderbank.bank.keyring import opening
 from cinderbank.cache import Cache
+from cinderbank.controllers.claim_restores import ClaimRestores
 from cinderbank.controllers.left import LeftInCloud
 from cinderbank.controllers.sets import SetIndex
 from cinderbank.errors import Forbidden, InvalidSpec, StoreFull, naming
@@ -566,6 +567,7 @@ class Context:
     sets: SetIndex
     csi_auth_urls: tuple[str, ...] = ()
     devices: DeviceSettings = field(default_factory=DeviceSettings)
+    claim_restores: ClaimRestores = field(default_factory=ClaimRestores)
 
     def open_bank(self, namespace: str, name: str) -> OpenBank:
         """Opens the bank of a BackupBank. Raises CinderbankError with a reason if it does not exist or cannot be used."""

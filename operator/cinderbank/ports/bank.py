@@ -129,6 +129,10 @@ class Bank(Protocol):
         were passed over. Raises InvalidSpec if a key would open one of them. Idempotent read.
         """
 
+    def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
+        """Why the bank has, or may have, a backup of the claim with this namespace and name. Empty only if it has the id
+        `bank_id`, and every volume of every site is known not to have had the claim. Idempotent read."""
+
     def find_chunks(self, site: str, backup_id: BackupId) -> ChunksFound:
         """Whether the chunks of this backup exist: one LIST request for a thousand of them, up to a limit. Idempotent read.
         Raises SourceGone (BackupNotFound)."""

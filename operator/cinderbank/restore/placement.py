@@ -32,6 +32,7 @@ class Why(StrEnum):
     MAPPED = "Mapped"
     SAME_NAME = "SameName"
     DEFAULT = "Default"
+    CLAIM = "Claim"
 
 
 @dataclass(frozen=True, slots=True)

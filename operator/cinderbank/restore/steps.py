@@ -28,6 +28,7 @@ from cinderbank.facts import (
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
+from cinderbank.restore.swap_facts import ClaimMode, Swap, SwapSet, Undone
 from cinderbank.runs import intents
 from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, ReclaimPolicy, VolumeMode
 from cinderbank.runs.record import Memory, Observed, Request, TransportChoice, known
@@ -52,6 +53,11 @@ class ClaimRequest:
     volume_mode: VolumeMode | None = None
     fs_type: str | None = None
     reclaim_policy: ReclaimPolicy = ReclaimPolicy.RETAIN
+    mode: ClaimMode = ClaimMode.CREATE
+    old_volume: str = ""
+    set: SwapSet | None = None
+    storage_classes: Mapping[str, str] = field(default_factory=dict)
+    """`spec.mappings.storageClass`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +88,9 @@ class RestoreRequest(Request):
     on_delete: OnDelete = OnDelete.DETACH
     warnings: tuple[Warned, ...] = ()
     """What the plan that chose `backup_id` has warned of."""
+    undoes: Undone | None = None
+    empty_in_bank: str | None = None
+    """The id of the bank that may prove that the claim has no backup. It then gets an empty volume."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,6 +109,11 @@ class RestoreMemory(Memory):
     """For a drill: the chunks of the scratch volume that differ from the backup."""
     required_encryption: str | None = None
     """How the new volume must be encrypted, if the backup has the plain text of an encrypted volume."""
+    swap: Swap | None = None
+    target_gib: int | None = None
+    """Size of the new volume, if its claim needs more than was requested."""
+    is_empty: bool | None = None
+    """True if the claim gets an empty volume."""
 
 
 @dataclass(frozen=True, slots=True)

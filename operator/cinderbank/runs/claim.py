@@ -29,6 +29,9 @@ FILE_SYSTEMS, ACCESS_MODES = get_args(FileSystem), get_args(AccessMode)
 UNKNOWN_FILE_SYSTEM = "unknown"
 """Recorded if the PersistentVolume could not be read. An empty file system is the driver's default."""
 
+MOST_FIELDS_CHARACTERS = 8192
+"""Of `ClaimFacts.fields`."""
+
 _UUID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _OBJECT_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
@@ -43,6 +46,8 @@ class ReclaimPolicy(StrEnum):
 
     DELETE = "Delete"
     RETAIN = "Retain"
+    INHERIT = "Inherit"
+    """Only in a request: as the replaced volume or the StorageClass has it."""
 
 
 @dataclass(frozen=True, slots=True)

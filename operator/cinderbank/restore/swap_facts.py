@@ -1,0 +1,79 @@
+"""What a restore asks for, remembers and sees of others when it reserves its volume for a claim, or swaps it in."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+
+MOST_MEMBERS = 256
+
+
+class ClaimMode(StrEnum):
+    """How the claim gets the new volume."""
+
+    CREATE = "Create"
+    RESERVE = "Reserve"
+    REPLACE = "Replace"
+
+
+class SwapStage(StrEnum):
+    """The stages in their order. With Reserve there is only the first."""
+
+    RESERVED = "Reserved"
+    COMMITTED = "Committed"
+    CLOSED = "Closed"
+    STOPPED = "Stopped"
+
+    def has_reached(self, other: SwapStage) -> bool:
+        order = list(SwapStage)
+        return order.index(self) >= order.index(other)
+
+
+@dataclass(frozen=True, slots=True)
+class SwapSet:
+    """Restores that swap their volumes in one restart."""
+
+    name: str
+    size: int
+
+
+@dataclass(frozen=True, slots=True)
+class Swap:
+    """`status.swap`. The rest is empty if the claim had no volume."""
+
+    stage: SwapStage
+    at: datetime
+    """When this stage began."""
+    old_volume: str = ""
+    """Name of the PersistentVolume that is kept."""
+    old_volume_id: str = ""
+    claim_uid: str = ""
+    claim_fields: str = ""
+    """`ClaimFacts.fields` of the old claim."""
+
+
+@dataclass(frozen=True, slots=True)
+class Peer:
+    """A VolumeRestore of this namespace with a claim as its target. Never a dry run."""
+
+    name: str
+    uid: str
+    created: str
+    """Its creationTimestamp."""
+    claim: str
+    mode: ClaimMode = ClaimMode.CREATE
+    set: SwapSet | None = None
+    stage: SwapStage | None = None
+    outcome: str = ""
+    """Completed, Failed or Canceled, once that is decided."""
+    is_final: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Undone:
+    """The VolumeRestore that `spec.source.undoRef` names. All but its name is empty until it was read."""
+
+    name: str
+    uid: str = ""
+    old_volume: str = ""
