@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from cinderbank import lineage
 from cinderbank.errors import BrokenInvariant, SourceGone
 from cinderbank.facts import (
     BackupId,
@@ -57,6 +58,7 @@ class FakeBank:
     """What `find` was called with."""
     different: set[str] = field(default_factory=set)
     """Backups that drills reported."""
+    bank_id: str = "77777777-2222-4333-8444-555555555555"
     is_read_only: bool = False
     encrypted: bool = True
     rounds: int = 2
@@ -170,6 +172,19 @@ class FakeBank:
             return NoneChosen("NoBackupFits", f"{len(self.sessions)} backups were read")
         backup_id, snapshot_at = found[-1]
         return Chosen(BackupId(backup_id), "site-a", snapshot_at, "the newest that matches")
+
+    def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
+        self.faults.read("doubt_about")
+        if bank_id != self.bank_id:
+            return f"memory://bank holds bank {self.bank_id}, not {bank_id}"
+        for backup_id, session in sorted(self.sessions.items()):
+            if session.has_tombstone or not (session.manifest or session.sealed):
+                continue
+            if session.source is None or not session.manifest:
+                return f"backup {backup_id} may be of this claim, and cannot be read"
+            if claim in (lineage.claim_of(tags, session.source.metadata) for tags in (session.tags, {})):
+                return f"backup {backup_id} is of claim {'/'.join(claim)}"
+        return ""
 
     def find_chunks(self, site: str, backup_id: BackupId) -> ChunksFound:
         self.faults.read("find_chunks")

@@ -22,6 +22,7 @@ from uuid import uuid4
 
 from cinderbank.bank import commit, deletion, layout, scrub, state, twice
 from cinderbank.bank import manifest as manifests
+from cinderbank.bank.absence import Absence
 from cinderbank.bank.catalog import FUTURE, Filter, of_site, rank
 from cinderbank.bank.chunk import is_envelope
 from cinderbank.bank.commit import Beats, choose_base, previous_backup
@@ -30,7 +31,7 @@ from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES
 from cinderbank.bank.marks import BankHeader, BaseRef, Intent
 from cinderbank.bank.reader import BackupReader, find_chunks
-from cinderbank.bank.selection import Search
+from cinderbank.bank.selection import Search, read_point
 from cinderbank.bank.state import observe, site_of
 from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, TimedStore, is_empty
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
@@ -348,6 +349,16 @@ class StoredBank:
             return find_chunks(store, *key.session, self.keys)
 
         return Search(store, self.site, selector, self.keys, look, self.now()).select()
+
+    def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
+        if (found := self.open().bank_id) != bank_id:
+            return f"{self.store.where()} holds bank {found}, not {bank_id}"
+        store, keys = self.within(LOOK_SECONDS), self.keys
+        doubt = Absence(store, claim, lambda key: read_point(store, keys, key)[0], self.now()).doubt()
+        # A bucket that was emptied since the bank was opened lists nothing, too.
+        if not doubt and ((header := find_header(self.store)) is None or header.bank_id != bank_id):
+            return f"{self.store.where()} does not hold bank {bank_id} any more"
+        return doubt
 
     def damaged_backups(self) -> frozenset[tuple[str, BackupId]]:
         """Return site and id of the backups that a check or a restore drill found damaged, and that no later check

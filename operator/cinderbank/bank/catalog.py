@@ -79,6 +79,11 @@ def _id_prefix(moment: datetime) -> str:
     return "".join(layout.CROCKFORD[(milliseconds >> shift) & 31] for shift in range(45, -1, -5))
 
 
+def first_id(moment: datetime) -> str:
+    """Return the least ULID of this millisecond."""
+    return _id_prefix(moment) + "0" * 16
+
+
 def sealed_keys(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[layout.SealKey]:
     """Yield the keys of seals without a tombstone, oldest first over all sites. Sends LISTs only.
 
@@ -104,7 +109,7 @@ def dated_of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[tup
         start = f"{prefix}{first}/"
     tombs = Tombs(store, site, first)
     last = ""
-    for row in _both_copies(store, prefix, start):
+    for row in both_copies(store, prefix, start):
         name = layout.first(row.key)
         if name == last:
             continue
@@ -119,7 +124,7 @@ def dated_of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[tup
             yield key, row.last_modified
 
 
-def _both_copies(store: ObjectStore, prefix: str, start: str) -> Iterator[Listed]:
+def both_copies(store: ObjectStore, prefix: str, start: str) -> Iterator[Listed]:
     """Yield both copies of the seals in the order of their ids: a backup is listed as long as one copy of its seal
     exists."""
     after = layout.second(start) if start else ""
@@ -249,7 +254,7 @@ def _listed(store: ObjectStore) -> tuple[list[SealKey], bool]:
     looked_at = 0
     for site in state.sites(store):
         tombs = Tombs(store, site)
-        names = groupby(layout.first(row.key) for row in _both_copies(store, layout.folder(site, "seals"), ""))
+        names = groupby(layout.first(row.key) for row in both_copies(store, layout.folder(site, "seals"), ""))
         for name, _ in islice(names, MOST_SEALS - looked_at):
             looked_at += 1
             key = layout.parse_seal(name)

@@ -81,6 +81,11 @@ class Point:
         return self.claim or lineage.claim_of({}, self.metadata)
 
     @property
+    def claims(self) -> tuple[tuple[str, str] | None, ...]:
+        """Its claim, and the one that its volume was created for."""
+        return self.claim, lineage.claim_of({}, self.metadata)
+
+    @property
     def origin(self) -> str:
         return lineage.origin_of(self.key.volume_id, self.metadata)
 
@@ -138,8 +143,7 @@ def has_tags(point: Point, wanted: BackupSelector, claim: tuple[str, str] | None
 
 def is_called(newest: Point, wanted: BackupSelector) -> bool:
     """True if the volume with this newest backup has the wanted name, and has or had the wanted claim."""
-    claims = (None, newest.claim, lineage.claim_of({}, newest.metadata))
-    return wanted.volume_name in (None, newest.name) and claim_wanted(wanted) in claims
+    return wanted.volume_name in (None, newest.name) and claim_wanted(wanted) in (None, *newest.claims)
 
 
 def by_volume(points: Iterable[Point]) -> dict[Volume, list[Point]]:

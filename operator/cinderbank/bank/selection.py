@@ -48,6 +48,16 @@ class _LimitReachedError(Exception):
     """MAX_MANIFESTS or MAX_VERIFIED."""
 
 
+def read_point(store: ObjectStore, keyring: Keyring | None, key: SealKey) -> tuple[Point, str]:
+    """What a manifest says, and its digest, which is not compared with the seal. Raises if it cannot be read."""
+    read = state.read_manifest(store, *key, keyring, state.MAX_CATALOG_MANIFEST_BYTES)
+    if read is None:
+        raise DataCorrupt(f"backup {key.backup_id} of site {key.site} has no manifest")
+    # Checked before its names are used: a forged manifest could claim any volume name.
+    state.refuse_plain(read[0], keyring)
+    return Point.of(read[0].description), read[1]
+
+
 @dataclass
 class Search:
     """One search for a backup; call `select` once."""

@@ -1,0 +1,131 @@
+"""`doubt_about` is empty only for a claim of which the bank has no backup."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from cinderbank import lineage
+from cinderbank.bank import absence, layout, shelves
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.marks import Intent
+from cinderbank.errors import Unavailable
+from cinderbank.facts import PointKey, VolumeId
+from tests.fakes.backups import NOW, SITE
+from tests.fakes.many_backups import numbered, seal_one
+from tests.fakes.object_store import MemoryStore
+
+CLAIM = ("shop", "data")
+
+
+class World:
+    def __init__(self) -> None:
+        self.store = MemoryStore()
+        self.bank = StoredBank(self.store, SITE, now=lambda: self.store.now)
+        self.id = self.bank.open().bank_id
+
+    def add(self, number: int, claim: str, volume: int = 1, site: str = SITE, **about: Any) -> PointKey:
+        key = numbered(number, site, VolumeId(f"{volume:x}0000000-2222-4333-8444-555555555555"))
+        tags = {lineage.CLAIM_NAMESPACE_TAG: "shop", lineage.CLAIM_NAME_TAG: claim}
+        seal_one(self.store, key, tags=tags, **about)
+        return key
+
+    def doubt(self) -> str:
+        return self.bank.doubt_about(CLAIM, self.id)
+
+
+@pytest.fixture
+def world() -> World:
+    found = World()
+    for number in range(3):
+        found.add(number, "other", volume=15)
+    return found
+
+
+def test_backups_of_other_claims_are_no_doubt(world: World) -> None:
+    assert world.doubt() == ""
+    assert World().doubt() == ""
+
+
+def test_another_bank_proves_nothing(world: World) -> None:
+    assert f"holds bank {world.id}, not 123" in world.bank.doubt_about(CLAIM, "123")
+
+
+def test_a_bucket_that_was_emptied_proves_nothing(world: World) -> None:
+    world.store.objects.clear()
+    assert "any more" in world.doubt()
+
+
+@pytest.mark.parametrize("claims", ["data", "data a", "a data", "a data b", "a data a"])
+def test_a_backup_of_any_site_and_time_counts(world: World, claims: str) -> None:
+    keys = {claim: world.add(10 + number, claim, site="far") for number, claim in enumerate(claims.split())}
+    assert keys["data"].backup_id in world.doubt()
+
+
+def test_a_volume_that_was_created_for_the_claim_counts(world: World) -> None:
+    world.add(10, "moved", volume_metadata={lineage.CSI_CLAIM_NAMESPACE: "shop", lineage.CSI_CLAIM_NAME: "data"})
+    assert "was once of claim shop/data" in world.doubt()
+
+
+def test_an_unreadable_backup_counts_until_it_is_deleted(world: World) -> None:
+    key = world.add(10, "other")
+    world.store.put(layout.manifest(*key), b"{}")
+    assert "cannot be read" in world.doubt()
+    world.store.put(layout.tomb(*key[:2]), b"")
+    assert world.doubt() == ""
+
+
+@pytest.mark.parametrize("left", ["manifest", "second manifest", "index", "seal"])
+def test_what_is_left_of_a_backup_counts(world: World, left: str) -> None:
+    key = world.add(10, "data")
+    manifest, seal = (world.store.objects.pop(name(*key)) for name in (layout.manifest, layout.seal))
+    name, body = {
+        "manifest": (layout.manifest(*key), manifest),
+        "second manifest": (layout.second(layout.manifest(*key)), manifest),
+        "index": (layout.index_part(*key, 1, 0), b"x"),
+        "seal": (layout.seal(*key), seal),
+    }[left]
+    world.store.put(name, body)
+    assert key.backup_id in world.doubt()
+
+
+def test_a_running_backup_counts_once_its_manifest_names_the_claim(world: World) -> None:
+    def run(key: PointKey) -> None:
+        world.store.objects.pop(layout.seal(*key), None)
+        world.store.put(layout.intent(*key[:2]), Intent(key.volume_id, ()).dump())
+        world.store.put(layout.index_part(*key, 1, 0), b"x")
+
+    run(numbered(9))
+    run(world.add(10, "other"))
+    assert world.doubt() == ""
+    run(world.add(11, "data", volume=2))
+    assert "has no seal" in world.doubt()
+
+
+def test_a_large_bank_costs_two_manifests_for_each_steady_volume(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(absence, "MOST_BETWEEN", 5)
+    monkeypatch.setattr(shelves, "FEW_BACKUPS", 5)
+    for number in range(10, 50):
+        world.add(number, "steady")
+    world.store.now = NOW + timedelta(seconds=60)
+    world.store.requests.clear()
+    assert world.doubt() == ""
+    assert sum(key.endswith("/manifest") for _, key in world.store.requests) == 4
+    for number, claim in enumerate(["a", "data", "b"]):
+        world.add(50 + number, claim, volume=2)
+    assert "is of claim shop/data" in world.doubt()
+    monkeypatch.setattr(absence, "MOST_OF_MOVED", 0)
+    assert "at most 0 are read" in world.doubt()
+
+
+def test_a_limit_is_a_doubt_and_an_outage_an_error(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    world.store.fail_next("GET")
+    with pytest.raises(Unavailable):
+        world.doubt()
+    with monkeypatch.context() as patch:
+        patch.setattr(shelves, "MOST_VOLUMES", 0)
+        assert "more than 0 volumes" in world.doubt()
+    world.store.after_request = lambda *_: setattr(world.store, "now", world.store.now + timedelta(seconds=5))
+    assert "not searched to its end" in world.doubt()
