@@ -5107,7 +5107,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 03a79edb916d2301
+    cinderbank.io/schema-hash: 7522913d03659820
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -6635,6 +6635,11 @@ spec:
                           type: string
                           maxLength: 32768
                     maxItems: 16
+                  run:
+                    description: 'The run that made the backup: POLICY/TIME, set/NAME or batch/ID. Unset
+                      if the backup was made alone.'
+                    type: string
+                    maxLength: 128
                   backupID:
                     description: 'Deprecated: use status.backupID.'
                     type: string

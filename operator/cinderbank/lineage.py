@@ -26,6 +26,12 @@ UNBOUND_TAG = "cinderbank.io/pvc-unbound"
 CLAIM_METADATA_TAG = "cinderbank.io/pvc-metadata-"
 """Prefix of the tags with the claim's labels and annotations. They are long, and not meant for lists."""
 
+SET_TAG = "cinderbank.io/set"
+BATCH_TAG = "cinderbank.io/batch"
+"""Tag of a backup: the same for all claims of one `cinderbank backup`."""
+_OF_POLICY = re.compile("(.+)-[0-9a-f]{8}-[0-9a-f]{4}-([0-9]{14})")
+"""The name that a policy gives to a backup or a set: its own, the start of a volume's id, and the time of the run."""
+
 # Tags of the backup of an attached volume that was not ordered as a part of its server.
 SERVER_ID_TAG = "cinderbank.io/server-id"
 SERVER_NAME_TAG = "cinderbank.io/server-name"
@@ -44,6 +50,17 @@ def claim_of(tags: Mapping[str, str], volume_metadata: Mapping[str, str]) -> tup
     if not name and UNBOUND_TAG not in tags:
         namespace, name = volume_metadata.get(CSI_CLAIM_NAMESPACE), volume_metadata.get(CSI_CLAIM_NAME)
     return (namespace, name) if namespace and name else None
+
+
+def run_of(tags: Mapping[str, str], backup_name: str) -> str | None:
+    """What the backups of one run have in common, at one site: POLICY/TIME, set/NAME or batch/ID. None for a backup that
+    was made alone. The repeat of a failed backup is a run of its own, as its snapshot is later."""
+    in_set = tags.get(SET_TAG, "")
+    if found := _OF_POLICY.fullmatch(in_set or backup_name):
+        return f"{found[1][:63]}/{found[2]}"
+    if in_set:
+        return f"set/{in_set[:63]}"
+    return f"batch/{tags[BATCH_TAG][:63]}" if tags.get(BATCH_TAG) else None
 
 
 def origin_of(volume_id: str, volume_metadata: Mapping[str, str]) -> str:

@@ -219,6 +219,8 @@ class Plan(ApiModel):
     """Whether the data of the backup exists."""
     warnings: Warnings = ()
     """What would make the restore fail or change its result."""
+    run: Annotated[str, Field(max_length=128)] | None = None
+    """The run that made the backup: POLICY/TIME, set/NAME or batch/ID. Unset if the backup was made alone."""
     backup_id: BackupULID | None = None
     """Deprecated: use status.backupID."""
     transport: Literal["Raw", "Qcow2"] | None = None

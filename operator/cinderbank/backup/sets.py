@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Protocol
 
+from cinderbank import lineage
 from cinderbank.facts import QuotaLeft
 
 MOST_MEMBERS = 64
@@ -20,7 +21,7 @@ MOST_HOOKS = 8
 MOST_PODS = 16
 """For each hook."""
 
-SET_TAG = "cinderbank.io/set"
+SET_TAG = lineage.SET_TAG
 TOGETHER_TAG = "cinderbank.io/together"
 CONSISTENT_TAG = "cinderbank.io/consistent"
 

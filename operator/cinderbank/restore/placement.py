@@ -153,6 +153,8 @@ class Plan:
     quota_left: QuotaLeft | None
     chunks: ChunksFound
     warnings: tuple[Warned, ...]
+    run: str | None = None
+    """See `lineage.run_of`."""
 
 
 def make_plan(
@@ -163,6 +165,7 @@ def make_plan(
     survey: Survey,
     salvage: bool,
     of_choice: Sequence[Warned] = (),
+    run: str | None = None,
 ) -> Plan:
     """`of_choice` are the warnings about the choice of the backup."""
     quota, chunks = survey.quota_left, survey.chunks
@@ -172,7 +175,7 @@ def make_plan(
     warnings += damage_of(chunks, salvage=salvage)
     if chunks.looked < chunks.total and not chunks.problem:
         warnings.append(Warned("NotAllLookedAt", f"only {chunks.looked} of {chunks.total} chunks were checked"))
-    return Plan(size_gib, bytes_to_move, quota, chunks, tuple(warnings))
+    return Plan(size_gib, bytes_to_move, quota, chunks, tuple(warnings), run)
 
 
 def summary(plan: Plan) -> str:

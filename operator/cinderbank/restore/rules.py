@@ -57,6 +57,7 @@ from cinderbank.facts import (
     VolumeFacts,
     size_gib,
 )
+from cinderbank.lineage import run_of
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.claim import (
     claim_cleanup,
@@ -381,6 +382,7 @@ def backup(o: RestoreObserved) -> Step | None:
         placement=placement,
         survey=o.survey,
         of_choice=o.warnings,
+        run=run_of(found.tags, found.backup_name),
         salvage=request.salvage,
     )
     return PinBackup(found, choice, placement, claim, plan)
