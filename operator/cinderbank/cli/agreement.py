@@ -5,13 +5,14 @@ from __future__ import annotations
 import argparse
 import sys
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import redirect_stdout
-from dataclasses import asdict
+from dataclasses import asdict, dataclass, field
 
-from cinderbank.cli.answers import print_json, print_table
+from cinderbank.cli.answers import Row, print_json, print_table
 from cinderbank.cli.cluster import print_labeled, problem_lines, say
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.client.advice import Problem
 from cinderbank.client.plan import Planned, quota_warning
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
@@ -21,8 +22,7 @@ def agreed(
     specs: dict[str, Raw], planner: Callable[[dict[str, Raw]], list[Planned]], arguments: argparse.Namespace
 ) -> tuple[list[Planned], int]:
     """Shows the plan and asks. Returns the restores to begin, and the exit code if all of them succeed."""
-    if len(specs) > 1 and (arguments.name or arguments.to_claim):
-        raise InvalidSpec(f"--name and --to-claim are for one volume, and this restores {len(specs)}")
+    require_one_volume(specs, arguments)
     plans = planner(specs)
     show_plan(plans, arguments)
     possible = [each for each in plans if each.problem is None]
@@ -36,32 +36,75 @@ def agreed(
     return possible, complete
 
 
+def require_one_volume(labels: Collection[str], arguments: argparse.Namespace) -> None:
+    """Raises InvalidSpec if an option names the one new volume, and there are several."""
+    if len(labels) > 1 and (arguments.name or arguments.to_claim):
+        raise InvalidSpec(f"--name and --to-claim are for one volume, and this restores {len(labels)}")
+
+
+@dataclass(frozen=True, slots=True)
+class Sheet:
+    """What a plan shows."""
+
+    columns: str
+    rows: Sequence[Row]
+    warnings: Sequence[str]
+    problems: Mapping[str, Problem] = field(default_factory=dict)
+
+    @classmethod
+    def of(
+        cls,
+        columns: str,
+        rows: Sequence[Row],
+        plans: Sequence[Planned],
+        notes: Sequence[str] = (),
+        problems: Mapping[str, Problem] | None = None,
+    ) -> Sheet:
+        """Takes the warnings and problems of the plans, and adds the others."""
+        # What the command has noted of a set or a catalogue is the same for many volumes.
+        shared = [it.message for it, count in Counter(it for each in plans for it in each.noted).items() if count > 1]
+        own = (f"{each.label}: {text}" for each in plans for text in each.warnings if text not in shared)
+        warnings = [*notes, *shared, *own, *filter(None, [quota_warning(plans)])]
+        return cls(
+            columns, rows, warnings, {**{it.label: it.problem for it in plans if it.problem}, **(problems or {})}
+        )
+
+
 def show_plan(plans: Sequence[Planned], arguments: argparse.Namespace) -> None:
-    """Prints to stdout if the plan is the result of the command, else to stderr."""
     rows = [each.row for each in plans if each.problem is None]
-    problems = {each.label: each.problem for each in plans if each.problem}
-    # What the command has noted of a set or a catalogue is the same for many volumes.
-    shared = [each.message for each, count in Counter(it for each in plans for it in each.noted).items() if count > 1]
-    warnings = [*shared, *(f"{each.label}: {text}" for each in plans for text in each.warnings if text not in shared)]
-    warnings += filter(None, [quota_warning(plans)])
+    claims = "claim" if any(row["claim"] for row in rows) else ""
+    columns = f"volume site snapshotAt backupID target {claims} type zone sizeBytes transferBytes"
+    show_sheet(Sheet.of(columns, rows, plans), arguments)
+
+
+def show_sheet(
+    sheet: Sheet, arguments: argparse.Namespace, fields: Row | None = None, lines: Iterable[tuple[str, object]] = ()
+) -> None:
+    """Prints to stdout if the plan is the result of the command, else to stderr. JSON also gets the `fields`, and text
+    the `lines`."""
     if arguments.dry_run and arguments.output == "json":
-        refused = [{"name": label, **asdict(problem)} for label, problem in problems.items()]
-        print_json({"asOf": arguments.as_of, "plan": rows, "warnings": warnings, "problems": refused})
+        refused = [{"name": label, **asdict(problem)} for label, problem in sheet.problems.items()]
+        plan = {"asOf": arguments.as_of, "plan": sheet.rows, "warnings": sheet.warnings, "problems": refused}
+        print_json({**plan, **(fields or {})})
         return
     with redirect_stdout(sys.stdout if arguments.dry_run else sys.stderr):
         if moment := arguments.as_of:
             print(f"The newest backups up to {moment.astimezone():%A %H:%M %Z} ({moment:%Y-%m-%d %H:%M:%S}Z):")
-        claims = "claim" if any(row["claim"] for row in rows) else ""
-        print_table(f"volume site snapshotAt backupID target {claims} type zone sizeBytes transferBytes", rows)
-        print_labeled(("Warning:", text) for text in warnings)
-        for label, problem in problems.items():
+        print_table(sheet.columns, sheet.rows)
+        print_labeled([*lines, *(("Warning:", text) for text in sheet.warnings)])
+        for label, problem in sheet.problems.items():
             print_labeled([("Not possible:", label), *problem_lines(problem)])
 
 
 def confirmed(count: int, arguments: argparse.Namespace) -> bool:
+    return asked(f"Create {count} new volume{'s' * (count > 1)}?", arguments)
+
+
+def asked(question: str, arguments: argparse.Namespace) -> bool:
+    """True if the user agrees."""
     if arguments.yes:
         return True
-    print(f"Create {count} new volume{'s' * (count > 1)}? [y/N] ", end="", file=sys.stderr, flush=True)
+    print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
     if not sys.stdin.isatty():
         say("There is no terminal to ask; add --yes.")
         return False

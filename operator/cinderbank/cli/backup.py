@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import secrets
 
 from cinderbank.cli.backend import Order
 from cinderbank.cli.cluster import names, pairs
@@ -10,8 +11,13 @@ from cinderbank.cli.command import Option, options
 from cinderbank.cli.where import SHARED, backend_of
 from cinderbank.client.cluster import new
 from cinderbank.client.run_specs import backup_spec, backup_specs
+from cinderbank.client.specs import merged
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_BACKUP
+from cinderbank.lineage import BATCH_TAG
+
+MOST_TAGS = 32
+"""Of a VolumeBackup."""
 
 
 @options(
@@ -34,6 +40,9 @@ def backup(arguments: argparse.Namespace) -> int:
     with backend_of(arguments) as backend:
         bank, credentials = backend.bank_name, backend.credentials
         specs = backup_specs(arguments, bank, credentials)
+        if len(set(arguments.claim)) > 1 and len(arguments.tag) < MOST_TAGS:  # so that `restore --replace` sees one run
+            batch = {"tags": {BATCH_TAG: secrets.token_hex(8)}}
+            specs = {label: merged(batch, spec) for label, spec in specs.items()}
         if arguments.server:
             for label, own in backend.server_backups(arguments.server).items():
                 specs[label] = own | backup_spec(arguments, own["source"], bank, credentials)

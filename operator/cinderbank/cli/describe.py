@@ -87,9 +87,22 @@ def _facts_of_run(run: Run) -> Iterator[tuple[str, object]]:
     for temporary in status.temporaries:
         yield "Temporary:", f"{temporary.kind} {temporary.id}"
     if isinstance(run, VolumeRestore):
+        yield from _facts_of_claim(run)
         plan, parts = run.status.plan, (run.status.resolved, run.status.placement)
         for warning in (plan and plan.warnings) or [each for part in parts if part for each in part.warnings]:
             yield "Warning:", warning.message
+
+
+def _facts_of_claim(run: VolumeRestore) -> Iterator[tuple[str, object]]:
+    claim, swap, undone = run.spec.target.persistent_volume_claim, run.status.swap, run.spec.source.undo_ref
+    yield "Mode:", claim and claim.mode
+    yield "Set:", claim and claim.set and f"{claim.set.name}, of {claim.set.size}"
+    yield "Undoes:", undone and f"restore/{undone.name}"
+    yield "Data:", run.status.is_empty and "none: the bank had no backup of the claim, so the volume is empty"
+    if swap:
+        yield "Stage:", not run.status.outcome and f"{swap.stage}, for {age_of(swap.at)}"
+        is_kept = run.holds("Ready") and swap.old_volume
+        yield "Kept:", is_kept and f"PersistentVolume {swap.old_volume}, volume {swap.old_volume_id}"
 
 
 def _event(event: Raw) -> tuple[str, object]:

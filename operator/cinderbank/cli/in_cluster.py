@@ -5,25 +5,26 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 
-from cinderbank.api.view import BackupBank, VolumeBackup, VolumeRestore, stored, view
+from cinderbank.api.view import BackupBank, VolumeBackup, stored, view
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.bank.choice import Point
 from cinderbank.cli.answers import print_json
 from cinderbank.cli.backend import Catalogue, Finish, Order
 from cinderbank.cli.cluster import command, print_labeled, say
-from cinderbank.cli.exit_codes import INTERRUPTED, OK, TRY_AGAIN
+from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.look import catalogue_state, named_objects, next_step, run_of
 from cinderbank.cli.progress import Progress, report
 from cinderbank.client import points
-from cinderbank.client.advice import has_failed, is_ready, is_stalled
+from cinderbank.client.advice import has_delivered, has_failed, is_reserved, is_stalled
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.plan import Planned, plan, volumes_in, with_lost
 from cinderbank.client.runs_apart import with_runs_apart
-from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.client.swaps import ClaimRestore
+from cinderbank.errors import Conflict, Forbidden, InvalidSpec
 from cinderbank.facts import BackupSelector, Warned
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
@@ -35,12 +36,12 @@ class InCluster:
     listing_command = "cinderbank get points"
 
     def __init__(self, cluster: Cluster, arguments: argparse.Namespace) -> None:
-        self._cluster, self._arguments = cluster, arguments
+        self.cluster, self._arguments = cluster, arguments
         self.namespace = cluster.namespace
 
     @cached_property
     def _bank(self) -> Raw:
-        return self._cluster.bank(self._arguments.bank)
+        return self.cluster.bank(self._arguments.bank)
 
     @property
     def bank_name(self) -> str:
@@ -48,10 +49,10 @@ class InCluster:
 
     @cached_property
     def credentials(self) -> Raw:
-        return dict(self._arguments.credentials or self._cluster.credentials(self._bank))
+        return dict(self._arguments.credentials or self.cluster.credentials(self._bank))
 
     def cloud(self) -> JobCloud:
-        return self._cluster.cloud(self.credentials)
+        return self.cluster.cloud(self.credentials)
 
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
         from cinderbank.cli.servers import server_backups  # its SDK takes a second to load
@@ -60,44 +61,45 @@ class InCluster:
 
     def volumes(self, site: str | None) -> list[tuple[str, str]]:
         say(catalogue_state(self._bank))
-        return volumes_in(self._cluster, self._bank, site)
+        return volumes_in(self.cluster, self._bank, site)
 
     def history(self) -> list[Point]:
-        return [each.point for each in points.in_cluster(self._cluster, self.bank_name)]
+        return [each.point for each in points.in_cluster(self.cluster, self.bank_name)]
 
     def catalogue(self) -> Catalogue:
-        return Catalogue(points.in_cluster(self._cluster, self.bank_name), self._made_elsewhere(), may_lag=True)
+        return Catalogue(points.in_cluster(self.cluster, self.bank_name), self._made_elsewhere(), may_lag=True)
 
     def _made_elsewhere(self) -> list[Point]:
         wanted = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
-        return points.made_elsewhere(self._cluster, self.bank_name, wanted)
+        return points.made_elsewhere(self.cluster, self.bank_name, wanted)
 
     def gaps(self) -> list[Warned]:
         return points.catalogue_gaps(self._bank)
 
     def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
-        return plan(self._cluster, {label: self._in_own_project(spec) for label, spec in specs.items()})
+        return plan(self.cluster, {label: self._in_own_project(spec) for label, spec in specs.items()})
 
     def _in_own_project(self, spec: Raw) -> Raw:
         """The volume of a VolumeBackup goes back into its own project, which need not be the default one."""
         named = view(VolumeRestoreSpec, spec).source.backup_ref
-        if (
-            named is None
-            or self._arguments.credentials
-            or not (made_by := self._cluster.get(VOLUME_BACKUP, named.name))
-        ):
+        if named is None or self._arguments.credentials or not (made_by := self.cluster.get(VOLUME_BACKUP, named.name)):
             return spec
         return spec | {"cloudCredentialsRef": dict(stored(VolumeBackup(made_by).spec.cloud_credentials_ref))}
 
     def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
-        sources = (VolumeRestore(each.dry_run).spec.source.bank for each in plans)
-        if any(each and each.selector for each in sources):
+        plans = self.with_lost(plans)
+        if len(plans) > 1 and _has_selector(plans):
+            with suppress(Forbidden):
+                plans = with_runs_apart(plans, self.cluster.all(VOLUME_BACKUP))
+        return plans
+
+    def with_lost(self, plans: list[Planned]) -> list[Planned]:
+        """Adds a warning for each newer VolumeBackup whose backup is not in this bank."""
+        if _has_selector(plans):
             with suppress(Forbidden):  # a restore does not need the right to list backups
-                lost = [each.point for each in points.made_in(self._cluster, self.bank_name) if each.point.fault]
+                lost = [each.point for each in points.made_in(self.cluster, self.bank_name) if each.point.fault]
                 lost += self._made_elsewhere()
                 plans = [with_lost(each, lost) for each in plans]
-                if len(plans) > 1:
-                    plans = with_runs_apart(plans, self._cluster.all(VOLUME_BACKUP))
         return plans
 
     def prepare(self, kind: str) -> None:
@@ -108,19 +110,28 @@ class InCluster:
         return None
 
     def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
-        return start(self._cluster, [each.body for each in orders], self._arguments, finish)
+        return start(self.cluster, [each.body for each in orders], self._arguments, finish)
 
     def wait(self, names: Sequence[str]) -> int:
-        return _follow(self._cluster, named_runs(self._cluster, names), self._arguments, has_failed)
+        return follow(self.cluster, named_runs(self.cluster, names), self._arguments, has_failed)
 
     def cancel(self, names: Sequence[str]) -> int:
-        for raw in named_runs(self._cluster, names):
+        code = OK
+        for raw in named_runs(self.cluster, names):
             if outcome := run_of(raw).status.outcome:
                 say(f"{title(raw)} is already {outcome.phase}")
+            elif raw["kind"] == VOLUME_RESTORE and ClaimRestore(raw).is_committed:
+                undo = command(self._arguments, "restore", "--undo", title(raw))
+                say(f"{title(raw)} cannot be canceled any more, as its swap has begun. Afterwards {undo} goes back.")
+                code = FAILED
             else:
-                self._cluster.api.merge_patch(self._cluster.path(raw), {"spec": {"cancel": True}})
+                self.cluster.api.merge_patch(self.cluster.path(raw), {"spec": {"cancel": True}})
                 say(f"{title(raw)} is being canceled")
-        return OK
+        return code
+
+
+def _has_selector(plans: Iterable[Planned]) -> bool:
+    return any(each and each.selector for each in (it.restore.spec.source.bank for it in plans))
 
 
 def named_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
@@ -142,7 +153,7 @@ def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace
             say(f"Only these were created, and they continue: {' '.join(map(title, created))}")
         raise
     if arguments.wait or arguments.timeout or finish:
-        return _follow(cluster, created, arguments, is_stalled, finish)
+        return follow(cluster, created, arguments, is_stalled, finish)
     if arguments.output == "json":
         print_json({"items": created})
     else:
@@ -151,21 +162,58 @@ def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace
     return OK
 
 
-def _follow(
+def create_once(cluster: Cluster, body: Raw) -> Raw:
+    """Creates an object whose name follows from its purpose, or returns the one that has this name already."""
+    try:
+        return cluster.create(body)
+    except Conflict:
+        if (found := cluster.get(body["kind"], body["metadata"]["name"])) is None:  # a ResourceQuota can cause it, too
+            raise
+        return found
+
+
+def _states(
+    cluster: Cluster, objects: list[Raw], arguments: argparse.Namespace, began: float | None = None
+) -> Iterator[list[Raw]]:
+    """Shows and yields the states of the objects, until --timeout has passed since `began`."""
+    progress = Progress()
+    deadline = (time.monotonic() if began is None else began) + (arguments.timeout or float("inf"))
+    for current in cluster.follow(objects):
+        progress.show(current)
+        yield current
+        if time.monotonic() > deadline:
+            return
+
+
+def watch(
+    cluster: Cluster,
+    objects: list[Raw],
+    arguments: argparse.Namespace,
+    is_done: Callable[[Raw], bool],
+    began: float | None = None,
+) -> list[Raw]:
+    """Shows the progress until each is done, or until --timeout. Returns their last state."""
+    for current in _states(cluster, objects, arguments, began):
+        if all(map(is_done, current)):
+            break
+    return current
+
+
+def follow(
     cluster: Cluster,
     objects: list[Raw],
     arguments: argparse.Namespace,
     gives_up: Callable[[Raw], bool],
     finish: Finish | None = None,
+    all_give_up: Callable[[Sequence[Raw]], bool] = lambda _: False,
 ) -> int:
-    progress, states = Progress(), cluster.follow(objects)
-    deadline = time.monotonic() + (arguments.timeout or float("inf"))
+    """Shows the progress, and then the results. Returns the exit code."""
+    running = objects
     try:
-        while True:
-            objects = next(states)
-            progress.show(objects)
-            running = [raw for raw in objects if not is_ready(raw) and not gives_up(raw)]
-            if not running or time.monotonic() > deadline:
+        for current in _states(cluster, objects, arguments):
+            objects = current
+            running = [] if all_give_up(objects) else [it for it in objects if not (has_delivered(it) or gives_up(it))]
+            if not running:
                 break
     except KeyboardInterrupt:
         say("")
@@ -174,7 +222,9 @@ def _follow(
             finish(objects)
         return INTERRUPTED
     code = report(objects, arguments.output)
-    print_labeled((("Next:", next_step(raw, arguments)) for raw in objects if gives_up(raw)), sys.stderr)
+    print_labeled(
+        (("Next:", next_step(raw, arguments)) for raw in objects if gives_up(raw) or is_reserved(raw)), sys.stderr
+    )
     if running:
         _say_how_to_follow(running, arguments)
     if finish:

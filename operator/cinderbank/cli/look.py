@@ -12,9 +12,10 @@ from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.run_status import shown_seconds
 from cinderbank.api.view import EPOCH, BackupBank, RecoveryPoint, Run, VolumeBackup, VolumeRestore, typed
 from cinderbank.cli.cluster import command
-from cinderbank.client.advice import has_failed, is_ready, problems
+from cinderbank.client.advice import has_failed, is_ready, is_reserved, problems
 from cinderbank.client.cluster import KINDS, Cluster, at, condition, kind_and_name, title
 from cinderbank.client.points import claim_in
+from cinderbank.client.swaps import ClaimRestore
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
 from cinderbank.model import Column
@@ -61,7 +62,7 @@ def names_of(raw: Raw) -> set[str]:
             source, of_claim = found.spec.source, found.spec.source.persistent_volume_claim
             names += [source.volume_name, source.volume_id, of_claim.name if of_claim else None]
         case VolumeRestore():
-            names.append(found.spec.target.name)
+            names += [found.spec.target.name, ClaimRestore(raw).claim]
         case RecoveryPoint():
             names += [found.spec.volume_id, found.status.volume_name]
     return set(filter(None, names))
@@ -112,6 +113,10 @@ def next_step(raw: Raw, arguments: argparse.Namespace) -> str:
         return (
             f"This object has ended. {command(arguments, 'retry', title(raw))} creates a new {raw['kind']} like it;"
             " add `--set FIELD=VALUE` for each field to change."
+        )
+    if is_reserved(raw):
+        return (
+            f"The volume of {title(raw)} is reserved. Create the claim {ClaimRestore(raw).claim}, or let a sync do it."
         )
     follow = f"{command(arguments, 'wait', title(raw))} shows the progress."
     if needs_attention(raw) and not run.status.outcome:

@@ -11,7 +11,7 @@ from cinderbank.cli.answers import bar_text, clean, print_json, print_table
 from cinderbank.cli.cluster import print_labeled, problem_lines, say
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.look import run_of
-from cinderbank.client.advice import activity, is_ready, problems
+from cinderbank.client.advice import activity, has_delivered, is_ready, problems
 from cinderbank.client.cluster import title
 from cinderbank.kube.objects import Raw
 from cinderbank.runs.record import Phase
@@ -33,7 +33,7 @@ class Progress:
             self._draw(objects, width)
             return
         for raw in objects:
-            state = (run_of(raw).status.phase, [each.reason for each in problems(raw)], _percent(raw) // 10)
+            state = (_phase(raw), [each.reason for each in problems(raw)], _percent(raw) // 10)
             if self._logged.get(title(raw)) != state:
                 self._logged[title(raw)] = state
                 say(_line(raw, width))
@@ -45,7 +45,7 @@ class Progress:
         shown = objects if len(objects) <= room else sorted(objects, key=_rank)[:room]
         lines = [_line(raw, width) for raw in shown]
         if len(objects) > 1:
-            lines.append(f"{sum(map(is_ready, objects))} of {len(objects)} completed")
+            lines.append(f"{sum(map(has_delivered, objects))} of {len(objects)} completed")
         up = f"\x1b[{self._drawn}F" if self._drawn else ""
         text = "".join(f"{clean(line)[: columns - 1]}\x1b[K\n" for line in lines)
         print(f"{up}{text}\x1b[J", end="", file=sys.stderr, flush=True)
@@ -53,7 +53,7 @@ class Progress:
 
 
 def _rank(raw: Raw) -> tuple[bool, bool]:
-    return is_ready(raw), run_of(raw).status.phase in (Phase.PENDING, Phase.QUEUED)
+    return has_delivered(raw), run_of(raw).status.phase in (Phase.PENDING, Phase.QUEUED)
 
 
 def _percent(raw: Raw) -> int:
@@ -65,11 +65,18 @@ def _line(raw: Raw, width: int) -> str:
     status = run_of(raw).status
     if found := problems(raw):
         text = f"{found[0].reason}: {found[0].message}"
-    elif status.progress and status.progress.summary:
+    elif status.progress and status.progress.summary and _phase(raw) == status.phase:
         text = f"{bar_text(_percent(raw), BAR_CHARACTERS)} {status.progress.summary}"
     else:
         text = activity(raw)
-    return f"{title(raw):<{width}}  {status.phase or '':<14}  {text}"
+    return f"{title(raw):<{width}}  {_phase(raw):<14}  {text}"
+
+
+def _phase(raw: Raw) -> str:
+    """The phase; while a volume is on its way to a claim, the stage."""
+    run = run_of(raw)
+    swap = run.status.swap if isinstance(run, VolumeRestore) and not run.status.outcome else None
+    return str((swap and swap.stage) or run.status.phase or "")
 
 
 def report(objects: Sequence[Raw], output: str) -> int:
@@ -77,13 +84,14 @@ def report(objects: Sequence[Raw], output: str) -> int:
     if output == "json":
         print_json({"items": objects})
     else:
-        print_table("name phase snapshotAt backupID volumeID", map(_result, objects))
+        is_spread = len({run_of(raw).metadata.namespace for raw in objects}) > 1
+        print_table(f"{'namespace' * is_spread} name phase snapshotAt backupID volumeID", map(_result, objects))
     sys.stdout.flush()
     for raw in objects:
         for problem in problems(raw):
             say("")
             print_labeled([("Name:", title(raw)), *problem_lines(problem)], sys.stderr)
-    return OK if all(map(is_ready, objects)) else FAILED
+    return OK if all(map(has_delivered, objects)) else FAILED
 
 
 def _result(raw: Raw) -> dict[str, object]:
@@ -93,7 +101,8 @@ def _result(raw: Raw) -> dict[str, object]:
     ids = {"backupID": run.status.backup_id, "volumeID": volume_id}
     return {
         "name": title(raw),
-        "phase": run.status.phase,
+        "namespace": run.metadata.namespace,
+        "phase": _phase(raw),
         "snapshotAt": run.status.snapshot_taken_at,
-        **{name: value if value and is_ready(raw) else "" for name, value in ids.items()},
+        **{name: value if value and has_delivered(raw) else "" for name, value in ids.items()},
     }

@@ -11,10 +11,15 @@ from functools import partial
 from cinderbank.bank.choice import Point, superseded
 from cinderbank.cli.agreement import agreed
 from cinderbank.cli.backend import Backend, Finish, Order
-from cinderbank.cli.cluster import names, pairs, print_labeled
+from cinderbank.cli.claim_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given
+from cinderbank.cli.cluster import cluster_of, names, pairs, print_labeled
 from cinderbank.cli.command import SITE_NAME, Option, number, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.where import SHARED, backend_of
+from cinderbank.cli.in_cluster import InCluster
+from cinderbank.cli.replace import replace
+from cinderbank.cli.reserve import reserve
+from cinderbank.cli.undo import undo
+from cinderbank.cli.where import SHARED, backend_of, is_local
 from cinderbank.client.plan import Planned
 from cinderbank.client.run_specs import restore_spec, restore_specs, selected
 from cinderbank.client.servers import Member, members_of
@@ -23,14 +28,21 @@ from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 
 
-def _as_of(given: str) -> datetime:
-    try:
-        # The end of that second: a snapshot time that is copied from a table must select its backup.
-        return past_time(given, datetime.now(UTC)).replace(microsecond=999_999)
-    except InvalidSpec as error:
-        raise argparse.ArgumentTypeError(error.message) from None
+class _AsOf(argparse.Action):
+    """Stores the time, and as `as_of_text` what was typed."""
+
+    def __call__(
+        self, parser: object, namespace: argparse.Namespace, values: object, option_string: object = None
+    ) -> None:
+        try:
+            # The end of that second: a snapshot time that is copied from a table must select its backup.
+            namespace.as_of = past_time(str(values), datetime.now(UTC)).replace(microsecond=999_999)
+        except InvalidSpec as error:
+            raise argparse.ArgumentError(self, error.message) from None
+        namespace.as_of_text = values
 
 
+_JOBS = {"--replace": replace, "--undo": undo, "--claims": reserve, "--reserve": reserve}
 _INSTEAD = "with --server: use this instead of what the server had"
 OF_SERVER = (
     Option(
@@ -57,7 +69,7 @@ OF_SERVER = (
     Option("--all", action="store_true", help="restore every volume of one site in the catalogue of the bank"),
     Option(
         "--as-of",
-        type=_as_of,
+        action=_AsOf,
         metavar="TIME",
         help=f"take the newest backup up to this time: {TIME_EXAMPLES}. Without an offset it is local time; a day"
         " alone means its end",
@@ -69,6 +81,7 @@ OF_SERVER = (
     Option("--type", help="volume type of the new volumes"),
     Option("--zone", help="availability zone of the new volumes"),
     Option("--size-gib", type=number(1, 1 << 24), metavar="GIB", help="size of the new volumes"),
+    *OF_CLAIMS,
     *OF_SERVER,
     [
         Option("--dry-run", action="store_true", help="only show the plan"),
@@ -78,13 +91,22 @@ OF_SERVER = (
 )
 def restore(arguments: argparse.Namespace) -> int:
     """Restore backups as new volumes, at any site that can read the bank.
-    Shows the plan first, and asks. No existing volume is changed.
+    Shows the plan first, and asks. No existing volume is changed:
+    --replace gives claims new volumes, and keeps the old ones.
 
     Examples:
       cinderbank restore db --as-of "yesterday 18:00" --name db-old --wait
       cinderbank restore --all --site paris-1 --dry-run
+      cinderbank restore --statefulset db --replace --as-of "2 hours ago"
+      cinderbank restore --all --claims --all-namespaces --wait
     """
     _check_server_options(arguments)
+    check_claim_options(arguments)
+    if is_local(arguments) and (found := given(arguments, *NEED_CLUSTER)):
+        raise InvalidSpec(f"{found[0]} needs a cluster, and cannot be used with a bank file")
+    for option, job in _JOBS.items():
+        if given(arguments, option):
+            return job(InCluster(cluster_of(arguments), arguments), arguments)
     with backend_of(arguments) as backend:
         specs = restore_specs(arguments, backend.bank_name, backend.credentials, backend.namespace)
         if specs and arguments.all:
@@ -105,16 +127,12 @@ def restore(arguments: argparse.Namespace) -> int:
 
 def _check_server_options(arguments: argparse.Namespace) -> None:
     """Raises InvalidSpec for options of `restore` that do not go together."""
-
-    def given(*options: str) -> list[str]:
-        return [each for each in options if vars(arguments)[each[2:].replace("-", "_")]]
-
     if arguments.server:
-        if arguments.volumes or given("--claim", "--all", "--to-claim"):
+        if arguments.volumes or given(arguments, "--claim", "--all", "--to-claim"):
             raise InvalidSpec("--server cannot be combined with volumes, --claim, --to-claim or --all")
         if any(field.endswith("drill") for field, _ in arguments.set):
             raise InvalidSpec("--server cannot be combined with a drill; name the volumes instead")
-    elif useless := given(*(each.names[0] for each in OF_SERVER)):
+    elif useless := given(arguments, *(each.names[0] for each in OF_SERVER)):
         raise InvalidSpec(f"{useless[0]} needs --server")
 
 

@@ -34,11 +34,16 @@ LOCAL = (Option("--bank", metavar="FILE", help="the bank file, for work that beg
 SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, CREDENTIALS, *CLUSTER, OUTPUT)
 
 
+def is_local(arguments: argparse.Namespace) -> bool:
+    """A bank file or a cloud among the arguments selects the work without Kubernetes."""
+    bank = arguments.bank or ""
+    return bool(arguments.clouds or arguments.cloud or "/" in bank or bank.endswith((".yaml", ".yml", ".json")))
+
+
 @contextmanager
 def backend_of(arguments: argparse.Namespace) -> Iterator[Backend]:
-    """A bank file or a cloud among the arguments selects the work without Kubernetes. Raises InvalidSpec."""
-    bank = arguments.bank or ""
-    if arguments.clouds or arguments.cloud or "/" in bank or bank.endswith((".yaml", ".yml", ".json")):
+    """Raises InvalidSpec."""
+    if is_local(arguments):
         from cinderbank.cli.local import Local  # its SDKs take a second to load
 
         with closing(Local(arguments)) as local:

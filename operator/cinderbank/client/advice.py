@@ -30,6 +30,7 @@ from cinderbank.api.volume_restore import BankSource, Resolved
 from cinderbank.client.cluster import WORDS, credentials_of
 from cinderbank.client.reasons import Verdict, of_condition, of_outcome, of_trouble
 from cinderbank.kube.objects import Raw
+from cinderbank.restore.swap_facts import ClaimMode, SwapStage
 from cinderbank.runs.conditions import PHASE_MESSAGES
 
 UNSEEN_LIMIT = timedelta(seconds=30)
@@ -157,6 +158,20 @@ def activity(raw: Raw) -> str:
 
 def is_ready(raw: Raw) -> bool:
     return AnyKind(raw).holds("Ready") is True
+
+
+def is_reserved(raw: Raw) -> bool:
+    """True for a restore whose volume is whole, and that only waits for somebody to create its claim."""
+    found = typed(raw)
+    if not isinstance(found, VolumeRestore) or found.status.outcome or found.spec.cancel or is_stalled(raw):
+        return False
+    claim, swap = found.spec.target.persistent_volume_claim, found.status.swap
+    return bool(claim and swap and claim.mode is ClaimMode.RESERVE and swap.stage is SwapStage.RESERVED)
+
+
+def has_delivered(raw: Raw) -> bool:
+    """True if the operator has done all that it can do by itself, with success."""
+    return is_ready(raw) or is_reserved(raw)
 
 
 def is_stalled(raw: Raw) -> bool:

@@ -10,7 +10,7 @@ from typing import Literal
 from cinderbank.api.crds import HASH_ANNOTATION, schema_hash
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import BackupBank
-from cinderbank.client.advice import Problem, explained, is_ready, problems
+from cinderbank.client.advice import Problem, explained, is_ready, is_reserved, problems
 from cinderbank.client.clouds import connected
 from cinderbank.client.cluster import WORDS, Cluster, at, is_over, title
 from cinderbank.client.operators import absence, has_worked_lately, operators, setting
@@ -125,6 +125,8 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
             bank = BackupBank(raw)
             how = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
             yield Finding("ok", "bank", f"{title(raw)} is ready: {bank.spec.access_mode}, {how}.")
+    if reserved := [title(raw) for raw in objects if is_reserved(raw)]:
+        yield Finding("note", "restore", f"{_some(reserved)}: the volume is reserved, and waits for its claim.")
     for (level, word, _), found in by_reason.items():
         yield Finding(level, word, f"{_some([name for name, _ in found])}: {_text(found[0][1])}")
 

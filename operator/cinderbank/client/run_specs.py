@@ -62,18 +62,57 @@ def _volume(name: str) -> Raw:
 def restore_specs(arguments: RestoreArguments, bank: str, credentials: Raw, namespace: str = "") -> dict[str, Raw]:
     """Returns the spec of a VolumeRestore for each volume and claim of the command line. Raises InvalidSpec."""
     specs = {name: restore_spec(arguments, _source(arguments, bank, name), credentials) for name in arguments.volumes}
-    taken: dict[str, str] = {}
+    for given, source in _claims_given(arguments, namespace).items():
+        spec = claim_spec(arguments, bank, credentials, source)
+        specs[f"claim/{given}"] = merged({"target": {"persistentVolumeClaim": {"name": source[1]}}}, spec)
+    return specs
+
+
+def claims_named(arguments: RestoreArguments, namespace: str) -> dict[str, tuple[str, str]]:
+    """Returns, by the name that each --claim gets here, its old namespace and name. Raises InvalidSpec."""
+    found = _claims_given(arguments, namespace).values()
+    if arguments.to_claim and len(found) > 1:
+        raise InvalidSpec(f"--to-claim is for one claim, and this restores {len(found)}")
+    return {arguments.to_claim or source[1]: source for source in found}
+
+
+def _claims_given(arguments: RestoreArguments, namespace: str) -> dict[str, tuple[str, str]]:
+    found, taken = {}, dict[str, str]()
     for given in arguments.claim:
-        old_namespace, _, name = given.rpartition("/")
+        old, _, name = given.rpartition("/")
         if taken.setdefault(name, given) != given:
             raise InvalidSpec(
                 f"--claim: {taken[name]} and {given} would both become the claim {name!r} of this namespace; restore"
                 " each with a command of its own, and with --namespace or --to-claim"
             )
-        tags = {f"{claim.TAG}namespace": old_namespace or namespace, f"{claim.TAG}name": name}
-        spec = restore_spec(arguments, selected(arguments, bank, {"tags": tags}), credentials)
-        specs[f"claim/{given}"] = merged({"target": {"persistentVolumeClaim": {"name": name}}}, spec)
-    return specs
+        if (new := _mapped(arguments, "namespace").get(old, namespace)) != namespace:
+            raise InvalidSpec(f"--map-namespace {old}={new}: this restores into {namespace}; add --namespace {new}")
+        found[given] = old or old_namespace(arguments, namespace), name
+    return found
+
+
+def old_namespace(arguments: RestoreArguments, namespace: str) -> str:
+    """Returns the namespace whose claims --map-namespace brings into this one. Raises InvalidSpec."""
+    mapping = _mapped(arguments, "namespace")
+    found = [old for old, new in mapping.items() if new == namespace]
+    if mapping and len(found) != 1:
+        raise InvalidSpec(f"--map-namespace: this restores into {namespace}, so give exactly one OLD={namespace}")
+    return found[0] if found else namespace
+
+
+def _mapped(arguments: RestoreArguments, what: str) -> dict[str, str]:
+    """The pairs of --map-WHAT. Callers from before these options have none."""
+    return dict(getattr(arguments, f"map_{what}", ()))
+
+
+def claim_spec(
+    arguments: RestoreArguments, bank: str, credentials: Raw, source: tuple[str, str], until: datetime | None = None
+) -> Raw:
+    """Returns the spec that restores the newest backup of this namespace and claim, up to `until` and to --as-of."""
+    selector: Raw = {"tags": {f"{claim.TAG}namespace": source[0], f"{claim.TAG}name": source[1]}}
+    if until:
+        selector["asOf"] = min(until, arguments.as_of or until).isoformat()
+    return restore_spec(arguments, selected(arguments, bank, selector), credentials)
 
 
 def restore_spec(arguments: RestoreArguments, source: Raw, credentials: Raw) -> Raw:
@@ -85,6 +124,9 @@ def restore_spec(arguments: RestoreArguments, source: Raw, credentials: Raw) -> 
         "persistentVolumeClaim": arguments.to_claim and {"name": arguments.to_claim},
     }
     spec = merged({"cloudCredentialsRef": credentials}, {"source": source, "target": target})
+    fields = {"volumeType": "type", "availabilityZone": "zone", "storageClass": "class"}
+    if mappings := {field: found for field, what in fields.items() if (found := _mapped(arguments, what))}:
+        spec["mappings"] = mappings
     spec = with_fields(VOLUME_RESTORE, spec, arguments.set)
     if "dryRun" in spec:
         raise InvalidSpec("--set dryRun: use --dry-run instead")

@@ -1,0 +1,228 @@
+"""`cinderbank restore --all --claims` and `--reserve`: restores volumes, and reserves them for claims that come later.
+
+Each namespace restores with its own BackupBank and credentials. One that cannot does not hold back the others.
+"""
+
+from __future__ import annotations
+
+import argparse
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from cinderbank.api.view import BackupBank
+from cinderbank.cli.agreement import Sheet, confirmed, require_one_volume, show_sheet
+from cinderbank.cli.answers import print_json
+from cinderbank.cli.cluster import command, say
+from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
+from cinderbank.cli.in_cluster import InCluster, create_once, watch
+from cinderbank.cli.progress import report
+from cinderbank.client import lost_claims
+from cinderbank.client.advice import Problem, explained, has_delivered, is_stalled
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.live_claims import volumes_of_claims
+from cinderbank.client.one_run import some
+from cinderbank.client.plan import Planned
+from cinderbank.client.run_specs import claim_spec, claims_named
+from cinderbank.client.swaps import History
+from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
+
+COLUMNS = "namespace claim site snapshotAt backupID type zone sizeBytes transferBytes"
+
+
+@dataclass(slots=True)
+class _Part:
+    """The work in one namespace."""
+
+    backend: InCluster
+    history: History
+    plans: list[Planned] = field(default_factory=list)
+    restores: list[Raw] = field(default_factory=list)
+    """Those that exist, and are followed."""
+
+
+@dataclass(slots=True)
+class _Survey:
+    """Collects the plans of all namespaces. The label of a plan or a problem is NAMESPACE/CLAIM."""
+
+    arguments: argparse.Namespace
+    parts: list[_Part] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    problems: dict[str, Problem] = field(default_factory=dict)
+    in_banks: dict[str, set[str]] = field(default_factory=dict)
+    """The claims that any bank has, by their namespace here."""
+    seen: set[str] = field(default_factory=set)
+    """The namespaces whose own bank has claims for them, or has a problem."""
+
+    def add_bank(self, backend: InCluster) -> None:
+        """Plans the claims that the bank of this namespace has for it."""
+        arguments, namespace = self.arguments, backend.namespace
+        every = backend.history()
+        points = [each for each in every if arguments.site in (None, each.key.site)]
+        if points or backend.gaps() or not arguments.all_namespaces:
+            # It refuses a catalogue that may lack volumes, and a site that the bank does not have.
+            backend.volumes(arguments.site or min((each.key.site for each in every), default=None))
+        found = lost_claims.contents_of(points, dict(arguments.map_namespace))
+        for each, claims in found.claims.items():
+            self.in_banks.setdefault(each, set()).update(claims)
+        if names := [f"{each.key.volume_id} ({each.name})" for each in found.without_claim]:
+            self.notes.append(
+                f"these volumes had no claim, and are not restored; `cinderbank restore ID` restores one: {some(names)}"
+            )
+        for point in found.unreadable:
+            assert point.unreadable is not None
+            message = f"it is not known whether it had a claim: {point.problem}"
+            self.problems[f"volume {point.key.volume_id}"] = explained(point.unreadable.reason, message)
+        sources = {}
+        for name, old in found.claims.get(namespace, {}).items():
+            self.seen.add(namespace)
+            if len(old) == 1:
+                sources[name] = old[0], name
+            else:
+                message = f"--map-namespace gives this name to claims of the namespaces {', '.join(old)}"
+                self.problems[f"{namespace}/{name}"] = Problem("InvalidSpec", message, "", "Map them apart.")
+        self.notes += [each.message for each in backend.gaps()]
+        if sources:
+            self.add_claims(backend, sources, lost_claims.last_backups(points, arguments.as_of))
+
+    def add_claims(
+        self, backend: InCluster, sources: Mapping[str, tuple[str, str]], last_at: Mapping[str, datetime]
+    ) -> None:
+        """Plans those of the claims that need it. `sources` has the old namespace and name of each."""
+        # In this order: a restore that ends in between is seen at work, or its claim as bound.
+        history, volumes = History(backend.cluster.all(VOLUME_RESTORE)), volumes_of_claims(backend.cluster)
+        part, specs = _Part(backend, history), {}
+        for claim, source in sources.items():
+            label, volume = f"{backend.namespace}/{claim}", volumes.get(claim)
+            begun = lost_claims.at_work(history, claim)
+            if volume and not lost_claims.is_restored(history, claim, volume):
+                self.problems[label] = lost_claims.other_volume(volume, self._replacing(backend, claim, source), begun)
+            elif begun:
+                part.restores.append(begun.raw)
+                taken = begun.view.status.snapshot_taken_at
+                of = f", of the snapshot of {taken:%Y-%m-%d %H:%M:%S}Z" if taken else ""
+                self.notes.append(f"{label} has {begun.title} already{of}; to choose anew, cancel that")
+            elif volume:
+                self.notes.append(f"{label} is skipped: it is bound to the restored volume {volume}")
+            else:
+                spec = claim_spec(self.arguments, backend.bank_name, backend.credentials, source)
+                specs[label] = lost_claims.reserving(spec, claim)
+        if specs:
+            part.plans = lost_claims.with_doubts(backend.with_lost(backend.plan(specs)), last_at)
+        self.parts.append(part)
+
+    def _replacing(self, backend: InCluster, claim: str, source: tuple[str, str]) -> str:
+        arguments = self.arguments
+        words = ["--claim", source[1] if source[0] == backend.namespace else "/".join(source), "--replace"]
+        words += ["--to-claim", claim] if claim != source[1] else []
+        given = {"site": arguments.site, "as-of": vars(arguments).get("as_of_text"), "bank": arguments.bank}
+        words += [f"--{name}={value}" for name, value in given.items() if value]
+        words += [
+            f"--map-{it}={old}={new}" for it in ("class", "type", "zone") for old, new in vars(arguments)[f"map_{it}"]
+        ]
+        return command(_within(arguments, backend.namespace), "restore", *words)
+
+
+def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
+    """Returns the exit code."""
+    survey = _Survey(arguments)
+    if arguments.claim:
+        sources = claims_named(arguments, backend.namespace)
+        require_one_volume(sources, arguments)
+        survey.add_claims(backend, sources, {})
+    elif arguments.all_namespaces:
+        _survey_cluster(backend.cluster, survey)
+    else:
+        _survey_namespace(backend, survey)
+    parts = survey.parts
+    plans = [each for part in parts for each in part.plans]
+    rows = [{"namespace": it.backend.namespace, **each.row} for it in parts for each in it.plans if not each.problem]
+    sheet = Sheet.of(COLUMNS, rows, plans, [*dict.fromkeys(survey.notes)], survey.problems)
+    show_sheet(sheet, arguments)
+    code = FAILED if sheet.problems else OK
+    if arguments.dry_run:
+        return code
+    if rows and ((code and arguments.claim) or not confirmed(len(rows), arguments)):
+        say("Nothing was restored.")
+        return FAILED
+    for part in parts:
+        bodies = (lost_claims.reservation(part.history, each) for each in part.plans if not each.problem)
+        try:
+            part.restores.extend(create_once(part.backend.cluster, each) for each in bodies)
+        except CinderbankError as error:
+            say(f"Namespace {part.backend.namespace} is not complete: {error.reason}: {error.message}")
+            code = FAILED
+    return _conclude([each for each in parts if each.restores], arguments, code)
+
+
+def _survey_namespace(backend: InCluster, survey: _Survey) -> None:
+    survey.add_bank(backend)
+    others = sorted(survey.in_banks.keys() - {backend.namespace})
+    if backend.namespace not in survey.seen and not survey.problems:
+        raise InvalidSpec(
+            f"the bank has no claim of namespace {backend.namespace}, but of: {some(others) or 'none'}. Give --namespace,"
+            f" --all-namespaces, or --map-namespace OLD={backend.namespace}"
+        )
+    if others:
+        survey.notes.append(f"the claims of these namespaces are not restored without --all-namespaces: {some(others)}")
+
+
+def _survey_cluster(cluster: Cluster, survey: _Survey) -> None:
+    namespaces = sorted({BackupBank(raw).metadata.namespace for raw in cluster.all(BACKUP_BANK, everywhere=True)})
+    for namespace in namespaces:
+        try:
+            survey.add_bank(InCluster(Cluster(cluster.api, namespace), survey.arguments))
+        except CinderbankError as error:
+            survey.seen.add(namespace)
+            survey.problems[f"namespace {namespace}"] = explained(error.reason, error.message)
+    for namespace in sorted(survey.in_banks.keys() - survey.seen):
+        lacks = "its own BackupBank does not list them" if namespace in namespaces else "it has no BackupBank here"
+        survey.problems[f"namespace {namespace}"] = Problem(
+            "BankNotFound",
+            f"a bank has its claims {some(sorted(survey.in_banks[namespace]))}, but {lacks}",
+            "Each namespace restores with its own BackupBank and credentials. Secrets are never copied.",
+            f"Create the namespace, and in it the Secrets and the BackupBank (`cinderbank init -n {namespace}`). Then run"
+            f" this command again. Or add --map-namespace {namespace}=NEW.",
+        )
+    if not survey.seen and not survey.problems:
+        of_site = f" of site {survey.arguments.site}" if survey.arguments.site else ""
+        raise InvalidSpec(
+            f"no BackupBank of this cluster lists a claim{of_site}; `cinderbank get points -A` shows what they have, and"
+            " `cinderbank init` creates one"
+        )
+
+
+def _conclude(parts: Sequence[_Part], arguments: argparse.Namespace, code: int) -> int:
+    """Follows the restores if that was asked for, and says whether the sync may begin."""
+    began, waits = time.monotonic(), bool(arguments.wait or arguments.timeout)
+    for part in parts if waits else ():
+        if arguments.all_namespaces:
+            say(f"Namespace {part.backend.namespace}:")
+        part.restores = watch(part.backend.cluster, part.restores, arguments, _has_answer, began=began)
+    restores = [raw for part in parts for raw in part.restores]
+    if waits:
+        code = report(restores, arguments.output) or code
+    elif arguments.output == "json":
+        print_json({"items": restores})
+    elif restores:
+        print("\n".join(map(title, restores)), flush=True)
+    if not all(map(_has_answer, restores)):
+        say("The work continues in the cluster. Do not sync yet: the same command with --wait says when.")
+        return TRY_AGAIN if waits else code
+    if code or not all(map(has_delivered, restores)):
+        say(
+            "Not every claim has its volume. One that is created now may get an empty volume. The same command retries."
+        )
+        return FAILED
+    say("Every volume is reserved for its claim, or bound to it. The sync may begin.")
+    return OK
+
+
+def _has_answer(raw: Raw) -> bool:
+    return has_delivered(raw) or is_stalled(raw)
+
+
+def _within(arguments: argparse.Namespace, namespace: str) -> argparse.Namespace:
+    return argparse.Namespace(**{**vars(arguments), "namespace": namespace})

@@ -1,0 +1,99 @@
+"""Finds the claims that a user means, and the Pods that use them, with the user's rights."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import contextmanager
+from typing import NamedTuple
+from urllib.parse import quote
+
+from cinderbank.client.cluster import Cluster, at
+from cinderbank.errors import Forbidden, SourceGone
+from cinderbank.kube.objects import Raw
+from cinderbank.kube.paths import claim_path, namespace_path
+
+
+class Selected(NamedTuple):
+    names: list[str]
+    idle: frozenset[str] = frozenset()
+    """Those of replicas that are scaled down, while others run."""
+
+
+class User(NamedTuple):
+    """A Pod that a swap deletes."""
+
+    name: str
+    returns: bool
+    """False if no controller creates it again."""
+
+
+def volumes_of_claims(cluster: Cluster, selector: str = "") -> dict[str, str]:
+    """Returns the PersistentVolume of each claim of the namespace; empty for one that has none. Raises Forbidden."""
+    with _right(cluster, "list persistentvolumeclaims"):
+        claims = cluster.api.list_all(claim_path(cluster.namespace), selector)
+        return {at(each, "metadata.name"): at(each, "spec.volumeName") or "" for each in claims}
+
+
+def by_labels(cluster: Cluster, selector: str) -> Selected:
+    """Raises Forbidden, and SourceGone if there is none."""
+    if not (names := sorted(volumes_of_claims(cluster, selector))):
+        raise SourceGone(
+            f"no claim of namespace {cluster.namespace} has the labels {selector!r}; `kubectl get pvc --show-labels`"
+            " lists them"
+        )
+    return Selected(names)
+
+
+def by_stateful_set(cluster: Cluster, name: str, existing: Iterable[str]) -> Selected:
+    """Raises Forbidden, and SourceGone if it does not exist or has no claims."""
+    namespace = quote(cluster.namespace, safe="")
+    with _right(cluster, "get statefulsets"):
+        found = cluster.api.get(f"/apis/apps/v1/namespaces/{namespace}/statefulsets/{quote(name, safe='')}")
+    if found is None:
+        raise SourceGone(
+            f"namespace {cluster.namespace} has no StatefulSet {name!r}; name the claims with --claim or --selector"
+        )
+    if not (selected := claims_of_stateful_set(found, existing)).names:
+        raise SourceGone(
+            f"the volumeClaimTemplates of StatefulSet {name} have no claims; name the claims with --claim or --selector"
+        )
+    return selected
+
+
+def claims_of_stateful_set(found: Raw, existing: Iterable[str]) -> Selected:
+    """The claims of its replicas, even if they do not exist, and those that are left of other ordinals. By ordinal."""
+    first, replicas = at(found, "spec.ordinals.start") or 0, at(found, "spec.replicas")
+    running = range(first, first + (1 if replicas is None else replicas))
+    templates = at(found, "spec.volumeClaimTemplates") or ()
+    prefixes = [f"{at(each, 'metadata.name')}-{at(found, 'metadata.name')}" for each in templates]
+    ordinals = {f"{prefix}-{ordinal}": ordinal for prefix in prefixes for ordinal in running}
+    for name in existing:
+        prefix, _, ordinal = name.rpartition("-")
+        if prefix in prefixes and re.fullmatch("0|[1-9][0-9]*", ordinal):
+            ordinals[name] = int(ordinal)
+    idle = frozenset(name for name, each in ordinals.items() if running and each not in running)
+    return Selected(sorted(ordinals, key=lambda name: (ordinals[name], name)), idle)
+
+
+def users_of(cluster: Cluster, claims: Collection[str]) -> list[User]:
+    """Returns the scheduled Pods that use one of these claims. Raises Forbidden."""
+    with _right(cluster, "list pods"):
+        found = [
+            User(at(pod, "metadata.name"), bool(at(pod, "metadata.ownerReferences")))
+            for pod in cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods")
+            if at(pod, "spec.nodeName")
+            if any(at(each, "persistentVolumeClaim.claimName") in claims for each in at(pod, "spec.volumes") or ())
+        ]
+    return sorted(found)
+
+
+@contextmanager
+def _right(cluster: Cluster, right: str) -> Iterator[None]:
+    try:
+        yield
+    except Forbidden as error:
+        raise Forbidden(
+            f"you need the right to {right} in namespace {cluster.namespace}. Kubernetes' role `view` has it;"
+            f" cinderbank's own roles do not ({error.message})"
+        ) from error
