@@ -366,8 +366,9 @@ def _tasks(item: Item) -> list[tuple[Any, ...]]:
         subjects: list[object] = [item.volume_id or VolumeBackup(item.raw).spec.source.volume_id, item.volume_name]
     elif item.kind == BANK_CHECK:
         subjects = [(item.backup_id, BankCheck(item.raw).spec.level)]
-    else:
-        subjects = [item.backup_id]
+    else:  # an undo and an empty volume have no backup, but a claim
+        claim = VolumeRestore(item.raw).spec.target.persistent_volume_claim
+        subjects = [item.backup_id, claim and claim.mode and claim.name]
     return [(item.namespace, _word(item), item.bank, each) for each in list(filter(None, subjects)) or [item.name]]
 
 

@@ -119,7 +119,8 @@ def _subject_of(found: Ours) -> _Subject:
         case VolumeBackup():
             return _of_backup(found)
         case VolumeRestore():
-            return _of_run(found.status)
+            of_run, claim = _of_run(found.status), found.spec.target.persistent_volume_claim
+            return of_run._replace(volume_name=of_run.volume_name or (claim.name if claim else ""))
         case RecoveryPoint(spec=spec, status=status):
             return _Subject(
                 snapshot_at=unix_time(status.snapshot_time),
