@@ -8,6 +8,7 @@ from __future__ import annotations
 import copy
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
 from typing import Any
 from urllib.parse import unquote
 
@@ -113,9 +114,12 @@ class FakeKube:
         self.writes.append((verb, unquote(path)))
 
     def _changeable(self, path: str, metadata: Mapping[str, Any]) -> Object:
+        return copy.deepcopy(self._current(path, metadata))
+
+    def _current(self, path: str, metadata: Mapping[str, Any]) -> Object:
         if path not in self.objects:
             raise SourceGone(f"{path} is not there")
-        found = copy.deepcopy(self.objects[path])
+        found = self.objects[path]
         for name in ("uid", "resourceVersion"):
             if name in metadata and metadata[name] != found["metadata"][name]:
                 raise Conflict(f"{path}: {name} differs")
@@ -134,15 +138,14 @@ _TERM = re.compile(r"(?P<key>[^=, ]+)(?:=(?P<value>[^,]*)| in \((?P<values>[^)]*
 def _selects(selector: str, found: Object) -> bool:
     """Terms `key=value` and `key in (a,b)`."""
     labels = found["metadata"].get("labels") or {}
-    position = 0
-    while position < len(selector):
-        term = _TERM.match(selector, position)
-        assert term is not None, selector
-        values = term["values"].split(",") if term["values"] is not None else [term["value"]]
-        if labels.get(term["key"]) not in values:
-            return False
-        position = term.end()
-    return True
+    return all(labels.get(key) in values for key, values in _terms(selector))
+
+
+@cache
+def _terms(selector: str) -> list[tuple[str, list[str]]]:
+    terms = list(_TERM.finditer(selector))
+    assert "".join(term[0] for term in terms) == selector, selector
+    return [(term["key"], [term["value"]] if term["values"] is None else term["values"].split(",")) for term in terms]
 
 
 def _merge(into: Object, patch: Mapping[str, Any]) -> None:

@@ -1,5 +1,6 @@
 """Lives one life and prints its events: `python -m tests.life SEED DAYS`. The last line counts the promises."""
 
+import gc
 import json
 import sys
 import tempfile
@@ -8,6 +9,7 @@ from pathlib import Path
 from tests.life.clock import ProcessClock
 
 seed, days = map(int, sys.argv[1:])
+gc.set_threshold(200_000)  # by default, the collector takes a tenth of the time
 clock = ProcessClock(seed)
 
 from tests.life.life import Life  # noqa: E402

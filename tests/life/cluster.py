@@ -1,17 +1,20 @@
-"""FakeKube with what a long life needs: the defaults of the CRDs, times, watch events, bound claims, and HTTP."""
+"""FakeKube with what a long life needs: the defaults of the CRDs, times, watch events, bound claims, and HTTP.
 
+A stored object is never changed, only replaced. So readers share it: copies took a third of a long life.
+"""
+
+import io
 import json
-import pickle
-import threading
-from collections import deque
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from collections import defaultdict, deque
 from urllib.parse import parse_qsl, urlsplit
 from uuid import UUID
+
+import urllib3
 
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError, SourceGone
-from cinderbank.kube.paths import GROUP_VERSION_PATH, claim_path
+from cinderbank.kube.paths import claim_path, persistent_volume_path
 from tests.fakes.kube import FakeKube, _selects
 from tests.fakes.kube_server import PLURALS
 
@@ -21,7 +24,7 @@ LISTS = {*PLURALS, "persistentvolumeclaims", "pods", "events"}
 
 
 def copied(value):
-    return pickle.loads(pickle.dumps(value))  # several times faster than deepcopy
+    return json.loads(json.dumps(value))
 
 
 def with_defaults(value, schema):
@@ -34,15 +37,48 @@ def with_defaults(value, schema):
     return {name: with_defaults(each, fields[name]) for name, each in (defaults | value).items() if each is not None}
 
 
+class Objects(dict):
+    """Objects by path, with an index by plural."""
+
+    def __init__(self):
+        self.by_plural = defaultdict(dict)
+        """The JSON of each path, once it was asked for."""
+
+    def __setitem__(self, path, found):
+        super().__setitem__(path, found)
+        self.by_plural[path.split("/")[-2]][path] = None
+
+    def __delitem__(self, path):
+        super().__delitem__(path)
+        del self.by_plural[path.split("/")[-2]][path]
+
+    def pop(self, path, default=None):
+        found = self.get(path, default)
+        if path in self:
+            del self[path]
+        return found
+
+    def paths(self, collection):
+        """Of one namespace or of all."""
+        paths = self.by_plural[collection.rpartition("/")[2]]
+        return sorted(path for path in paths if "/namespaces/" not in collection or path.startswith(collection))
+
+    def as_json(self, path):
+        texts = self.by_plural[path.split("/")[-2]]
+        texts[path] = texts[path] or json.dumps(self[path])
+        return texts[path]
+
+
 class Cluster(FakeKube):
     def __init__(self, clock, rng, containers):
         super().__init__()
+        self.objects = Objects()
         self.clock, self.rng, self.execute = clock, rng, containers.execute
         self.changed = deque()
         """Path and content of our objects, for the watch."""
 
     def put(self, path, body):
-        body = json.loads(json.dumps(body))
+        body = copied(body)
         uid = str(UUID(int=self.rng.getrandbits(128), version=4))
         body["metadata"] |= {"uid": uid, "creationTimestamp": f"{self.clock.now():%FT%TZ}", "generation": 1}
         if body.get("kind") in SPECS:
@@ -60,16 +96,19 @@ class Cluster(FakeKube):
         return made
 
     def get(self, path):
-        return copied(self.objects.get(path))
+        return self.objects.get(path)
 
     def stored(self, collection):
-        """The objects themselves, of one namespace or of all."""
-        plural = collection.rpartition("/")[2]
-        part = f"/{plural}/" if collection == f"{GROUP_VERSION_PATH}/{plural}" else f"{collection}/"
-        return [self.objects[path] for path in sorted(path for path in self.objects if part in path)]
+        return [self.objects[path] for path in self.objects.paths(collection)]
 
     def list_all(self, path, labels=""):
-        return iter(copied([each for each in self.stored(path) if _selects(labels, each)]))
+        return (each for each in self.stored(path) if _selects(labels, each))
+
+    def apply(self, path, body, field_manager):
+        where = path.removesuffix("/status")
+        self._wrote("status", where)
+        found = self._current(where, body["metadata"])
+        return self._changed(where, found | {"metadata": dict(found["metadata"]), "status": body["status"]})
 
     def has_any(self, path, labels):
         return any(self.list_all(path, labels))
@@ -78,7 +117,8 @@ class Cluster(FakeKube):
         if before := self.objects.get(path):
             super().delete(path, uid, resource_version)
             since = before["metadata"].get("deletionTimestamp", f"{self.clock.now():%FT%TZ}")
-            self.objects.get(path, before)["metadata"]["deletionTimestamp"] = since
+            if path in self.objects:
+                self.objects[path]["metadata"]["deletionTimestamp"] = since
             self._tell(path, before)
 
     def remove(self, path):
@@ -89,7 +129,10 @@ class Cluster(FakeKube):
         found["metadata"]["resourceVersion"] = str(self._version)
         self.objects[path] = found
         self._tell(path, found)
-        return copied(found)
+        return found
+
+    def _changeable(self, path, metadata):
+        return copied(self._current(path, metadata))
 
     def _tell(self, path, found):
         if found.get("kind") in WATCHED:
@@ -103,42 +146,39 @@ class Cluster(FakeKube):
                 wanted["uid"], claim["spec"]["volumeName"] = claim["metadata"]["uid"], volume["metadata"]["name"]
                 volume["status"] = claim["status"] = {"phase": "Bound"}
                 self._changed(path, claim)
+                self._changed(persistent_volume_path(volume["metadata"]["name"]), volume)
 
     def answer(self, verb, path, query, body):
+        """Returns JSON."""
         if verb == "POST":
-            return self.create(path, body)
+            return json.dumps(self.create(path, body))
         if verb == "PATCH":
-            return self.merge_patch(path, body)
+            return json.dumps(self.merge_patch(path, body))
         if verb == "DELETE":
-            return self.delete(path, body["preconditions"]["uid"])
+            return json.dumps(self.delete(path, body["preconditions"]["uid"]))
         if path.rpartition("/")[2] in LISTS:
-            return {"metadata": {}, "items": list(self.list_all(path, query.get("labelSelector", "")))}
+            labels = query.get("labelSelector", "")
+            paths = (each for each in self.objects.paths(path) if _selects(labels, self.objects[each]))
+            return '{"metadata": {}, "items": [' + ",".join(map(self.objects.as_json, paths)) + "]}"
         if path not in self.objects:
             raise SourceGone(f"{path} is not there")
-        return self.objects[path]
+        return self.objects.as_json(path)
 
 
 def serve(cluster):
-    """Returns the kubeconfig of a server on loopback, which ends with the process."""
+    """Answers every HTTP request of the process, without a socket. Returns a kubeconfig."""
 
-    class Handler(BaseHTTPRequestHandler):
-        def respond(self):
-            url, body = urlsplit(self.path), self.rfile.read(int(self.headers.get("Content-Length") or 0))
-            try:
-                query = dict(parse_qsl(url.query))
-                status, answer = 200, cluster.answer(self.command, url.path, query, json.loads(body or "{}"))
-            except CinderbankError as error:
-                status, answer = 404 if isinstance(error, SourceGone) else 409, {"message": error.message}
-            self.send_response_only(status)
-            self.end_headers()
-            self.wfile.write(json.dumps(answer).encode())
+    def urlopen(pool, verb, address, body=None, **options):
+        url = urlsplit(address)
+        try:
+            status, text = 200, cluster.answer(verb, url.path, dict(parse_qsl(url.query)), json.loads(body or "{}"))
+        except CinderbankError as error:
+            status, text = 404 if isinstance(error, SourceGone) else 409, json.dumps({"message": error.message})
+        return urllib3.HTTPResponse(io.BytesIO(text.encode()), status=status, preload_content=False)
 
-        do_GET = do_POST = do_PATCH = do_DELETE = respond  # noqa: N815
-
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    urllib3.PoolManager.urlopen = urlopen
     return {
         "current-context": "life",
         "contexts": [{"name": "life", "context": {"cluster": "life", "namespace": "team"}}],
-        "clusters": [{"name": "life", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}],
+        "clusters": [{"name": "life", "cluster": {"server": "http://life.invalid"}}],
     }

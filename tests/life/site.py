@@ -4,6 +4,7 @@ import io
 import json
 import os
 import threading
+from bisect import bisect_left
 from collections import defaultdict
 from contextlib import redirect_stderr, redirect_stdout
 from datetime import datetime
@@ -64,11 +65,21 @@ class Store(MemoryStore):
     def __init__(self, clock, faults):
         super().__init__()
         self.clock, self.faults = clock, faults
+        self.ever_put = []
+        """Sorted, so that a list costs what it returns."""
+
+    def _keys(self, prefix):
+        first, last = (bisect_left(self.ever_put, each) for each in (prefix, prefix + "\uffff"))
+        self.ever_put[first:last] = keys = [key for key in self.ever_put[first:last] if key in self.objects]
+        return keys
 
     def _do(self, verb, key, act):
         self.faults.read("store")
         with self._lock:
-            self.now = self.clock.now()
+            if verb == "PUT":
+                self.now, at = self.clock.now(), bisect_left(self.ever_put, key)
+                if self.ever_put[at : at + 1] != [key]:
+                    self.ever_put.insert(at, key)
             return act()
 
     def close(self):
