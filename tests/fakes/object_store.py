@@ -166,13 +166,10 @@ class MemoryStore:
         assert isinstance(rows, list)
         yield from rows
 
-    def _keys(self, prefix: str) -> list[str]:
-        return sorted(key for key in self.objects if key.startswith(prefix))
-
     def _rows(self, prefix: str, delimiter: str, start_after: str) -> list[Listed]:
         rows: dict[str, Listed] = {}
-        for key in self._keys(prefix):
-            if key <= start_after:
+        for key, body in sorted(self.objects.items()):
+            if not key.startswith(prefix) or key <= start_after:
                 continue
             if self._hidden.get(key, 0) > 0:
                 self._hidden[key] -= 1
@@ -183,11 +180,7 @@ class MemoryStore:
                 rows[common] = Listed(common, is_prefix=True)
             else:
                 rows[key] = Listed(
-                    key,
-                    len(self.objects[key]),
-                    False,
-                    self.modified.get(key, self.now),
-                    self.classes.get(key, "STANDARD"),
+                    key, len(body), False, self.modified.get(key, self.now), self.classes.get(key, "STANDARD")
                 )
         return list(rows.values())
 

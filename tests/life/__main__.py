@@ -13,7 +13,9 @@ gc.set_threshold(200_000)  # by default, the collector takes a tenth of the time
 clock = ProcessClock(seed)
 
 from tests.life.life import Life  # noqa: E402
+from tests.life.memo import remember_results  # noqa: E402
 
+remember_results()
 with tempfile.TemporaryDirectory() as folder:
     life = Life(clock, seed, Path(folder))
     try:

@@ -4,7 +4,7 @@ import io
 import json
 import os
 import threading
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from contextlib import redirect_stderr, redirect_stdout
 from datetime import datetime
@@ -14,6 +14,8 @@ from uuid import UUID
 from cinderbank import cli
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.app import Operator
+from cinderbank.bank import layout
+from cinderbank.bank.store import Listed
 from cinderbank.config import load_settings
 from cinderbank.controllers.context import Banks, need_secret
 from cinderbank.errors import CinderbankError
@@ -65,22 +67,47 @@ class Store(MemoryStore):
     def __init__(self, clock, faults):
         super().__init__()
         self.clock, self.faults = clock, faults
-        self.ever_put = []
-        """Sorted, so that a list costs what it returns."""
-
-    def _keys(self, prefix):
-        first, last = (bisect_left(self.ever_put, each) for each in (prefix, prefix + "\uffff"))
-        self.ever_put[first:last] = keys = [key for key in self.ever_put[first:last] if key in self.objects]
-        return keys
+        self.keys, self.rows = [], []
+        """Sorted, so that a list costs only what it returns."""
 
     def _do(self, verb, key, act):
         self.faults.read("store")
         with self._lock:
-            if verb == "PUT":
-                self.now, at = self.clock.now(), bisect_left(self.ever_put, key)
-                if self.ever_put[at : at + 1] != [key]:
-                    self.ever_put.insert(at, key)
-            return act()
+            answer = act()
+            if verb == "PUT" and answer:
+                self._index(key)
+            return answer
+
+    def delete_many(self, keys):
+        with self._lock:
+            failures = super().delete_many(keys)
+            self._index(*keys)
+            return failures
+
+    def lose(self, key):
+        super().lose(key)
+        self._index(key, layout.second(key))
+
+    def _index(self, *keys):
+        for key in keys:
+            at = slice(bisect_left(self.keys, key), bisect_right(self.keys, key))
+            body = self.objects.get(key)
+            rows = [] if body is None else [Listed(key, len(body), False, self.clock.now(), "STANDARD")]
+            self.keys[at], self.rows[at] = [key] * len(rows), rows
+
+    def _rows(self, prefix, delimiter, start_after):
+        at, end = max(bisect_left(self.keys, prefix), bisect_right(self.keys, start_after)), self._end(prefix)
+        if not delimiter:
+            return self.rows[at:end]
+        rows = []
+        while at < end:
+            common = self.keys[at][: self.keys[at].find(delimiter, len(prefix)) + 1]
+            rows.append(Listed(common, is_prefix=True) if common else self.rows[at])
+            at = self._end(common) if common else at + 1
+        return rows
+
+    def _end(self, prefix):
+        return bisect_left(self.keys, prefix + "\uffff")
 
     def close(self):
         pass
