@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: d948c577f451a6cf
+    cinderbank.io/schema-hash: 11667cb31a446605
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -366,8 +366,8 @@ spec:
                             && !key.startsWith('kustomize.toolkit.fluxcd.io/') && !key.startsWith('helm.toolkit.fluxcd.io/')
                             && !key.startsWith('cinderbank.io/') && key != 'app.kubernetes.io/instance')
                   spec:
-                    description: Spec of the VolumeBackups, without source, server, set, cancel and hold.
-                      A change applies to new VolumeBackups.
+                    description: Spec of the VolumeBackups, without source, server, set, cancel, hold
+                      and backupID. A change applies to new VolumeBackups.
                     type: object
                     required:
                     - cloudCredentialsRef
@@ -744,6 +744,15 @@ spec:
                     format: int64
                     maximum: 10000
                     minimum: 0
+                  keepWithin:
+                    description: Keeps all backups that are at most this much older than the newest good
+                      one of their volume, for example 36h, 90d or 1y6mo. A month has 31 days, a year
+                      366.
+                    type: string
+                    maxLength: 30
+                    x-kubernetes-validations:
+                    - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
+                      rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
                   minGood:
                     description: Always keeps this many of the newest good backups, whatever the keep
                       rules say. A backup is good if it is Completed, is present in the bank, and no check
@@ -778,6 +787,24 @@ spec:
                       it are one history, which the rules thin out. Otherwise all backups of the old volume
                       stay: after a rollback they are the only copy of its later data.'
                     type: boolean
+                  adopt:
+                    description: 'Makes VolumeBackups of the backups in status.earlierBackups. The bank
+                      does not know which of them had spec.hold. Keep: retention deletes no adopted backup,
+                      so that you can hold them again. Prune: the rules apply to them. Unset: none is
+                      adopted, and those that were are kept.'
+                    type: string
+                    enum:
+                    - Keep
+                    - Prune
+                  expireGoneAfter:
+                    description: 'Deletes all backups of a volume once Cinder has not had it for this
+                      long, for example 90d or 6mo. Held ones stay, and so do all if its claim or name
+                      now has a volume that was not restored from it. Unset: they stay.'
+                    type: string
+                    maxLength: 30
+                    x-kubernetes-validations:
+                    - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
+                      rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
               repeat:
                 description: 'How failed backups are repeated. Unset: three times, after 10, 40 and 160
                   minutes. The volumes of a server, or all if there are hooks, are repeated together.'
@@ -1304,6 +1331,60 @@ spec:
                     type: integer
                     format: int64
                     minimum: 0
+              earlierBackups:
+                description: Backups of this policy in the bank that have no VolumeBackup. Unset if there
+                  is none.
+                type: object
+                required:
+                - count
+                properties:
+                  count:
+                    description: Number of those that this policy has made. spec.retention.adopt makes
+                      VolumeBackups of them.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  volumes:
+                    description: Number of volumes that they are of.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  oldestTime:
+                    description: Snapshot time of the oldest one.
+                    type: string
+                    format: date-time
+                  newestTime:
+                    description: Snapshot time of the newest one.
+                    type: string
+                    format: date-time
+                  unproven:
+                    description: Number of others that may be of this policy, but do not show it. They
+                      are never adopted.
+                    type: integer
+                    format: int64
+                    minimum: 0
+              goneVolumes:
+                description: 'Only with spec.retention.expireGoneAfter: the volumes whose backups will
+                  expire.'
+                type: array
+                items:
+                  description: A volume with backups of this policy that Cinder does not have any more.
+                  type: object
+                  required:
+                  - volumeID
+                  - sinceTime
+                  properties:
+                    volumeID:
+                      description: Id that the volume had in Cinder.
+                      type: string
+                      maxLength: 64
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    sinceTime:
+                      description: When Cinder first said so. spec.retention.expireGoneAfter counts from
+                        here.
+                      type: string
+                      format: date-time
+                maxItems: 2000
               unprotected:
                 description: Volumes of the project that no policy of this namespace backs up. Only the
                   first policy, by name, of those with the same cloud credentials reports them.

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: b9165aaa3528b71a
+    cinderbank.io/schema-hash: a317b0b0717b438e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -327,6 +327,15 @@ spec:
                 type: string
                 maxLength: 255
                 minLength: 1
+              backupID:
+                description: Id of a backup of this source that this site has in the bank. The object
+                  then stands for it, and takes no snapshot. A policy with retention.adopt sets it.
+                type: string
+                maxLength: 26
+                x-kubernetes-validations:
+                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                    of a VolumeBackup'
+                  rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               description:
                 description: Free text that is stored with the backup, for example its purpose.
                 type: string
@@ -640,6 +649,10 @@ spec:
               message: backupName cannot be changed; create a new VolumeBackup instead
               rule: has(self.backupName) == has(oldSelf.backupName) && (!has(self.backupName) || self.backupName
                 == oldSelf.backupName)
+            - fieldPath: .backupID
+              message: backupID cannot be changed; create a new VolumeBackup instead
+              rule: has(self.backupID) == has(oldSelf.backupID) && (!has(self.backupID) || self.backupID
+                == oldSelf.backupID)
             - fieldPath: .description
               message: description cannot be changed; create a new VolumeBackup instead
               rule: has(self.description) == has(oldSelf.description) && (!has(self.description) || self.description
@@ -1429,6 +1442,14 @@ spec:
                   one of a server.
                 type: string
                 maxLength: 262144
+              adopted:
+                description: True if this object took no snapshot, and stands for a backup that it found
+                  in the bank.
+                type: boolean
+              ignoresDelete:
+                description: True if deletionPolicy was Delete before the object found its backup. Deleting
+                  the object then keeps the backup, until deletionPolicy has been Retain once.
+                type: boolean
               copies:
                 description: 'Deprecated: use status.copies of the BackupBank. The copies of spec.copies;
                   condition Copied is True when all exist.'

@@ -2112,7 +2112,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: d948c577f451a6cf
+    cinderbank.io/schema-hash: 11667cb31a446605
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2470,8 +2470,8 @@ spec:
                             && !key.startsWith('kustomize.toolkit.fluxcd.io/') && !key.startsWith('helm.toolkit.fluxcd.io/')
                             && !key.startsWith('cinderbank.io/') && key != 'app.kubernetes.io/instance')
                   spec:
-                    description: Spec of the VolumeBackups, without source, server, set, cancel and hold.
-                      A change applies to new VolumeBackups.
+                    description: Spec of the VolumeBackups, without source, server, set, cancel, hold
+                      and backupID. A change applies to new VolumeBackups.
                     type: object
                     required:
                     - cloudCredentialsRef
@@ -2848,6 +2848,15 @@ spec:
                     format: int64
                     maximum: 10000
                     minimum: 0
+                  keepWithin:
+                    description: Keeps all backups that are at most this much older than the newest good
+                      one of their volume, for example 36h, 90d or 1y6mo. A month has 31 days, a year
+                      366.
+                    type: string
+                    maxLength: 30
+                    x-kubernetes-validations:
+                    - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
+                      rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
                   minGood:
                     description: Always keeps this many of the newest good backups, whatever the keep
                       rules say. A backup is good if it is Completed, is present in the bank, and no check
@@ -2882,6 +2891,24 @@ spec:
                       it are one history, which the rules thin out. Otherwise all backups of the old volume
                       stay: after a rollback they are the only copy of its later data.'
                     type: boolean
+                  adopt:
+                    description: 'Makes VolumeBackups of the backups in status.earlierBackups. The bank
+                      does not know which of them had spec.hold. Keep: retention deletes no adopted backup,
+                      so that you can hold them again. Prune: the rules apply to them. Unset: none is
+                      adopted, and those that were are kept.'
+                    type: string
+                    enum:
+                    - Keep
+                    - Prune
+                  expireGoneAfter:
+                    description: 'Deletes all backups of a volume once Cinder has not had it for this
+                      long, for example 90d or 6mo. Held ones stay, and so do all if its claim or name
+                      now has a volume that was not restored from it. Unset: they stay.'
+                    type: string
+                    maxLength: 30
+                    x-kubernetes-validations:
+                    - message: must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo
+                      rule: self.matches(r'^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$')
               repeat:
                 description: 'How failed backups are repeated. Unset: three times, after 10, 40 and 160
                   minutes. The volumes of a server, or all if there are hooks, are repeated together.'
@@ -3408,6 +3435,60 @@ spec:
                     type: integer
                     format: int64
                     minimum: 0
+              earlierBackups:
+                description: Backups of this policy in the bank that have no VolumeBackup. Unset if there
+                  is none.
+                type: object
+                required:
+                - count
+                properties:
+                  count:
+                    description: Number of those that this policy has made. spec.retention.adopt makes
+                      VolumeBackups of them.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  volumes:
+                    description: Number of volumes that they are of.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  oldestTime:
+                    description: Snapshot time of the oldest one.
+                    type: string
+                    format: date-time
+                  newestTime:
+                    description: Snapshot time of the newest one.
+                    type: string
+                    format: date-time
+                  unproven:
+                    description: Number of others that may be of this policy, but do not show it. They
+                      are never adopted.
+                    type: integer
+                    format: int64
+                    minimum: 0
+              goneVolumes:
+                description: 'Only with spec.retention.expireGoneAfter: the volumes whose backups will
+                  expire.'
+                type: array
+                items:
+                  description: A volume with backups of this policy that Cinder does not have any more.
+                  type: object
+                  required:
+                  - volumeID
+                  - sinceTime
+                  properties:
+                    volumeID:
+                      description: Id that the volume had in Cinder.
+                      type: string
+                      maxLength: 64
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    sinceTime:
+                      description: When Cinder first said so. spec.retention.expireGoneAfter counts from
+                        here.
+                      type: string
+                      format: date-time
+                maxItems: 2000
               unprotected:
                 description: Volumes of the project that no policy of this namespace backs up. Only the
                   first policy, by name, of those with the same cloud credentials reports them.
@@ -3520,7 +3601,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: b9165aaa3528b71a
+    cinderbank.io/schema-hash: a317b0b0717b438e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3839,6 +3920,15 @@ spec:
                 type: string
                 maxLength: 255
                 minLength: 1
+              backupID:
+                description: Id of a backup of this source that this site has in the bank. The object
+                  then stands for it, and takes no snapshot. A policy with retention.adopt sets it.
+                type: string
+                maxLength: 26
+                x-kubernetes-validations:
+                - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
+                    of a VolumeBackup'
+                  rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
               description:
                 description: Free text that is stored with the backup, for example its purpose.
                 type: string
@@ -4152,6 +4242,10 @@ spec:
               message: backupName cannot be changed; create a new VolumeBackup instead
               rule: has(self.backupName) == has(oldSelf.backupName) && (!has(self.backupName) || self.backupName
                 == oldSelf.backupName)
+            - fieldPath: .backupID
+              message: backupID cannot be changed; create a new VolumeBackup instead
+              rule: has(self.backupID) == has(oldSelf.backupID) && (!has(self.backupID) || self.backupID
+                == oldSelf.backupID)
             - fieldPath: .description
               message: description cannot be changed; create a new VolumeBackup instead
               rule: has(self.description) == has(oldSelf.description) && (!has(self.description) || self.description
@@ -4941,6 +5035,14 @@ spec:
                   one of a server.
                 type: string
                 maxLength: 262144
+              adopted:
+                description: True if this object took no snapshot, and stands for a backup that it found
+                  in the bank.
+                type: boolean
+              ignoresDelete:
+                description: True if deletionPolicy was Delete before the object found its backup. Deleting
+                  the object then keeps the backup, until deletionPolicy has been Retain once.
+                type: boolean
               copies:
                 description: 'Deprecated: use status.copies of the BackupBank. The copies of spec.copies;
                   condition Copied is True when all exist.'

@@ -32,6 +32,15 @@ BATCH_TAG = "cinderbank.io/batch"
 _OF_POLICY = re.compile("(.+)-[0-9a-f]{8}-[0-9a-f]{4}-([0-9]{14})")
 """The name that a policy gives to a backup or a set: its own, the start of a volume's id, and the time of the run."""
 
+# Tags that tell which VolumeBackup made a backup, so that a rebuilt cluster finds it again.
+OBJECT_TAG = "cinderbank.io/object"
+"""namespace/name"""
+NAMESPACE_UID_TAG = "cinderbank.io/namespace-uid"
+RUN_TAG = "cinderbank.io/run"
+"""Only if a policy created the object: its run; for a repeat the value of the label cinderbank.io/repeat."""
+SET_SIZE_TAG = "cinderbank.io/set-size"
+MAKER_TAGS = (OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG)
+
 # Tags of the backup of an attached volume that was not ordered as a part of its server.
 SERVER_ID_TAG = "cinderbank.io/server-id"
 SERVER_NAME_TAG = "cinderbank.io/server-name"

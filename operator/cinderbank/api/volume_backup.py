@@ -13,9 +13,9 @@ from cinderbank.api.deprecated import COPIES_RULES, MOST_COPIES, CopyStatuses, C
 from cinderbank.api.run_status import UNSEEN, RunStatus
 from cinderbank.backup import sets
 from cinderbank.backup.server import Server
-from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy, EncryptedVolumes, Incremental
+from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy, Earlier, EncryptedVolumes, Incremental
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import SnapshotId, VolumeId
+from cinderbank.facts import BackupId, SnapshotId, VolumeId
 from cinderbank.model import (
     AGE,
     MESSAGE,
@@ -131,6 +131,11 @@ class VolumeBackupStatus(RunStatus):
     that its metadata names does not have it any more."""
     server_description: Annotated[str, Field(max_length=256 << 10)] | None = None
     """Like spec.server, as JSON text. Set if the volume turned out to be the only one of a server."""
+    adopted: bool | None = None
+    """True if this object took no snapshot, and stands for a backup that it found in the bank."""
+    ignores_delete: bool | None = None
+    """True if deletionPolicy was Delete before the object found its backup. Deleting the object then keeps the backup,
+    until deletionPolicy has been Retain once."""
     copies: CopyStatuses | None = None
     """Deprecated: use status.copies of the BackupBank. The copies of spec.copies; condition Copied is True when all
     exist."""
@@ -304,6 +309,7 @@ class VolumeBackupSpec(ApiModel):
             immutable(each, _ANEW)
             for each in (
                 "backupName",
+                "backupID",
                 "description",
                 "timeouts",
                 "retryLimit",
@@ -341,6 +347,9 @@ class VolumeBackupSpec(ApiModel):
     `cinderbank backup --server`."""
     backup_name: Annotated[str, Field(min_length=1, max_length=255)] | None = None
     """Name of the backup in the bank. It need not be unique. Defaults to metadata.name."""
+    backup_id: BackupULID | None = None
+    """Id of a backup of this source that this site has in the bank. The object then stands for it, and takes no
+    snapshot. A policy with retention.adopt sets it."""
     description: Annotated[str, Field(max_length=1024)] | None = None
     """Free text that is stored with the backup, for example its purpose."""
     deletion_policy: DeletionPolicy = DeletionPolicy.RETAIN
@@ -408,6 +417,7 @@ class VolumeBackupSpec(ApiModel):
             set=sets.SetRequest(set_name, size, hooks, bool(self.set and self.set.partial))
             if set_name or hooks
             else None,
+            earlier=None if self.backup_id is None else Earlier(BackupId(self.backup_id), is_asked_for=True),
         )
 
 

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import fields
 from datetime import timedelta
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field, ValidationError, create_model
 
@@ -39,12 +39,14 @@ from cinderbank.model import (
     rule,
 )
 from cinderbank.policy import retention as rules_of_retention
+from cinderbank.policy.age import AGE_ADVICE, AGE_FORM, parse_age
 from cinderbank.policy.retention import Why
 from cinderbank.policy.schedule import Concurrency, RunMemory, RunRules, jitter_of, read_timetable
 from cinderbank.policy.selection import is_foreign_label, trigger_digest
 
 MAX_LISTED = 20
 MOST_RELEASED = 10_000
+MOST_GONE = 2000
 VolumeName = Annotated[str, Field(max_length=255)]
 
 
@@ -98,6 +100,30 @@ class RetentionStatus(ApiModel):
     """Deprecated: use toDelete."""
     deleted_in_run: Count | None = None
     """Deprecated: use status.deletedInRun."""
+
+
+class EarlierBackups(ApiModel):
+    """Backups in the bank that have no VolumeBackup, for example because the cluster was rebuilt."""
+
+    count: Count
+    """Number of those that this policy has made. spec.retention.adopt makes VolumeBackups of them."""
+    volumes: Count = 0
+    """Number of volumes that they are of."""
+    oldest_time: Time | None = None
+    """Snapshot time of the oldest one."""
+    newest_time: Time | None = None
+    """Snapshot time of the newest one."""
+    unproven: Count = 0
+    """Number of others that may be of this policy, but do not show it. They are never adopted."""
+
+
+class GoneVolume(ApiModel):
+    """A volume with backups of this policy that Cinder does not have any more."""
+
+    volume_id: CloudID
+    """Id that the volume had in Cinder."""
+    since_time: Time
+    """When Cinder first said so. spec.retention.expireGoneAfter counts from here."""
 
 
 class Unprotected(ApiModel):
@@ -163,6 +189,10 @@ class VolumeBackupPolicyStatus(ApiModel):
     """Digest of spec.selector without exclude, to notice an edit."""
     retention: RetentionStatus | None = None
     """Result of the retention rules."""
+    earlier_backups: EarlierBackups | None = None
+    """Backups of this policy in the bank that have no VolumeBackup. Unset if there is none."""
+    gone_volumes: Annotated[tuple[GoneVolume, ...], Field(max_length=MOST_GONE)] | None = None
+    """Only with spec.retention.expireGoneAfter: the volumes whose backups will expire."""
     unprotected: Unprotected | None = None
     """Volumes of the project that no policy of this namespace backs up. Only the first policy, by name, of those with
     the same cloud credentials reports them."""
@@ -196,6 +226,7 @@ class VolumeBackupPolicyStatus(ApiModel):
 
 
 Keep = Annotated[int, Field(ge=0, le=10_000)] | None
+Age = Annotated[str, Field(max_length=30), Matching(AGE_FORM, AGE_ADVICE)]
 CinderName = Annotated[str, Field(min_length=1, max_length=255)]
 Labels = Annotated[dict[str, Annotated[str, Field(max_length=63)]], Field(max_length=32)]
 
@@ -206,7 +237,7 @@ ServerUUID = Annotated[
     AfterValidator(str.lower),
 ]
 
-OF_EACH_BACKUP = ("source", "server", "set", "cancel", "hold")
+OF_EACH_BACKUP = ("source", "server", "set", "cancel", "hold", "backup_id")
 """Fields of a VolumeBackup that a template cannot set, as they concern a single backup."""
 
 
@@ -300,7 +331,7 @@ else:
     TemplateSpec = create_model(
         "TemplateSpec",
         __base__=ApiModel,
-        __doc__="The spec of a VolumeBackup, without source, server, set, cancel and hold.",
+        __doc__="The spec of a VolumeBackup, without source, server, set, cancel, hold and backupID.",
         **{
             name: (field.annotation, field)
             for name, field in VolumeBackupSpec.model_fields.items()
@@ -315,7 +346,8 @@ class Template(ApiModel):
     metadata: TemplateMetadata = TemplateMetadata()
     """Labels for the VolumeBackups."""
     spec: TemplateSpec
-    """Spec of the VolumeBackups, without source, server, set, cancel and hold. A change applies to new VolumeBackups."""
+    """Spec of the VolumeBackups, without source, server, set, cancel, hold and backupID. A change applies to new
+    VolumeBackups."""
 
     def to_labels(self) -> dict[str, str]:
         """Returns the labels of the template. Drops labels that are not allowed, in case the policy was stored without
@@ -340,6 +372,9 @@ class Retention(ApiModel):
     """Keeps the newest backup of each month, for this many months that have one."""
     keep_yearly: Keep = None
     """Keeps the newest backup of each year, for this many years that have one."""
+    keep_within: Age | None = None
+    """Keeps all backups that are at most this much older than the newest good one of their volume, for example 36h, 90d
+    or 1y6mo. A month has 31 days, a year 366."""
     min_good: Annotated[int, Field(ge=1, le=1000)] = 1
     """Always keeps this many of the newest good backups, whatever the keep rules say. A backup is good if it is
     Completed, is present in the bank, and no check has found damage."""
@@ -354,19 +389,32 @@ class Retention(ApiModel):
     include_replaced: bool | None = None
     """If true, the backups of a volume and of the restored one that has replaced it are one history, which the rules
     thin out. Otherwise all backups of the old volume stay: after a rollback they are the only copy of its later data."""
+    adopt: Literal["Keep", "Prune"] | None = None
+    """Makes VolumeBackups of the backups in status.earlierBackups. The bank does not know which of them had spec.hold.
+    Keep: retention deletes no adopted backup, so that you can hold them again. Prune: the rules apply to them. Unset:
+    none is adopted, and those that were are kept."""
+    expire_gone_after: Age | None = None
+    """Deletes all backups of a volume once Cinder has not had it for this long, for example 90d or 6mo. Held ones stay,
+    and so do all if its claim or name now has a volume that was not restored from it. Unset: they stay."""
 
     def to_domain(self) -> rules_of_retention.Retention:
         """Raises InvalidSpec (RetentionKeepsNothing) if all keep rules are 0."""
         asked = {why: getattr(self, f"keep_{why.lower()}") for why in (Why.LAST, *rules_of_retention.PERIODS)}
         keep = {why: number for why, number in asked.items() if number is not None}
-        if keep and not any(keep.values()):
+        within = None if self.keep_within is None else parse_age(self.keep_within, "spec.retention.keepWithin")
+        if keep and not any(keep.values()) and within is None:
             raise InvalidSpec(
                 "spec.retention: all keep rules are 0, which would delete all backups except"
                 " minGood; nothing is deleted. Set one of them to a higher number, or remove spec.retention"
                 " to keep everything",
                 reason="RetentionKeepsNothing",
             )
-        return rules_of_retention.Retention(keep, self.min_good, self.failed_last, self.max_deletes_per_run)
+        return rules_of_retention.Retention(keep, self.min_good, self.failed_last, self.max_deletes_per_run, within)
+
+    def to_expiry(self) -> timedelta | None:
+        """Raises InvalidSpec."""
+        after = self.expire_gone_after
+        return None if after is None else parse_age(after, "spec.retention.expireGoneAfter")
 
 
 class PolicyDrill(ApiModel):

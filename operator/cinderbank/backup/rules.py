@@ -10,6 +10,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 |---|---|---|
 | ended | the outcome is final | late clean-up; add or remove the finalizer; DeleteFromBank if deleted with policy Delete; Idle |
 | untouched | the object was deleted before it got our finalizer | Idle |
+| adopting | the bank has, or may have, the backup that this object means | Adopt, Wait, Conclude(Failed); see adoption.py |
 | in_set | spec.set or spec.hooks, until the snapshots of the set are taken | see set_rules.py |
 | committed | the bank has the seal of this backup | Conclude(Completed), clean-up, Finish; Failed if the manifest is not ours |
 | ending | the backup has failed or was canceled | clean-up in the cloud, then in the bank, then Finish |
@@ -32,6 +33,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from cinderbank.backup.adoption import adopting
 from cinderbank.backup.encryption import (
     key_first,
     own_image_ids,
@@ -129,6 +131,8 @@ def next_step(o: BackupObserved) -> Step:
 def with_updated_memory(o: BackupObserved) -> BackupObserved:
     """The same observation, with memory updated from it."""
     memory = o.memory
+    if memory.ignores_delete and o.request.deletion_policy is DeletionPolicy.RETAIN:
+        memory = replace(memory, ignores_delete=None)
     memory = intents.listed(memory, intents.SNAPSHOT, [s.id for s in o.snapshots])
     memory = intents.listed(memory, intents.VOLUME, [v.id for v in o.volumes])
     memory = intents.listed(memory, intents.IMAGE, own_image_ids(o.images, memory))
@@ -181,7 +185,7 @@ def ended(o: BackupObserved) -> Step | None:
         return None
     if step := late(o, lambda: _clean_cloud(o)):
         return step
-    deletes = o.request.deletion_policy is DeletionPolicy.DELETE
+    deletes = o.request.deletion_policy is DeletionPolicy.DELETE and not o.memory.ignores_delete
     return released(
         o,
         keeps_end_product=outcome.phase is Phase.COMPLETED and deletes,
@@ -541,6 +545,7 @@ def _snapshot_lost(o: BackupObserved) -> SourceGone:
 RULES = (
     ended,
     untouched,
+    adopting,
     in_set,
     committed,
     ending,

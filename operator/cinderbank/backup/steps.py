@@ -53,6 +53,17 @@ class EncryptedVolumes(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class Earlier:
+    """Why a new object takes no snapshot. With neither id nor refusal: the bank is still being searched."""
+
+    backup_id: BackupId | None = None
+    """The backup that it stands for."""
+    refusal: CinderbankError | None = None
+    is_asked_for: bool = False
+    """True if the spec names the id."""
+
+
+@dataclass(frozen=True, slots=True)
 class BackupRequest(Request):
     """The validated `spec` of a VolumeBackup. Exactly one of volume_id, volume_name, claim_name and snapshot_id is
     set."""
@@ -71,6 +82,9 @@ class BackupRequest(Request):
     snapshot_id: SnapshotId | None = None
     """Id of an existing snapshot that does not belong to cinderbank."""
     set: SetRequest | None = None
+    earlier: Earlier | None = None
+    maker_tags: Mapping[str, str] = field(default_factory=dict)
+    """Tell which object made the backup; see `lineage.OBJECT_TAG`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +97,8 @@ class BackupMemory(Memory):
     source_tags: Mapping[str, str] | None = None
     """With the next field and `claim`: what `backup.subject` has found."""
     server_description: str | None = None
+    adopted: bool | None = None
+    ignores_delete: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +126,8 @@ class BackupObserved(Observed):
     """Observed only while the backup has a part in the snapshots of its set."""
     subject: Subject = field(default_factory=Subject)
     """Observed only just before the volume is pinned."""
+    earlier: BackupDescription | None = None
+    """The backup that `request.earlier` names. Observed only until it is adopted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,7 +219,7 @@ class StartTransfer(Effect):
                 backup_name=o.request.backup_name,
                 description=o.request.description,
                 snapshot_at=known(memory.snapshot_taken_at),
-                tags={**o.request.tags, **(memory.source_tags or {}), **claimed, **of_set},
+                tags={**o.request.tags, **(memory.source_tags or {}), **claimed, **of_set, **o.request.maker_tags},
                 server=o.request.server or memory.server_description,
             )
         )

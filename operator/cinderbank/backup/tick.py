@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from cinderbank.backup.adoption import recorded_conditions, with_earlier
 from cinderbank.backup.freeze import holds_freeze, longest_wait_seconds
 from cinderbank.backup.room import with_quota_for, with_quota_to_begin
 from cinderbank.backup.rules import next_step, with_updated_memory
@@ -49,7 +50,7 @@ def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
         return seen
     cleaning = memory.outcome is not None or request.cancel or identity.deleting
     if memory.backup_id is None:
-        return seen if cleaning else _with_source(seen, context)
+        return seen if cleaning else (with_earlier if request.earlier else _with_source)(seen, context)
     backup_id = memory.backup_id
     memory = replace(memory, site=memory.site or context.site)
     seen = replace(seen, memory=memory)
@@ -241,6 +242,8 @@ def progress(o: BackupObserved, memory: BackupMemory) -> TransferProgress | None
 
 def backup_conditions(s: Situation, request: BackupRequest) -> tuple[Condition, ...]:
     of_set = () if request.set is None else set_conditions(request, s.memory)
+    if s.memory.adopted:
+        of_set = recorded_conditions(s.memory)
     *health, banked = readiness(s)
     return (*health, accepted(s), banked, cleaned_up(s), *of_set)
 

@@ -248,6 +248,8 @@ def _child(run: Run) -> Child | None:
         is_canceled=phase == "Canceled" or (spec.cancel and state is ChildState.FAILED),
         attempt=Attempt.read(labels.get(REPEAT_LABEL, "")),
         identity=_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.claim),
+        is_adopted=isinstance(run, VolumeBackup) and bool(run.status.adopted or spec.backup_id),
+        project=sys.intern(status.project or ""),
     )
 
 

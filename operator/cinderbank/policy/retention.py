@@ -19,13 +19,16 @@ from cinderbank.policy.together import BOUND, Kind, Lines, complete_groups, hist
 # Retention: decides which backups are kept or deleted, and why. Pure functions.
 #
 # Each volume is judged alone, by the snapshot times of its backups. Only Completed backups count as copies. The current
-# time plays no role, so nothing is deleted just because time passes without a new backup.
+# time plays no role, so nothing is deleted just because time passes without a new backup. The exception is asked for
+# by expireGoneAfter (`policy.gone`).
 #
 # | a good backup is kept as | because |
 # |---|---|
 # | `Held` | its `spec.hold` is true |
 # | `MinGood` | it is among the newest minGood |
 # | `Last` `Hourly` `Daily` `Weekly` `Monthly` `Yearly` | it is among the newest keepLast, or the newest of its hour (day, ...), for the newest keepHourly (keepDaily, ...) hours that have one |
+# | `Within` | it is at most keepWithin older than the newest |
+# | `Adopted` | it was found in the bank, and may have had a hold, or be another cluster's (`policy.earlier`) |
 # | `WholeServer` `WholeSet` `Consistent` | it is in a group that is kept (`needed_together`) |
 # | `NewestFailed` | the last finished backup of its volume failed or was lost, so the older ones stay |
 # | `NoRule` | the policy has no keep rule, so nothing is deleted |
@@ -47,6 +50,8 @@ class Why(StrEnum):
     WEEKLY = "Weekly"
     MONTHLY = "Monthly"
     YEARLY = "Yearly"
+    WITHIN = "Within"
+    ADOPTED = "Adopted"
     WHOLE_SERVER = "WholeServer"
     WHOLE_SET = "WholeSet"
     CONSISTENT = "Consistent"
@@ -58,6 +63,7 @@ class Why(StrEnum):
     DELETES_LIMITED = "DeletesLimited"
     NO_RULE_KEEPS_IT = "NoRuleKeepsIt"
     OLD_FAILURE = "OldFailure"
+    VOLUME_GONE = "VolumeGone"
 
 
 PERIODS: Mapping[Why, str] = {
@@ -84,6 +90,12 @@ class Retention:
     failed_last: int = 3
     max_deletes_per_run: int | None = None
     """None: twice the number of volumes, at least LEAST_DELETES_PER_RUN."""
+    within: timedelta | None = None
+    now: datetime | None = None
+    """`within` counts from here if the newest backup is later: it was made while the clock was wrong."""
+    expired: frozenset[VolumeId] = frozenset()
+    """Volumes that are gone, and whose backups no keep rule keeps any more."""
+    prunes_adopted: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +121,13 @@ def judge(
     per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:
         per_volume[(lines or {}).get(child.volume_id, child.volume_id)].append(child)
-    verdicts = [verdict for found in per_volume.values() for verdict in _of_volume(retention, found, zone)]
+    verdicts = [
+        Verdict(v.child, True, (Why.ADOPTED,))
+        if not v.kept and v.child.is_adopted and not retention.prunes_adopted
+        else v
+        for line, found in per_volume.items()
+        for v in (_of_expired(found) if line in retention.expired else _of_volume(retention, found, zone))
+    ]
     why = needed if isinstance(needed, Mapping) else dict.fromkeys(needed, Why.WHOLE_SERVER)
     verdicts = [
         Verdict(v.child, True, (why[v.child.name],)) if not v.kept and v.child.name in needed else v for v in verdicts
@@ -132,7 +150,8 @@ def needed_together(retention: Retention, children: Iterable[Child], zone: ZoneI
     of_volumes = histories(groups, lines)
     bound = [of for (kind, _), of in of_volumes.items() if kind in BOUND and any(len(it.members) > 1 for it in of)]
     kept = {history[0] for history in of_volumes.values()}
-    for history in (*bound, *server_histories(groups, lines)):
+    living = (each for each in groups if not all(it.volume_id in retention.expired for it in each.members))
+    for history in (*bound, *server_histories(living, lines)):
         reasons = _keep_reasons(retention, [each.head for each in history], zone)
         kept.update(each for each in history if reasons[each.head.name])
     return {
@@ -168,6 +187,14 @@ def _age(verdict: Verdict) -> tuple[datetime, str]:
     return verdict.child.point_at, verdict.child.name
 
 
+def _of_expired(children: list[Child]) -> list[Verdict]:
+    ended = (each for each in children if each.state in (ChildState.GOOD, ChildState.FAILED))
+    return [
+        *(Verdict(c, True, (OTHERS[c.state],)) for c in children if c.state in OTHERS),
+        *(Verdict(c, c.hold, (Why.HELD if c.hold else Why.VOLUME_GONE,)) for c in ended),
+    ]
+
+
 def _of_volume(retention: Retention, children: list[Child], zone: ZoneInfo) -> list[Verdict]:
     newest_first = sorted(children, key=lambda c: (c.point_at, c.name), reverse=True)
     good = [c for c in newest_first if c.state is ChildState.GOOD]
@@ -201,12 +228,15 @@ def _keep_reasons(retention: Retention, good: list[Child], zone: ZoneInfo) -> di
         runs.add((child.volume_id, child.first_run_at))
         if child.hold:
             reasons[child.name].append(Why.HELD)
-        if not any(retention.keep.values()):
+        if not any(retention.keep.values()) and retention.within is None:
             reasons[child.name].append(Why.NO_RULE)
         elif number < retention.min_good:
             reasons[child.name].append(Why.MIN_GOOD)
         if number < retention.keep.get(Why.LAST, 0):
             reasons[child.name].append(Why.LAST)
+        newest_at = min(good[0].point_at, retention.now or good[0].point_at)
+        if retention.within is not None and newest_at - child.point_at <= retention.within:
+            reasons[child.name].append(Why.WITHIN)
     for period, form in PERIODS.items():
         seen: set[str] = set()
         for child in good:

@@ -224,6 +224,10 @@ class Child:
     """None until it has found its volume."""
     selector: str = ""
     """Value of SELECTOR_LABEL; empty for a backup of an earlier release."""
+    is_adopted: bool = False
+    """True if it stands for a backup that it found in the bank."""
+    project: str = ""
+    """The OpenStack project in which it found its volume; empty if that is not known."""
 
     @property
     def first_run_at(self) -> datetime:

@@ -1,0 +1,127 @@
+"""A VolumeBackup that stands for a backup which the bank has already. It creates nothing, so it ends in one step."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from cinderbank import lineage
+from cinderbank.backup.sets import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
+from cinderbank.backup.steps import BackupMemory, BackupObserved, DeletionPolicy
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.facts import GIB, BankFacts, Condition, VolumeFacts
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.runs.claim import ClaimedVolume, from_tags, is_object_name
+from cinderbank.runs.failure import concluded
+from cinderbank.runs.record import Outcome, Phase, known
+from cinderbank.runs.steps import Step, TickContext, Wait
+
+ADOPTED = "Adopted"
+SEARCHING = "SearchingBank"
+SEARCH_SECONDS = 2.0
+KEPT_TAGS = (
+    lineage.UNBOUND_TAG, lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG, lineage.SERVER_ID_TAG,
+    lineage.SERVER_NAME_TAG, lineage.SERVER_DEVICE_TAG, lineage.SERVER_BOOT_TAG, SET_TAG, TOGETHER_TAG, CONSISTENT_TAG,
+)  # fmt: skip
+
+
+def with_earlier(seen: BackupObserved, context: TickContext) -> BackupObserved:
+    backup_id = known(seen.request.earlier).backup_id
+    if backup_id is None or (about := context.bank.find(backup_id, context.site)) is None:
+        return seen
+    return replace(seen, earlier=about, bank=context.bank.observe(context.site, backup_id))
+
+
+def adopting(o: BackupObserved) -> Step | None:
+    earlier = o.request.earlier
+    if earlier is None or o.memory.backup_id or o.memory.outcome or o.request.cancel or o.identity.deleting:
+        return None
+    if earlier.refusal is not None:
+        raise earlier.refusal
+    if earlier.backup_id is None:
+        return Wait(
+            SEARCH_SECONDS, SEARCHING, "looking in the bank for a backup that an earlier object of this name made"
+        )
+    if o.earlier is None:
+        raise SourceGone(
+            f"the bank has no backup {earlier.backup_id} of this site; `cinderbank bank ls` lists its backups. For a new"
+            " backup, create a VolumeBackup with another name and without spec.backupID",
+            reason="BackupNotFound",
+        )
+    if o.request.volume_id not in (None, o.earlier.volume_id):
+        raise InvalidSpec(
+            f"spec.source.volumeID is {o.request.volume_id}, but backup {earlier.backup_id} is of volume"
+            f" {o.earlier.volume_id}; create the VolumeBackup again with that one"
+        )
+    return Adopt(o.earlier, o.request.deletion_policy is DeletionPolicy.DELETE and not earlier.is_asked_for)
+
+
+@dataclass(frozen=True, slots=True)
+class Adopt(Step):
+    """Remember the backup as if this object had made it."""
+
+    about: BackupDescription
+    ignores_delete: bool
+
+    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
+        about, facts = self.about, o.bank or BankFacts()
+        message = (
+            f"no snapshot was taken: this object stands for backup {about.backup_id} of {about.snapshot_at:%FT%TZ}"
+        )
+        if self.ignores_delete:
+            message += ". Deleting the object keeps it, unless deletionPolicy is set to Retain and then to Delete again"
+        ended_at = min(about.snapshot_at, o.now)
+        memory = replace(
+            memory,
+            backup_id=about.backup_id,
+            site=about.site,
+            started_at=ended_at,
+            completed_at=ended_at,
+            source=_volume(about),
+            claim=_claim(about, o.identity.namespace),
+            snapshot_taken_at=about.snapshot_at,
+            size_bytes=about.size_bytes,
+            content_hash=about.content_hash,
+            content_format=about.content_format,
+            manifest_digest=facts.manifest_digest,
+            base_id=facts.base_id,
+            source_tags={name: about.tags[name][:255] for name in KEPT_TAGS if name in about.tags} or None,
+            server_description=None if o.request.server else about.server,
+            intents=(),
+            adopted=True,
+            ignores_delete=self.ignores_delete or None,
+        )
+        return concluded(memory, Outcome(Phase.COMPLETED, ADOPTED, message, o.now, final=True))
+
+
+def _volume(about: BackupDescription) -> VolumeFacts:
+    return VolumeFacts(
+        id=about.volume_id,
+        name=about.volume_name,
+        status="",
+        size_gib=-(-about.size_bytes // GIB),
+        description=about.volume_description,
+        volume_type=about.volume_type,
+        availability_zone=about.availability_zone,
+        bootable=about.bootable,
+        encrypted=about.encryption is not None,
+        metadata=about.volume_metadata,
+        image_metadata=about.image_metadata,
+    )
+
+
+def _claim(about: BackupDescription, namespace: str) -> ClaimedVolume | None:
+    claim = from_tags(about.tags)
+    if claim is None or about.tags.get(lineage.CLAIM_NAMESPACE_TAG) != namespace:
+        return None
+    names = (about.volume_metadata.get(lineage.CSI_PERSISTENT_VOLUME, ""), about.volume_name)
+    return replace(claim, persistent_volume=next(filter(is_object_name, names), "unknown"))
+
+
+def recorded_conditions(memory: BackupMemory) -> tuple[Condition, ...]:
+    """Together and Consistent, as the tags of an adopted backup have them."""
+    tags = memory.source_tags or {}
+    return tuple(
+        Condition(type_, str(tags[tag] == "true"), ADOPTED, f"as recorded in the bank, in the tag {tag}")
+        for type_, tag in (("Together", TOGETHER_TAG), ("Consistent", CONSISTENT_TAG))
+        if tag in tags
+    )
