@@ -96,7 +96,7 @@ class _Survey:
         part, specs = _Part(backend, history), {}
         for claim, source in sources.items():
             label, volume = f"{backend.namespace}/{claim}", volumes.get(claim)
-            begun = lost_claims.at_work(history, claim)
+            begun = history.at_work(claim)
             if volume and not lost_claims.is_restored(history, claim, volume):
                 self.problems[label] = lost_claims.other_volume(volume, self._replacing(backend, claim, source), begun)
             elif begun:

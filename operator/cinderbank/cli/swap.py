@@ -45,7 +45,7 @@ class Now:
     volumes: Mapping[str, str]
     """The PersistentVolume of each claim."""
     taken: Collection[str] = ()
-    """Claims that an incomplete set of this order has. A dry run into them would fail."""
+    """Claims that an incomplete set of this order has. A dry run into them would warn of it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +92,7 @@ def swap(cluster: Cluster, arguments: argparse.Namespace, propose: Proposer) -> 
                 return OK
             if begun is None or arguments.dry_run or begun.agrees_with(proposal.specs):
                 name = begun.name if begun else history.new_set_name(order, proposal.specs)
+                history.require_free(proposal.specs, begun)
                 return _begin(cluster, arguments, proposal, members(name, order, proposal.specs))
         if not _cancel(cluster, arguments, begun):
             return TRY_AGAIN
@@ -121,7 +122,7 @@ def _cancel(cluster: Cluster, arguments: argparse.Namespace, found: Swap) -> boo
 def _begin(cluster: Cluster, arguments: argparse.Namespace, proposal: Proposal, bodies: Mapping[str, Raw]) -> int:
     pods = live_claims.users_of(cluster, bodies) if bodies else []
     names, notes = [each.name for each in pods], [*proposal.notes]
-    if lone := [each.name for each in pods if not each.returns]:
+    if arguments.undo and (lone := [each.name for each in pods if not each.returns]):  # other plans say so themselves
         notes.append(f"no controller creates these Pods again after they are deleted: {', '.join(lone)}")
     sheet = Sheet.of(proposal.columns, proposal.rows, proposal.plans, notes)
     show_sheet(sheet, arguments, {"pods": names}, [("Pods that restart:", bodies and (", ".join(names) or "none"))])

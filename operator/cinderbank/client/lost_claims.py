@@ -51,11 +51,6 @@ def contents_of(points: Sequence[Point], namespaces: Mapping[str, str]) -> Conte
     return Contents(dict(found), without_claim, [*unreadable.values()])
 
 
-def at_work(history: History, claim: str) -> ClaimRestore | None:
-    """The restore that is going to give this claim a volume."""
-    return next((each for each in history.into(claim) if not each.has_ended and not each.is_given_up), None)
-
-
 def is_restored(history: History, claim: str, volume: str) -> bool:
     """True if this PersistentVolume of the claim has data from a backup, or is about to."""
     for each in reversed(history.into(claim)):

@@ -37,9 +37,11 @@ def of_one_run(newest: Sequence[Planned], planner: Planner) -> list[Planned]:
     """`newest` has a possible plan for each claim. Raises InvalidSpec (NoCommonRun)."""
     seen = {each.label: {run_of(each): each} for each in newest}
     last = {each.label: each for each in newest}
-    for _ in range(MOST_STEPS):
+    for step in range(MOST_STEPS + 1):
         if common := [run for run in seen[newest[0].label] if all(run in each for each in seen.values())]:
             return [_passing_over(each, seen[each.label][common[0]]) for each in newest]
+        if step == MOST_STEPS:
+            break
         oldest = min(last.values(), key=_taken_at)
         earlier = planner({
             claim: min(_just_before(each), _taken_at(oldest) + LONGEST_RUN)

@@ -80,7 +80,7 @@ class ClaimRestore:
         """True if it has failed, or is going to."""
         outcome = self.view.status.outcome
         if outcome and outcome.phase:
-            return outcome.phase is not Phase.COMPLETED
+            return outcome.phase != Phase.COMPLETED
         return (self.view.spec.cancel or self.view.is_deleting) and not self.is_committed
 
     @property
@@ -169,6 +169,19 @@ class History:
         """The last completed restore that gave the claim this PersistentVolume."""
         found = (each for each in reversed(self.into(claim)) if each.is_completed and self.new_volume(each) == volume)
         return next(found, None) if volume else None
+
+    def at_work(self, claim: str) -> ClaimRestore | None:
+        """The restore that is going to give this claim a volume."""
+        return next((each for each in self.into(claim) if not each.has_ended and not each.is_given_up), None)
+
+    def require_free(self, claims: Iterable[str], own: Swap | None) -> None:
+        """Raises InvalidSpec if a restore is at work on one of the claims, other than those of `own`."""
+        if others := [it for claim in claims if (it := self.at_work(claim)) and not (own and it in own.members)]:
+            raise InvalidSpec(
+                f"another restore is at work on {', '.join(each.claim for each in others)}. Wait for it, or end it:"
+                f" `cinderbank cancel {' '.join(each.title for each in others)}`",
+                reason="ClaimTaken",
+            )
 
     def unfinished(self, order: str) -> Swap | None:
         return next((each for each in reversed(self.swaps) if each.order == order and not each.has_ended), None)

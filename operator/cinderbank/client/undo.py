@@ -64,10 +64,16 @@ def of_restore(history: History, name: str, volumes: Mapping[str, str]) -> Undo:
     found, members = Undo(), _whole(swap)
     back = [each for each in members if each.swap.old_volume and volumes.get(each.claim) == each.swap.old_volume]
     found.already = [history.giver(each.claim, each.swap.old_volume) or each for each in back]
-    _add(found, [each for each in members if each not in back])
+    _add(found, [_keeper(history, each) for each in members if each not in back])
     if changed := [each.claim for each in found.restores if not _is_in_force(history, each, volumes)]:
         found.notes.append(f"these claims have got other volumes since restore/{name}: {some(changed)}")
     return _checked(found)
+
+
+def _keeper(history: History, restore: ClaimRestore) -> ClaimRestore:
+    """The last restore that has kept the same volume. If the claim had it again in between, only that one can be undone."""
+    same = (it for it in reversed(history.into(restore.claim)) if it.swap.old_volume == restore.swap.old_volume)
+    return next(each for each in same if each.is_completed)
 
 
 def _is_in_force(history: History, restore: ClaimRestore, volumes: Mapping[str, str]) -> bool:
