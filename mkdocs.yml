@@ -38,6 +38,7 @@ nav:
   - Test your backups: verification.md
 - Restore:
   - Restore a volume: restore.md
+  - Take an application back in time: rollback.md
   - Recover a lost site: disaster-recovery.md
 - Operate:
   - Use the web page: ui.md

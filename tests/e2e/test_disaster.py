@@ -16,7 +16,7 @@ import pytest
 
 from tests.e2e.conftest import Running, Scene
 from tests.stage.cloud import Content
-from tests.stage.docs import blocks, prepared, shell
+from tests.stage.docs import bank_variables, blocks, prepared, shell
 from tests.stage.operator_process import ROOT
 from tests.stage.site import Stage, backup
 
@@ -69,17 +69,22 @@ def test_the_runbook_as_written(stage: Stage, b: Running, scene: Scene, lost: Lo
     there = b.site.namespace("recovered")
     there.run("delete", "namespace", "recovered", "--ignore-not-found")
     folder = prepared(tmp_path, b.site)
+    (folder / "cinderbank").write_text(
+        f'#!/bin/sh\nPYTHONPATH={ROOT}/operator exec {sys.executable} -m cinderbank "$@"\n'
+    )
+    (folder / "cinderbank").chmod(0o755)
     environment = {
         "KUBECONFIG": str(there.kubeconfig),
-        "S3_ENDPOINT": stage.environment["S3_ENDPOINT"],
-        "S3_BUCKET": stage.environment["S3_BUCKET"],
-        "S3_PREFIX": lost.prefix,
+        **bank_variables(b.site, lost.prefix),
+        "NAMESPACE": "recovered",
         "SITE": "site-a",
     }
-    *_, said = [shell(block, folder, there.kubectl, **environment) for block in blocks("docs/disaster-recovery.md")]
-    listed = dict(line.split()[:2] for line in said.splitlines()[1:])
-    restored = json.loads(there.run("get", "vrs", "-o", "json"))["items"]
-    assert listed == {it["metadata"]["name"]: it["status"]["volumeID"] for it in restored}
+    for block in blocks("docs/disaster-recovery.md"):
+        if "--claims" not in block:  # this site had none; test_rebuild.py loses one with claims
+            said = shell(block, folder, there.kubectl, folder / "cinderbank", **environment)
+    restored = [each["status"] for each in json.loads(there.run("get", "vrs", "-o", "json"))["items"]]
+    listed = {each["source"]["volumeID"]: each["volumeID"] for each in restored}
+    assert all(each in said for each in listed.values())
     assert sorted(listed) == sorted(lost.contents)
     found = {old: b.site.volume_sha256(new) for old, new in listed.items()}
     assert found == lost.contents
