@@ -133,6 +133,7 @@ def naming(where: str) -> Iterator[None]:
 
 CORRECTED_BY_PEOPLE = frozenset(
     {"AuthenticationFailed", "BankCredentialsRefused", "BucketNotFound", "JobRefused", "QuotaTooSmall", "TLSNotTrusted"}
+    | {"ClaimHasOtherVolume", "ClaimIncompatible", "ReplaceForbidden", "SwapBroken"}
 )
 """Reasons of errors that are retried, but hardly ever go away before someone has corrected something."""
 

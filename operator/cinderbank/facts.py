@@ -78,6 +78,8 @@ class VolumeTypeFacts:
     name: str
     availability_zones: tuple[str, ...] | None = None
     """The only zones in which volumes of this type may be (extra spec RESKEY:availability_zones). None means any."""
+    multiattach: bool | None = field(default=None, compare=False)
+    """True if several servers can attach one volume. None if the cloud hides extra specs, as before Xena."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,6 +17,8 @@ ORIGIN = "cinderbank.io/origin"
 """Volume metadata: the id of the first volume of the line."""
 RESTORED_AT = "cinderbank.io/restored-at"
 """Volume metadata: when the volume was created, as in 2026-01-31T02:00:00Z."""
+CREATED_EMPTY = "cinderbank.io/created-empty"
+"""Volume metadata, in place of all these: the uid of a VolumeRestore that found no backup of its claim."""
 MARKS = (RESTORE_UID, RESTORED_FROM, ORIGIN, RESTORED_AT)
 
 CLAIM_NAMESPACE_TAG = "cinderbank.io/pvc-namespace"

@@ -9,15 +9,19 @@ from cinderbank.errors import Conflict, Forbidden
 from cinderbank.facts import GIB, VolumeId
 from cinderbank.runs.claim import (
     CSI_DRIVER,
+    REPLACE_FORBIDDEN,
+    SWAP_FINALIZER,
     ClaimFacts,
     NewClaim,
     NewPersistentVolume,
     PersistentVolumeFacts,
+    PodFacts,
     ReclaimPolicy,
     has_volume,
 )
 from cinderbank.runs.claim_metadata import ClaimMetadata
 from cinderbank.runs.intents import RESTORE_TAG
+from cinderbank.runs.storage_class import ClassFacts
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 
@@ -39,7 +43,13 @@ class FakeClaims:
     made: list[NewPersistentVolume | NewClaim] = field(default_factory=list)
     strange_deletes: list[str] = field(default_factory=list)
     """The names of deleted claims and volumes that no restore had created."""
-    _policies: dict[str, ReclaimPolicy] = field(default_factory=dict)
+    classes: dict[str, ClassFacts] | None = None
+    """None: every class exists, without parameters."""
+    nodes: dict[str, str] = field(default_factory=dict)
+    """The zone of each node that has a name."""
+    pods: dict[str, tuple[PodFacts, tuple[str, ...]]] = field(default_factory=dict)
+    """The scheduled Pods, each with its claims."""
+    may_replace: bool = True
     _together_since: dict[str, datetime] = field(default_factory=dict)
     _uids: int = 0
 
@@ -90,13 +100,22 @@ class FakeClaims:
         self.faults.read("has_nodes_in")
         return zone in self.zones
 
+    def zones_matter(self) -> bool:
+        return bool(self.zones)
+
+    def is_node_in(self, node: str, zone: str) -> bool:
+        return self.nodes.get(node) == zone
+
+    def find_class(self, name: str) -> ClassFacts | None:
+        self.faults.read("find_class")
+        return ClassFacts(name) if self.classes is None else self.classes.get(name)
+
     def create_persistent_volume(self, wanted: NewPersistentVolume) -> str:
         name = wanted.claim.persistent_volume
         with self.faults.effect("create_persistent_volume"):
             if name in self.volumes:
                 raise Conflict(f"{name} already exists")
             self.made.append(wanted)
-            self._policies[name] = wanted.reclaim_policy
             self.volumes[name] = PersistentVolumeFacts(
                 name,
                 self._uid(),
@@ -110,6 +129,10 @@ class FakeClaims:
                 access_modes=wanted.claim.access_modes,
                 volume_mode=wanted.claim.volume_mode,
                 restore_uid=wanted.restore_uid,
+                size_gib=wanted.size_gib,
+                zone=wanted.zone,
+                options=wanted.options,
+                reclaim_policy=wanted.reclaim_policy,
             )
         return self.volumes[name].uid
 
@@ -129,6 +152,7 @@ class FakeClaims:
                 labels={**metadata.labels, RESTORE_TAG: wanted.restore_uid},
                 annotations=metadata.annotations,
                 restore_uid=wanted.restore_uid,
+                fields=wanted.fields,
             )
         return made.uid
 
@@ -152,25 +176,84 @@ class FakeClaims:
                 raise Conflict(f"{name} is another one")
             if not found.restore_uid:
                 self.strange_deletes.append(name)
-            del self.claims[name]
-            self._release(found)
+            self.claims[name] = replace(found, deleting=True)
+            self._finish_deletions()
+
+    def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
+        if not self.may_replace:
+            raise Forbidden("no right to patch", reason=REPLACE_FORBIDDEN)
+
+    def pods_using(self, claim: str) -> list[PodFacts]:
+        self.faults.read("pods_using")
+        self._settle()
+        return [pod for pod, claims in self.pods.values() if claim in claims]
+
+    def delete_pod(self, pod: PodFacts) -> None:
+        with self.faults.effect("delete_pod"):
+            if pod.name in self.pods:
+                found, claims = self.pods[pod.name]
+                if found.uid != pod.uid:
+                    raise Conflict(f"{pod.name} is another one")
+                self.pods[pod.name] = replace(found, deleting=True), claims
+
+    def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
+        with self.faults.effect("hold_claim"):
+            if self.claims.get(claim.name) != claim:
+                raise Conflict(f"{claim.name} was changed")
+            if is_held and claim.deleting:
+                raise Forbidden("no new finalizers can be added if the object is being deleted")
+            self.claims[claim.name] = replace(claim, finalizers=(SWAP_FINALIZER,) * is_held)
+            self._finish_deletions()
+
+    def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
+        changes = {"kept_by": restore_uid, "earlier_policy": volume.own_policy}
+        self._change("keep_volume", volume, reclaim_policy=ReclaimPolicy.RETAIN, **changes)
+
+    def unkeep_volume(self, volume: PersistentVolumeFacts) -> None:
+        self._change("unkeep_volume", volume, reclaim_policy=volume.own_policy, kept_by="", earlier_policy=None)
+
+    def reopen_volume(self, volume: PersistentVolumeFacts) -> None:
+        self._change("reopen_volume", volume, claim_uid="", phase="Available")
+
+    def _change(self, verb: str, volume: PersistentVolumeFacts, **changes: object) -> None:
+        with self.faults.effect(verb):
+            if self.volumes.get(volume.name) != volume:
+                raise Conflict(f"{volume.name} was changed")
+            self.volumes[volume.name] = replace(volume, **changes)  # type: ignore[arg-type]
+            if self.volumes[volume.name].phase == "Released":
+                self._reclaim(self.volumes[volume.name])
 
     # What Kubernetes does.
 
+    def _finish_deletions(self) -> None:
+        for claim in list(self.claims.values()):
+            if claim.deleting and not claim.finalizers and all(claim.name not in of for _, of in self.pods.values()):
+                del self.claims[claim.name]
+                self._release(claim)
+
     def _release(self, claim: ClaimFacts) -> None:
         volume = self.volumes.get(claim.volume_name)
-        if volume is None or volume.claim_uid != claim.uid:
-            return
-        if self._policies.get(volume.name) is ReclaimPolicy.DELETE:
+        if volume is not None and volume.claim_uid == claim.uid:
+            self._reclaim(volume)
+
+    def _reclaim(self, volume: PersistentVolumeFacts) -> None:
+        if volume.reclaim_policy is ReclaimPolicy.DELETE:
             del self.volumes[volume.name]
             self.cloud.volumes.pop(VolumeId(volume.volume_handle), None)
         else:
             self.volumes[volume.name] = replace(volume, phase="Released")
 
+    def fits(self, claim: ClaimFacts, volume: PersistentVolumeFacts) -> bool:
+        """What Kubernetes compares even for a volume that is reserved for the claim."""
+        has_modes = set(claim.access_modes) <= set(volume.access_modes) and claim.volume_mode == volume.volume_mode
+        return has_modes and claim.requested_bytes <= volume.size_gib * GIB
+
     def _settle(self) -> None:
         for volume in list(self.volumes.values()):
             claim = self.claims.get(volume.claim_name)
             if claim is None or volume.claim_uid or claim.volume_name not in ("", volume.name):
+                continue
+            if not self.fits(claim, volume):
                 continue
             since = self._together_since.setdefault(volume.uid + claim.uid, self.cloud.clock.now())
             if (self.cloud.clock.now() - since).total_seconds() < self.bind_seconds:

@@ -44,7 +44,7 @@ from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import ClaimRequest, OnDelete, RestoreMemory, RestoreRequest
 from cinderbank.restore.swap_facts import MOST_MEMBERS, ClaimMode, SwapStage, Undone
 from cinderbank.runs import intents, record
-from cinderbank.runs.claim import MOST_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode
+from cinderbank.runs.claim import MOST_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode, is_object_name
 
 CinderText = Annotated[str, Field(max_length=255)]
 """Cinder's limit for names, descriptions and metadata values."""
@@ -420,6 +420,8 @@ class ClaimTarget(ApiModel):
         """Raises InvalidSpec."""
         if (self.mode is ClaimMode.REPLACE) != (self.old_volume is not None):
             raise InvalidSpec("spec.target.persistentVolumeClaim: the mode Replace, and no other, needs oldVolume")
+        if wrong := [each for each in (mappings.storage_class or {}).values() if not is_object_name(each)]:
+            raise InvalidSpec(f"spec.mappings.storageClass: {wrong[0]!r} is not the name of a StorageClass")
         given = {**self.model_dump(exclude_none=True), "storage_classes": mappings.storage_class or {}}
         found: ClaimRequest = adapter(ClaimRequest).validate_python(given)
         return found
@@ -569,7 +571,7 @@ class VolumeRestoreSpec(ApiModel):
             undoes=None if self.source.undo_ref is None else Undone(self.source.undo_ref.name),
             empty_in_bank=None if bank is None or bank.empty_if_none is None else bank.empty_if_none.bank_id,
             cancel=self.cancel,
-            on_delete=self.on_delete,
+            on_delete=OnDelete.DETACH if self.source.undo_ref else self.on_delete,  # an undo creates no volume
             timeouts=self.timeouts.to_domain(),
             retry_limit=self.retry_limit,
         )

@@ -23,6 +23,7 @@ BAD_IF_TRUE = frozenset({"Stalled", "SiteShared", "RolledBack"})
 ORDINARY = frozenset({
     *(each.value for each in Phase if each is not Phase.FAILED),
     "Attaching", "BackingOff", "BindingClaim", "Freezing", "JobSuspended", "Settling", "Starting", "Thawing", "WaitingForSet",
+    "StoppingPods", "WaitingForClaim",
     "InUse", "NotCommitted", "NotCompared", "NotObserved",
     "Checking", "Copying",
     "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoCheckYet",

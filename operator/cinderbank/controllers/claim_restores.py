@@ -59,11 +59,13 @@ class ClaimRestores:
         with self._lock:
             return {each: self._peers[each][0] for each in self._groups.get((namespace, "claim", claim), ())}
 
-    def peers_of(self, key: Key) -> list[Peer]:
-        """The other restores with the same claim or set."""
+    def peers(self, namespace: str, claim: str, set_name: str) -> list[Peer]:
+        """The restores with this claim, and those with this set."""
         with self._lock:
-            others = self._others(key, self._peers[key][0]) if key in self._peers else ()
-            return sorted((self._peers[each][0] for each in others), key=lambda each: each.name)
+            groups = (
+                self._groups.get(each, ()) for each in ((namespace, "claim", claim), (namespace, "set", set_name))
+            )
+            return sorted((self._peers[each][0] for each in set().union(*groups)), key=lambda each: each.name)
 
     def _others(self, key: Key, peer: Peer) -> set[Key]:
         return {each for group in _groups_of(key, peer) for each in self._groups[group] if each != key}
@@ -89,8 +91,8 @@ def _peer(key: Key, raw: Raw) -> Peer | None:
         created=raw["metadata"].get("creationTimestamp", ""),
         claim=claim.name,
         mode=claim.mode or ClaimMode.CREATE,
-        set=claim.set and SwapSet(claim.set.name, claim.set.size),
-        stage=status.swap and status.swap.stage,
+        set=SwapSet(claim.set.name, claim.set.size) if claim.set else None,
+        stage=status.swap.stage if status.swap else None,
         outcome=status.outcome.phase if status.outcome else "",
         is_final=bool(status.outcome and status.outcome.final),
     )

@@ -20,6 +20,7 @@ from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.kube.paths import namespace_path
 from cinderbank.kube.records import KubeEvents
+from cinderbank.lineage import CREATED_EMPTY
 from cinderbank.model import GROUP
 from cinderbank.ports.clock import Clock
 from cinderbank.ports.cloud import Cinder, Glance
@@ -68,7 +69,8 @@ class LeftInCloud:
         if raw["kind"] == VOLUME_BACKUP:
             tag, images = f"{intents.BACKUP_TAG}={backup_id}", intents.image_name(backup_id)
         else:
-            tag, images = f"{intents.RESTORE_TAG}={uid}", intents.restore_image_name(uid)
+            name = CREATED_EMPTY if status.get("empty") else intents.RESTORE_TAG
+            tag, images = f"{name}={uid}", intents.restore_image_name(uid)
             if raw["spec"].get("drill"):
                 images += f" {intents.drill_image_name(uid)}"
                 volume = intents.drill_volume_name(uid)

@@ -14,6 +14,7 @@ from typing import Any, ClassVar, cast
 
 from cinderbank.api.deprecated import has_ranges_as_objects
 from cinderbank.api.run_status import RunStatus
+from cinderbank.api.view import VolumeRestore
 from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_restore import LostRanges, VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.backup.freeze import holds_freeze
@@ -43,14 +44,15 @@ from cinderbank.facts import BackupId, Named, VolumeId
 from cinderbank.kube.claims import KubeClaims, VolumeHandles
 from cinderbank.kube.client import is_torn_down
 from cinderbank.kube.hooks import PodHooks
-from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Key, Raw
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.queue import LONGEST_RETRY_SECONDS
 from cinderbank.kube.records import KubeRecords
 from cinderbank.model import FINALIZER
 from cinderbank.ports.bank import Bank
 from cinderbank.restore.room import restore_standings
-from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreRequest
+from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreRequest, SwapContext
+from cinderbank.restore.swap_facts import Undone
 from cinderbank.restore.tick import RESTORE
 from cinderbank.runs import intents
 from cinderbank.runs.failure import NO_TRANSFER_SLOT
@@ -122,7 +124,8 @@ class Reconciler(ABC):
         stays = error is None or error.reason == NO_TRANSFER_SLOT
         if not isinstance(memory, BackupMemory):
             last = intents.WRITTEN if memory.transport is Transport.DEVICE else intents.VOLUME
-            stays = stays and outcome is None and not intents.made_something(memory, last)
+            reads_nothing = memory.source is None and memory.claim is not None
+            stays = stays and outcome is None and not (reads_nothing or intents.made_something(memory, last))
         elif outcome is not None:
             stays = has_created and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEAN_UP_TURN
         elif is_in_set(raw) and (memory.set is None or memory.set.stage is not Stage.DONE):
@@ -196,7 +199,11 @@ class Reconciler(ABC):
             # A job could not log in. Without its token the operator logs in again, under the limits of LogIns.
             self._opened[key.uid][0].connection.session.invalidate()
         self._measure(key, memory, result, started_at)
-        return next_seconds(result) if has_bank else blocked_seconds(result, self._context.retry_seconds)
+        return (
+            next_seconds(result)
+            if has_bank or not named.bank_name
+            else blocked_seconds(result, self._context.retry_seconds)
+        )
 
     def _resumed(self, key: Key, memory: M, has_bank: bool = True) -> M:
         """Returns the memory without its back-off if cloud and bank could not be opened before. The back-off is meant
@@ -246,16 +253,18 @@ class Reconciler(ABC):
             if not (is_ending or holds_freeze(memory)) or cloud is None:
                 raise
         try:
+            if not bank_name:
+                raise BrokenInvariant("an undo has no bank")
             bank = context.open_bank(key.namespace, bank_name)
         except CinderbankError as error:
             if not (is_ending and is_deleted and bank):  # a BackupBank is deleted with its namespace
-                if not works_without_bank(memory, is_ending=is_ending):
+                if bank_name and not works_without_bank(memory, is_ending=is_ending):
                     raise
                 bank, closed = None, cast(Bank, ClosedBank(error))
         self._opened[key.uid] = cloud, bank
         at_once = sharing_transfers(bank.spec.limits, context.transfer_slots) if bank else context.transfer_slots
         refusal = claims_refusal(cloud, context.csi_auth_urls)
-        build: Callable[..., TickContext] = TickContext
+        build = self.context_type(key, spec)
         if is_in_set(raw):
             context.sets.see(key, raw)  # the watch may not have brought its last status yet
             sets = SetOf(context.sets, key)
@@ -271,7 +280,9 @@ class Reconciler(ABC):
             clock=context.clock,
             identities=context.identities,
             site=bank.spec.site if bank else memory.site or "",
-            claims=KubeClaims(context.api, key.namespace, refusal, self._handles),
+            claims=KubeClaims(
+                context.api, key.namespace, refusal, self._handles, cross_az_attach=context.devices.cross_az_attach
+            ),
             nova=lambda: cloud.nova,
             key_manager=cloud.key_manager,
             project=cloud.project,
@@ -279,6 +290,9 @@ class Reconciler(ABC):
             ask_quota=partial(context.turns.quota.ask, key),
             take_turn=lambda: context.turns.take(key, raw, at_once),
         )
+
+    def context_type(self, key: Key, spec: Any) -> Callable[..., TickContext]:
+        return TickContext
 
     def _open_nodes(self, key: Key, secret_name: str, cloud_name: str, is_ending: bool) -> Cloud:
         """Opens the project of the nodes, as `_world` opens the object's own."""
@@ -368,13 +382,31 @@ class RestoreReconciler(Reconciler):
             lost = LostRanges.read(raw["status"]["lost"], "status.lost").dump()
             patch = {"metadata": {"resourceVersion": raw["metadata"]["resourceVersion"]}, "status": {"lost": lost}}
             raw = self._context.api.merge_patch(f"{object_path(key.kind, key.namespace, key.name)}/status", patch)
+        self._context.claim_restores.see(key, raw)  # the watch may not have brought its last status yet
         return super().reconcile(key, raw)
+
+    def context_type(self, key: Key, spec: VolumeRestoreSpec) -> Callable[..., TickContext]:
+        claim = spec.target.persistent_volume_claim
+        if claim is None:
+            return TickContext
+        peers = partial(
+            self._context.claim_restores.peers, key.namespace, claim.name, claim.set.name if claim.set else ""
+        )
+        return partial(SwapContext, peers=peers, find_undone=partial(self._find_undone, key.namespace))
+
+    def _find_undone(self, namespace: str, name: str) -> Undone | None:
+        found = VolumeRestore(self._context.api.get(object_path(VOLUME_RESTORE, namespace, name)))
+        if found.status.outcome is None or found.status.swap is None:
+            return None
+        return Undone(name, found.metadata.uid, found.status.swap.old_volume)
 
     def named(self, namespace: str, spec: VolumeRestoreSpec, memory: RestoreMemory) -> Named:
         resolved = memory.resolved
         if resolved is not None:  # stays valid, whatever happens to the object that named it
             return Named(resolved.backup_id, resolved.bank_name, resolved.site)
         source, api = spec.source, self._context.api
+        if source.undo_ref is not None:
+            return Named(BackupId(""), "")
         if source.bank is not None:
             return source.bank.to_domain()
         if source.recovery_point_ref is not None:
@@ -388,7 +420,7 @@ class RestoreReconciler(Reconciler):
                     reason="RecoveryPointNotFound",
                 )
             return of_recovery_point(raw, f"{namespace}/{name}")
-        assert source.backup_ref is not None  # the CRD requires exactly one of the three
+        assert source.backup_ref is not None  # the CRD requires exactly one source
         name = source.backup_ref.name
         raw = api.get(object_path(VOLUME_BACKUP, namespace, name))
         if raw is None:

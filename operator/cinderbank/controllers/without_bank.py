@@ -34,4 +34,4 @@ def works_without_bank(memory: Memory, *, is_ending: bool) -> bool:
         return True
     if is_ending:
         return intents.has_created(memory)
-    return isinstance(memory, RestoreMemory) and has_left_bank(memory)
+    return isinstance(memory, RestoreMemory) and (has_left_bank(memory) or bool(memory.is_empty))

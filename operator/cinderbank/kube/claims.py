@@ -7,38 +7,53 @@ volume of a PersistentVolume with reclaim policy Delete.
 
 from __future__ import annotations
 
+import json
 import math
 import re
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any
+from urllib.parse import quote
 
 from kubernetes.utils.quantity import parse_quantity
 
 from cinderbank.cache import Cache
-from cinderbank.errors import Forbidden, SourceGone, Unavailable
-from cinderbank.facts import VolumeId
+from cinderbank.errors import BrokenInvariant, Forbidden, SourceGone, Unavailable
+from cinderbank.facts import VolumeId, size_gib
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.paths import claim_path, persistent_volume_path
+from cinderbank.kube.driver_options import ZONE_LABEL as ZONE_LABEL
+from cinderbank.kube.driver_options import add_options, class_facts, options_of, zone_of
+from cinderbank.kube.paths import claim_path, namespace_path, persistent_volume_path
 from cinderbank.runs.claim import (
     CSI_DRIVER,
+    MOST_FIELDS_CHARACTERS,
+    REPLACE_FORBIDDEN,
+    SWAP_FINALIZER,
     ClaimedVolume,
     ClaimFacts,
     NewClaim,
     NewPersistentVolume,
     PersistentVolumeFacts,
+    PodFacts,
+    ReclaimPolicy,
     has_volume,
+    is_object_name,
     known_file_system,
     volume_mode_of,
 )
 from cinderbank.runs.claim_metadata import ClaimMetadata, portable
 from cinderbank.runs.intents import RESTORE_TAG
-
-ZONE_LABEL = "topology.cinder.csi.openstack.org/zone"
-"""The label of nodes and of node affinities that the CSI driver sets when its topology feature is on."""
+from cinderbank.runs.storage_class import ClassFacts
 
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
+SELECTED_NODE = "volume.kubernetes.io/selected-node"
+RESIZE_REQUIRED = "cinder.csi.openstack.org/resizeRequired"
+"""A volume attribute. Without it the driver does not compare the size of the file system with that of the device."""
+KEPT_BY = "cinderbank.io/kept-by"
+EARLIER_POLICY = "cinderbank.io/reclaim-policy"
+CARRIED_OVER = ("resources", "dataSource", "dataSourceRef")
+"""Fields of the spec that a claim keeps in a swap. They cannot be set later, and its manifest must still apply."""
 
 OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
 """The annotation that was there before spec.storageClassName; where it is set, it still counts."""
@@ -57,7 +72,16 @@ class KubeClaims:
     """Implements `runs.claim.Claims` for one namespace. `refusal` says why volumes of this cloud must not become
     PersistentVolumes; None allows it."""
 
-    def __init__(self, api: KubeApi, namespace: str, refusal: str | None, handles: VolumeHandles | None = None) -> None:
+    def __init__(
+        self,
+        api: KubeApi,
+        namespace: str,
+        refusal: str | None,
+        handles: VolumeHandles | None = None,
+        *,
+        cross_az_attach: bool = False,
+    ) -> None:
+        self._cross_az_attach = cross_az_attach
         self._handles = handles or VolumeHandles()
         self._api = api
         self._namespace = namespace
@@ -102,6 +126,20 @@ class KubeClaims:
         with _rights("Nodes"):
             return self._api.has_any("/api/v1/nodes", f"{ZONE_LABEL}={zone}")
 
+    def zones_matter(self) -> bool:
+        with _rights("Nodes"):
+            return not self._cross_az_attach and self._api.has_any("/api/v1/nodes", ZONE_LABEL)
+
+    def is_node_in(self, node: str, zone: str) -> bool:
+        if not is_object_name(node) or not _LABEL_VALUE.fullmatch(zone):
+            return False
+        with _rights("Nodes"):
+            return any(self._api.list_all("/api/v1/nodes", f"{ZONE_LABEL}={zone}", f"metadata.name={node}"))
+
+    def find_class(self, name: str) -> ClassFacts | None:
+        found = self._api.get(f"/apis/storage.k8s.io/v1/storageclasses/{quote(name, safe='')}")
+        return None if found is None else class_facts(found)
+
     def create_persistent_volume(self, wanted: NewPersistentVolume) -> str:
         self.check_allowed()
         with _rights("PersistentVolumes"):
@@ -117,6 +155,68 @@ class KubeClaims:
 
     def delete_claim(self, name: str, uid: str) -> None:
         self._api.delete(claim_path(self._namespace, name), uid)
+
+    def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
+        paths = [claim_path(self._namespace, claim.name)] if claim else []
+        paths += [persistent_volume_path(volume.name)] if volume and volume.driver == CSI_DRIVER else []
+        for path in paths:
+            with _replacing(), suppress(SourceGone):
+                self._api.merge_patch(f"{path}?dryRun=All", {})
+
+    def pods_using(self, claim: str) -> Sequence[PodFacts]:
+        try:
+            with _replacing():
+                listed = self._api.list_all(f"{namespace_path(self._namespace)}/pods")
+                return [_pod_facts(each) for each in listed if _uses(each, claim)]
+        except SourceGone as error:  # the list has expired between two pages
+            raise Unavailable(error.message) from error
+
+    def delete_pod(self, pod: PodFacts) -> None:
+        with _replacing():
+            self._api.delete(f"{namespace_path(self._namespace)}/pods/{quote(pod.name, safe='')}", pod.uid)
+
+    def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
+        finalizers = [each for each in claim.finalizers if each != SWAP_FINALIZER] + [SWAP_FINALIZER] * is_held
+        patch = {"metadata": {"resourceVersion": claim.version, "finalizers": finalizers}}
+        with _replacing():
+            self._api.merge_patch(claim_path(self._namespace, claim.name), patch)
+
+    def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
+        noted = {KEPT_BY: restore_uid, EARLIER_POLICY: str(volume.own_policy)}
+        self._change(volume, {"persistentVolumeReclaimPolicy": "Retain"}, annotations=noted)
+
+    def unkeep_volume(self, volume: PersistentVolumeFacts) -> None:
+        spec = {"persistentVolumeReclaimPolicy": str(volume.own_policy)}
+        self._change(volume, spec, annotations={KEPT_BY: None, EARLIER_POLICY: None})
+
+    def reopen_volume(self, volume: PersistentVolumeFacts) -> None:
+        self._change(volume, {"claimRef": {"uid": None, "resourceVersion": None}})
+
+    def _change(self, volume: PersistentVolumeFacts, spec: Mapping[str, Any], **metadata: Any) -> None:
+        if volume.claim_namespace != self._namespace:
+            raise BrokenInvariant(f"PersistentVolume {volume.name} is not of this namespace")
+        patch = {"metadata": {"resourceVersion": volume.version, **metadata}, "spec": spec}
+        with _replacing():
+            self._api.merge_patch(persistent_volume_path(volume.name), patch)
+
+
+def _uses(pod: Mapping[str, Any], claim: str) -> bool:
+    spec = pod.get("spec") or {}
+    named = ((each.get("persistentVolumeClaim") or {}).get("claimName") for each in spec.get("volumes") or ())
+    return bool(spec.get("nodeName")) and claim in named
+
+
+def _pod_facts(found: Mapping[str, Any]) -> PodFacts:
+    metadata, has_ended = found["metadata"], (found.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+    has_controller = has_ended or any(each.get("controller") for each in metadata.get("ownerReferences") or ())
+    return PodFacts(metadata["name"], metadata["uid"], "deletionTimestamp" in metadata, has_controller)
+
+
+def _fields(claim: Mapping[str, Any]) -> str:
+    spec = claim.get("spec") or {}
+    found = {name: spec[name] for name in CARRIED_OVER if spec.get(name)}
+    text = json.dumps({**found, "ownerReferences": claim["metadata"].get("ownerReferences") or []})
+    return text if len(text) <= MOST_FIELDS_CHARACTERS else json.dumps(found)
 
 
 def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
@@ -137,12 +237,18 @@ def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
         deleting="deletionTimestamp" in metadata,
         labels=metadata.get("labels") or {},
         annotations=metadata.get("annotations") or {},
+        version=metadata.get("resourceVersion", ""),
+        finalizers=tuple(metadata.get("finalizers") or ()),
+        selected_node=(metadata.get("annotations") or {}).get(SELECTED_NODE, ""),
+        is_ephemeral=any(each.get("kind") == "Pod" for each in metadata.get("ownerReferences") or ()),
+        fields=_fields(found),
     )
 
 
 def persistent_volume_facts(found: Mapping[str, Any]) -> PersistentVolumeFacts:
     metadata, spec = found["metadata"], found.get("spec") or {}
     csi, claim = csi_of(found), spec.get("claimRef") or {}
+    noted = metadata.get("annotations") or {}
     return PersistentVolumeFacts(
         name=metadata["name"],
         uid=metadata["uid"],
@@ -158,7 +264,18 @@ def persistent_volume_facts(found: Mapping[str, Any]) -> PersistentVolumeFacts:
         storage_class=spec.get("storageClassName") or "",
         access_modes=tuple(dict.fromkeys(spec.get("accessModes") or ())),
         volume_mode=volume_mode_of(spec.get("volumeMode")),
+        version=metadata.get("resourceVersion", ""),
+        size_gib=size_gib(quantity_bytes(str((spec.get("capacity") or {}).get("storage", "0")))),
+        zone=zone_of(found),
+        options=options_of(found),
+        reclaim_policy=_policy(spec.get("persistentVolumeReclaimPolicy")),
+        kept_by=noted.get(KEPT_BY, ""),
+        earlier_policy=_policy(noted[EARLIER_POLICY]) if EARLIER_POLICY in noted else None,
     )
+
+
+def _policy(text: object) -> ReclaimPolicy:
+    return ReclaimPolicy.DELETE if text in ("Delete", "Recycle") else ReclaimPolicy.RETAIN
 
 
 def csi_of(volume: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -184,7 +301,9 @@ def quantity_bytes(text: str) -> int:
 
 def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[str, Any]:
     claim = wanted.claim
-    csi = {"driver": CSI_DRIVER, "volumeHandle": wanted.volume_id}
+    csi: dict[str, Any] = {"driver": CSI_DRIVER, "volumeHandle": wanted.volume_id}
+    if wanted.grows:
+        csi["volumeAttributes"] = {RESIZE_REQUIRED: "true"}
     if file_system := known_file_system(claim.fs_type):  # it may come from a status, which others can write
         csi["fsType"] = file_system
     spec = {
@@ -196,7 +315,7 @@ def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[
     }
     if wanted.zone:
         spec |= zone_affinity(wanted.zone)
-    return {
+    body = {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
         "metadata": {
@@ -206,6 +325,8 @@ def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[
         },
         "spec": spec,
     }
+    add_options(body, wanted.options)
+    return body
 
 
 def zone_affinity(zone: str) -> dict[str, Any]:
@@ -217,9 +338,13 @@ def claim_body(wanted: NewClaim) -> dict[str, Any]:
     claim = wanted.claim
     given = claim.metadata or ClaimMetadata()
     kept = portable(given.labels, given.annotations) or ClaimMetadata()  # they come from a status, too
-    metadata = {"name": claim.name, "labels": {**kept.labels, RESTORE_TAG: wanted.restore_uid}}
+    carried = json.loads(wanted.fields or "{}")
+    metadata: dict[str, Any] = {"name": claim.name, "labels": {**kept.labels, RESTORE_TAG: wanted.restore_uid}}
     if kept.annotations:
         metadata["annotations"] = dict(kept.annotations)
+    if owners := carried.get("ownerReferences"):
+        # Blocking the deletion of an owner may need a right to that owner.
+        metadata["ownerReferences"] = [{**each, "blockOwnerDeletion": False} for each in owners]
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
@@ -228,6 +353,7 @@ def claim_body(wanted: NewClaim) -> dict[str, Any]:
             **_shared(claim),
             "volumeName": claim.persistent_volume,
             "resources": {"requests": {"storage": f"{wanted.size_gib}Gi"}},
+            **{name: carried[name] for name in CARRIED_OVER if name in carried},
         },
     }
 
@@ -244,6 +370,19 @@ def _shared(claim: ClaimedVolume) -> dict[str, Any]:
 
 def _uid(made: Mapping[str, Any]) -> str:
     return str(made["metadata"]["uid"])
+
+
+@contextmanager
+def _replacing() -> Iterator[None]:
+    try:
+        yield
+    except Forbidden as error:
+        raise Forbidden(
+            "the operator may not replace the volume of a claim: a cluster administrator can apply"
+            f" deploy/replace-claims.yaml, or set the chart's value replaceClaims ({error.message})",
+            reason=REPLACE_FORBIDDEN,
+            status_code=error.status_code,
+        ) from error
 
 
 @contextmanager

@@ -428,11 +428,14 @@ def read_snapshot(content: object, call: Call) -> SnapshotFacts:
 
 
 def read_volume_type(content: object, call: Call) -> VolumeTypeFacts:
-    """One entry of GET /v3/{project}/types. Users may see this extra spec."""
+    """One entry of GET /v3/{project}/types. Users may see these extra specs."""
     body = Body(content, call)
-    zones = body.texts("extra_specs").get("RESKEY:availability_zones", "")
+    specs = body.texts("extra_specs")
+    zones = specs.get("RESKEY:availability_zones", "")
     names = tuple(name for each in zones.split(",") if (name := each.strip()))
-    return VolumeTypeFacts(body.text("id"), body.needed_text("name"), names or None)
+    shows_specs = isinstance(content, Mapping) and "extra_specs" in content
+    multiattach = specs.get("multiattach") == "<is> True" if shows_specs else None
+    return VolumeTypeFacts(body.text("id"), body.needed_text("name"), names or None, multiattach)
 
 
 def read_availability_zones(content: Mapping[str, Any], call: Call) -> list[str]:

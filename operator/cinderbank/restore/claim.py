@@ -10,7 +10,7 @@
 
 The names of both follow from the restore's uid and spec, so after a lost answer they can be read directly. They count
 as ours only if their label has our uid. The clean-up deletes the claim, then the PersistentVolume, then the Cinder
-volume. It never deletes a claim that existed before the restore.
+volume. It never deletes a claim that existed before the restore. restore.swap has the modes Reserve and Replace.
 """
 
 from __future__ import annotations
@@ -24,6 +24,8 @@ from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.restore.fidelity import kept_metadata
 from cinderbank.restore.placement import Warned
 from cinderbank.restore.steps import BEING_MADE, ClaimRequest, RestoreMemory, RestoreObserved
+from cinderbank.restore.swap_facts import ClaimMode
+from cinderbank.restore.usable import new_persistent_volume, with_class
 from cinderbank.runs import intents
 from cinderbank.runs.claim import (
     TAG,
@@ -36,11 +38,12 @@ from cinderbank.runs.claim import (
     VolumeMode,
     from_tags,
     is_bound,
+    is_object_name,
 )
-from cinderbank.runs.claim_metadata import MOST_NAMED, ClaimMetadata, without_owner
+from cinderbank.runs.claim_metadata import MOST_NAMED, ClaimMetadata, portable, without_owner
 from cinderbank.runs.failure import poll_seconds
 from cinderbank.runs.intents import persistent_volume_name
-from cinderbank.runs.record import Temporary
+from cinderbank.runs.record import Temporary, known
 from cinderbank.runs.rules import HELD, HELD_BEAT_SECONDS, age_seconds, before_fresh_try, paced
 from cinderbank.runs.steps import BackOff, Delete, Effect, Step, TickContext, Wait
 
@@ -97,21 +100,31 @@ def with_claim(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     """Adds the claim and the PersistentVolume as they are now. Raises what the port raises."""
     if seen.request.claim is None:
         return seen
-    persistent = context.claims.find_persistent_volume(intents.persistent_volume_name(seen.identity.uid))
-    claim = context.claims.find_claim(seen.request.claim.name)
-    return replace(seen, claim=claim, persistent_volume=persistent)
+    asked, claims, name = seen.request.claim, context.claims, seen.new_volume_name
+    persistent = claims.find_persistent_volume(name) if name else None
+    old = claims.find_persistent_volume(asked.old_volume) if is_object_name(asked.old_volume) else None
+    if old is not None and not old.names_claim(seen.identity.namespace, asked.name):
+        old = None  # anybody can write any name into spec
+    return replace(seen, claim=claims.find_claim(asked.name), persistent_volume=persistent, old_volume=old)
+
+
+def with_planned_class(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """Adds the StorageClass that the claim will have. The claim and the backup MUST have been observed."""
+    asked = seen.request.claim
+    return seen if asked is None else with_class(seen, context, _plan(seen, asked).storage_class)
 
 
 def with_claim_to_bind(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Once the new volume exists: adds claim and PersistentVolume, and before there is one whether nodes are in the
-    zone."""
+    """Once the new volume exists: adds claim and PersistentVolume, and before there is one the StorageClass, and
+    whether nodes are in the zone."""
     if seen.request.claim is None or all(v.status in BEING_MADE for v in seen.volumes):
         return seen
     seen = with_claim(seen, context)
-    zone = seen.volumes[0].availability_zone
-    if seen.persistent_volume is not None or not zone:
+    if seen.persistent_volume is not None:
         return seen
-    return replace(seen, has_nodes_in_zone=context.claims.has_nodes_in(zone))
+    zone, plan = seen.volumes[0].availability_zone, seen.memory.claim
+    seen = with_class(seen, context, plan.storage_class if plan else "")
+    return replace(seen, has_nodes_in_zone=bool(zone) and context.claims.has_nodes_in(zone))
 
 
 def _ours(o: RestoreObserved) -> tuple[ClaimFacts | None, PersistentVolumeFacts | None]:
@@ -140,9 +153,10 @@ def planned_claim(o: RestoreObserved, size_gib: int) -> ClaimedVolume | BackOff 
         return None
     plan = _plan(o, asked)
     if o.persistent_volume is not None:
-        raise _taken(plan.persistent_volume)
+        raise name_taken(plan.persistent_volume)
     if o.claim is not None:
-        problem = _misfit(o.claim, plan, size_gib)
+        is_created = asked.mode is ClaimMode.CREATE
+        problem = _misfit(o.claim, plan, size_gib) if is_created else _incompatible(o.claim, plan, size_gib)
         if isinstance(problem, Conflict):
             return BackOff(problem)
         problem = problem or _would_be_formatted(o, asked, plan)
@@ -177,10 +191,11 @@ def _plan(o: RestoreObserved, asked: ClaimRequest) -> ClaimedVolume:
     if fs_type is None:
         fs_type = "" if recorded is None else recorded.fs_type
     volume_mode = asked.volume_mode or before.volume_mode
+    mapped = before.storage_class if o.claim else asked.storage_classes.get(before.storage_class, before.storage_class)
     return ClaimedVolume(
         name=asked.name,
         persistent_volume=persistent_volume_name(o.identity.uid),
-        storage_class=before.storage_class if asked.storage_class is None else asked.storage_class,
+        storage_class=mapped if asked.storage_class is None else asked.storage_class,
         access_modes=asked.access_modes or before.access_modes or ("ReadWriteOnce",),
         volume_mode=volume_mode,
         fs_type=fs_type if volume_mode is VolumeMode.FILESYSTEM else "",
@@ -189,6 +204,8 @@ def _plan(o: RestoreObserved, asked: ClaimRequest) -> ClaimedVolume:
 
 
 def _metadata(o: RestoreObserved, asked: ClaimRequest, recorded: ClaimedVolume | None) -> ClaimMetadata | None:
+    if asked.mode is ClaimMode.REPLACE and o.claim is not None:
+        return portable(o.claim.labels, o.claim.annotations)
     if o.found is None or recorded is None or recorded.metadata is None:
         return None
     is_same = lineage.claim_of(o.found.tags, {}) == (o.identity.namespace, asked.name)
@@ -218,7 +235,11 @@ def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[W
             f"the backup does not record the claim's {', '.join(defaults)}. Unless that is right, set it in "
             "spec.target.persistentVolumeClaim (--set target.persistentVolumeClaim.FIELD=VALUE)",
         )
-    if recorded is not None and recorded.metadata is not None and plan.metadata is not None:
+    if asked.mode is ClaimMode.RESERVE:
+        lacks = []  # the claim comes from its manifest
+    elif asked.mode is ClaimMode.REPLACE and o.claim is not None:
+        lacks = list(_lacks(plan.metadata, plan.metadata, None)) if plan.metadata else []
+    elif recorded is not None and recorded.metadata is not None and plan.metadata is not None:
         lacks = list(_lacks(recorded.metadata, plan.metadata, o.claim))
     elif o.claim is None and (recorded is not None or was_claimed):
         lacks = ["labels, as the backup has none"]
@@ -250,26 +271,54 @@ def claim_stage(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     problem = None if claim is None else _misfit(claim, plan, volume.size_gib)
     if isinstance(problem, Conflict):
         return BackOff(problem)
-    if persistent is not None:
-        problem = problem or _not_ours(o, persistent, plan, volume)
     if problem is not None:
         raise problem
-    uid = o.identity.uid
-    if persistent is None:
-        zone = volume.availability_zone if o.has_nodes_in_zone else ""
-        wanted = NewPersistentVolume(plan, volume.id, volume.size_gib, asked.reclaim_policy, uid, zone)
-        gone = ResourceFailed(f"PersistentVolume {plan.persistent_volume} disappeared", reason="PersistentVolumeGone")
-        first = before_fresh_try(o, intents.PERSISTENT_VOLUME, gone)
-        return first or CreatePersistentVolume(wanted)
+    if (step := persistent_volume_stage(o, volume)) or persistent is None:
+        return step
     if claim is None:
         gone = ResourceFailed(f"PersistentVolumeClaim {plan.name} disappeared", reason="ClaimLost")
         first = before_fresh_try(o, intents.CLAIM, gone)
-        return first or CreateClaim(NewClaim(plan, volume.size_gib, uid))
+        return first or CreateClaim(NewClaim(plan, volume.size_gib, o.identity.uid))
     if claim.phase == "Bound" and is_bound(claim, persistent):
         return None
     message = f"PersistentVolumeClaim {claim.name} is {claim.phase}; Kubernetes binds it to {persistent.name}"
     age = age_seconds(o, intents.CLAIM) or age_seconds(o, intents.PERSISTENT_VOLUME)
     return Wait(poll_seconds(age), "BindingClaim", message)
+
+
+def persistent_volume_stage(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
+    """Creates the PersistentVolume. None once it exists. Raises ResourceFailed if it is not as it was created."""
+    plan = known(o.memory.claim)
+    if o.persistent_volume is None:
+        gone = ResourceFailed(f"PersistentVolume {plan.persistent_volume} disappeared", reason="PersistentVolumeGone")
+        first = before_fresh_try(o, intents.PERSISTENT_VOLUME, gone)
+        return first or CreatePersistentVolume(new_persistent_volume(o, plan, volume))
+    if problem := _not_ours(o, o.persistent_volume, plan, volume):
+        raise problem
+    return None
+
+
+def mismatches(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> list[str]:
+    """Why Kubernetes would not bind the claim even to a volume that is reserved for it."""
+    wrong = []
+    if claim.volume_mode != plan.volume_mode:
+        wrong.append(f"volumeMode {str(claim.volume_mode)!r} is not {str(plan.volume_mode)!r}")
+    if more := sorted(set(claim.access_modes) - set(plan.access_modes)):
+        wrong.append(f"the restore does not provide its accessModes {', '.join(more)}")
+    if claim.requested_bytes > size_gib * GIB:
+        wrong.append(f"it requests more than {size_gib} GiB (see spec.target.sizeGiB)")
+    return wrong
+
+
+def _incompatible(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int, *more: str) -> InvalidSpec | None:
+    wrong = [*more, *mismatches(claim, plan, size_gib)]
+    if not wrong:
+        return None
+    return InvalidSpec(
+        f'PersistentVolumeClaim "{claim.name}" exists and does not match: {"; ".join(wrong)}. Delete it, or change'
+        " spec.target accordingly",
+        reason="ClaimIncompatible",
+    )
 
 
 def _misfit(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> CinderbankError | None:
@@ -279,30 +328,14 @@ def _misfit(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> Cinderbank
         return Conflict(f"{what} is being deleted; waiting until it is gone", reason="ClaimDeleting")
     if claim.volume_name not in ("", plan.persistent_volume):
         return InvalidSpec(
-            f'{what} already has the volume "{claim.volume_name}", and a restore does not replace it; '
-            "delete the claim, or set another name in spec.target.persistentVolumeClaim.name",
+            f'{what} already has the volume "{claim.volume_name}", and a restore does not replace it '
+            "unasked; use --replace (the mode Replace), or set another name in spec.target.persistentVolumeClaim.name",
             reason="ClaimBound",
         )
-    wrong = [
-        f"{field} {has!r} is not {wanted!r}"
-        for field, has, wanted in (
-            ("storageClassName", claim.storage_class, plan.storage_class),
-            ("volumeMode", str(claim.volume_mode), str(plan.volume_mode)),
-        )
-        if has != wanted
-    ]
-    if more := sorted(set(claim.access_modes) - set(plan.access_modes)):
-        wrong.append(f"the restore does not provide its accessModes {', '.join(more)}")
-    if claim.requested_bytes > size_gib * GIB:
-        wrong.append(f"it requests more than {size_gib} GiB (see spec.target.sizeGiB)")
-    if claim.wants_other_data:
-        wrong.append("it has a selector or a data source")
-    if not wrong:
-        return None
-    return InvalidSpec(
-        f"{what} exists and does not match: {'; '.join(wrong)}. Delete it, or change spec.target accordingly",
-        reason="ClaimIncompatible",
-    )
+    more = ["it has a selector or a data source"] * claim.wants_other_data
+    if claim.storage_class != plan.storage_class:
+        more.append(f"storageClassName {claim.storage_class!r} is not {plan.storage_class!r}")
+    return _incompatible(claim, plan, size_gib, *more)
 
 
 def _not_ours(
@@ -310,7 +343,7 @@ def _not_ours(
 ) -> ResourceFailed | None:
     reserved = (found.claim_namespace, found.claim_name) == (o.identity.namespace, plan.name)
     if found.restore_uid != o.identity.uid or found.volume_handle != volume.id or not reserved:
-        return _taken(found.name)
+        return name_taken(found.name)
     if found.deleting or found.phase in ("Released", "Failed"):
         return ResourceFailed(
             f"PersistentVolume {found.name} is {'being deleted' if found.deleting else found.phase}: "
@@ -320,7 +353,7 @@ def _not_ours(
     return None
 
 
-def _taken(name: str) -> ResourceFailed:
+def name_taken(name: str) -> ResourceFailed:
     return ResourceFailed(
         f"PersistentVolume {name} already exists, and this restore did not create it. Delete it and create a "
         "new VolumeRestore",
@@ -399,11 +432,13 @@ def source_metadata(o: RestoreObserved, source: VolumeFacts) -> Mapping[str, str
     """Metadata from the backed-up volume, and the marks of its line. For a claim, the CSI driver's keys are added with
     their new values."""
     kept = kept_metadata(source.metadata) | lineage.marks_of_restored(source.id, source.metadata, o.now)
-    if o.request.claim is None:
-        return kept
+    return kept if o.request.claim is None else kept | claim_names(o)
+
+
+def claim_names(o: RestoreObserved) -> dict[str, str]:
+    """The metadata that the CSI driver gives to the volume of a claim."""
     return {
-        **kept,
         lineage.CSI_CLAIM_NAMESPACE: o.identity.namespace,
-        lineage.CSI_CLAIM_NAME: o.request.claim.name,
+        lineage.CSI_CLAIM_NAME: known(o.request.claim).name,
         lineage.CSI_PERSISTENT_VOLUME: persistent_volume_name(o.identity.uid),
     }

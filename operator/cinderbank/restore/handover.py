@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from cinderbank.restore.device import unfinished
-from cinderbank.restore.steps import RestoreMemory, RestoreObserved
+from cinderbank.restore.steps import RestoreMemory, RestoreObserved, UnpinReader
 from cinderbank.runs import intents
 from cinderbank.runs.delay import PATIENCE_SECONDS
 from cinderbank.runs.device import ATTACHED
-from cinderbank.runs.rules import USELESS_VOLUME, delete_images
+from cinderbank.runs.record import Outcome, Phase
+from cinderbank.runs.rules import USELESS_VOLUME, delete_images, end_transfer
 from cinderbank.runs.steps import DeleteImage, Step
 
 
@@ -24,6 +25,8 @@ def may_be_in_use(o: RestoreObserved) -> bool:
     memory = o.memory
     if o.request.drill:
         return False
+    if memory.swap is not None:
+        return True
     if o.is_offline:
         from_image = memory.image_proven is not None and intents.find(memory, intents.VOLUME) is not None
         return from_image or intents.is_done(memory, intents.WRITTEN)
@@ -36,8 +39,29 @@ def may_be_in_use(o: RestoreObserved) -> bool:
 def give_image_back(o: RestoreObserved) -> Step | None:
     """Deletes the image of a finished volume whose hand-over takes hours. The volume itself is never given up."""
     delay = o.memory.delay
-    if delay is None or delay.held_seconds < PATIENCE_SECONDS:
-        return None
+    return None if delay is None or delay.held_seconds < PATIENCE_SECONDS else _delete_image(o)
+
+
+def give_all_back(o: RestoreObserved) -> Step | None:
+    """Ends the transfer, deletes the image and unpins the backup: a reserved volume may wait for days."""
+    if o.memory.failures or intents.is_done(o.memory, intents.UNPIN):
+        return None  # the clean-up does the rest
+    return end_transfer(o) or _delete_image(o) or (UnpinReader() if intents.find(o.memory, intents.PIN) else None)
+
+
+def restored_outcome(o: RestoreObserved, reason: str, message: str) -> Outcome:
+    """The outcome Completed, with what the volume lacks and the warnings about its backup."""
+    lost, warned = o.memory.lost, "".join(f"; {each.message}" for each in o.warnings)
+    if lost is None:
+        return Outcome(Phase.COMPLETED, reason, message + warned, o.now)
+    message += (
+        f", but {lost.lost_bytes} bytes in {lost.count} ranges are missing in the bank and were replaced by "
+        "zeros; status.lost lists them"
+    )
+    return Outcome(Phase.COMPLETED, "Salvaged", message + warned, o.now)
+
+
+def _delete_image(o: RestoreObserved) -> Step | None:
     step = delete_images(o, o.images)
     # A few tries only, and no wait: Glance keeps an image that has a clone, which must not hold up the hand-over.
     is_allowed = intents.tries(o.memory, DeleteImage.intent) <= o.request.retry_limit

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from cinderbank.facts import size_gib
-from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest, target_gib
 from cinderbank.runs import intents
 from cinderbank.runs.quota import Need, Part, Standing
 from cinderbank.runs.room import by_project, part_of, standing_of, with_quota, with_quota_of_nodes
@@ -14,7 +13,7 @@ from cinderbank.runs.steps import Step, TickContext
 
 def restore_standing(request: RestoreRequest, memory: RestoreMemory, now: datetime) -> Standing:
     need = Need(
-        size_gib=request.size_gib or size_gib(memory.size_bytes or 0),
+        size_gib=target_gib(request, memory),
         volume_type="" if memory.placement is None else memory.placement.volume_type or "",
         snapshot=Part.NONE,
         volume=part_of(memory, intents.VOLUME, Part.WANTED if intents.has_created(memory) else Part.LATER),

@@ -13,7 +13,10 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | flattening | the first release has begun to flatten the volume | see restore.flattening |
 | restored | the volume is ready and its claim bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
 | ending | the restore has failed or was canceled | clean-up: transfer, device, claim, volume, image, secret; UnpinReader, Finish |
+| swapping | the volume is reserved for a claim, and may not be canceled now | see restore.swap |
 | canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
+| set_failed | another restore of its set has failed | Conclude(Failed) |
+| undo, empty | no backup is read | see restore.without_backup |
 | resolving | a selector names the backup and was not evaluated yet | Conclude(Failed), Resolve |
 | backup | no backup is pinned yet | Conclude(Failed), BackOff, AddFinalizer, PinBackup |
 | dry | spec.dryRun is set | Conclude(Completed) |
@@ -47,6 +50,7 @@ from cinderbank.errors import (
     Unavailable,
 )
 from cinderbank.facts import (
+    GIB,
     Chosen,
     ImageFacts,
     ImageId,
@@ -84,7 +88,7 @@ from cinderbank.restore.encryption import (
 )
 from cinderbank.restore.fidelity import differences, put_back
 from cinderbank.restore.flattening import flattening
-from cinderbank.restore.handover import give_image_back
+from cinderbank.restore.handover import give_image_back, restored_outcome
 from cinderbank.restore.placement import Offered, damage_of, make_plan, place, summary
 from cinderbank.restore.steps import (
     BEING_MADE,
@@ -100,7 +104,21 @@ from cinderbank.restore.steps import (
     UnpinReader,
     require_backup,
     source_of,
+    target_gib,
 )
+from cinderbank.restore.swap import (
+    leaves_volume,
+    refuse_changed,
+    refuse_taken,
+    reserve_stage,
+    set_failed,
+    swap_cleanup,
+    swap_warnings,
+    swapping,
+)
+from cinderbank.restore.swap_facts import ClaimMode
+from cinderbank.restore.usable import for_claim
+from cinderbank.restore.without_backup import empty, if_none, undo
 from cinderbank.runs import intents
 from cinderbank.runs.clean_up import each_of
 from cinderbank.runs.device import clean_device, device_choice, device_kept
@@ -298,8 +316,8 @@ def ending(o: RestoreObserved) -> Step | None:
     """
     if o.memory.outcome is None:
         return None
-    claim = claim_cleanup(o)
-    volumes = () if claim else o.volumes
+    claim = swap_cleanup(o) or (None if leaves_volume(o) else claim_cleanup(o))
+    volumes = () if claim or leaves_volume(o) else o.volumes
     in_cloud = (
         end_transfer(o),
         clean_device(o, unfinished(o)),
@@ -343,8 +361,8 @@ def resolving(o: RestoreObserved) -> Step | None:
     match o.selected:
         case Chosen() as chosen:
             return Resolve(chosen)
-        case NoneChosen(reason=reason, message=message):
-            raise SourceGone(message, reason=reason)
+        case NoneChosen() as none:
+            return if_none(o, none)
         case None:
             return Wait(poll_seconds(0), "Pending", "searching for a matching backup")
 
@@ -361,7 +379,15 @@ def backup(o: RestoreObserved) -> Step | None:
             f"remove the field or set it to at least {needed}",
             reason="TargetTooSmall",
         )
-    choice = _choice(o, found)
+    if step := request.claim and refuse_taken(o):
+        return step
+    if request.mode is not ClaimMode.CREATE:
+        refuse_changed(o)
+    # Kubernetes would give a claim that asks for more an empty volume.
+    grows = request.mode is not ClaimMode.CREATE and not request.size_gib and o.claim is not None
+    larger = size_gib(o.claim.requested_bytes) if grows and o.claim and o.claim.requested_bytes > asked * GIB else None
+    asked = larger or asked
+    choice = _choice(o, found, asked)
     claim = planned_claim(o, asked)
     if isinstance(claim, BackOff):
         return claim
@@ -370,11 +396,13 @@ def backup(o: RestoreObserved) -> Step | None:
     placement = place(request.wanted, source_of(found), o.offered or Offered((), None))
     if found.encryption is not None or intents.ENCRYPTION_TAG in found.tags:
         placement = placed(placement, found, asked)
-    placement = replace(placement, warnings=(*placement.warnings, *claim_warnings(o, claim)))
+    if claim is not None:
+        placement = for_claim(o, placement, claim)
+        placement = replace(placement, warnings=(*placement.warnings, *claim_warnings(o, claim), *swap_warnings(o)))
     if o.survey is None or not request.dry_run:
         if o.survey is not None and (damage := damage_of(o.survey.chunks, salvage=False)):
             raise DataCorrupt(damage[0].message, reason=damage[0].reason)
-        return PinBackup(found, choice, placement, claim)
+        return PinBackup(found, choice, placement, claim, target_gib=larger)
     only_data = choice.transport is not Transport.RAW and found.data_bytes is not None
     plan = make_plan(
         size_gib=asked,
@@ -385,31 +413,28 @@ def backup(o: RestoreObserved) -> Step | None:
         run=run_of(found.tags, found.backup_name),
         salvage=request.salvage,
     )
-    return PinBackup(found, choice, placement, claim, plan)
+    return PinBackup(found, choice, placement, claim, plan, larger)
 
 
 def transport(o: RestoreObserved) -> Step | None:
-    return None if o.memory.transport or not o.memory.no_device else ChooseTransport(_choice(o, _found(o)))
+    if o.memory.transport or not o.memory.no_device:
+        return None
+    return ChooseTransport(_choice(o, _found(o), target_gib(o.request, o.memory)))
 
 
-def _choice(o: RestoreObserved, found: BackupDescription) -> TransportChoice:
+def _choice(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice:
     if found.encryption is not None:
         return encrypted_transport(o.request)
     if device := device_choice(o):
         return device
-    target_gib = o.request.size_gib or size_gib(found.size_bytes)
     through_glance = for_restore(
         o.request.transport,
         size_bytes=found.size_bytes,
         data_bytes=found.data_bytes,
         content_format=found.content_format,
-        target_gib=target_gib,
+        target_gib=gib,
     )
-    return (
-        plain_text_transport(o, target_gib, found.size_bytes)
-        if intents.ENCRYPTION_TAG in found.tags
-        else through_glance
-    )
+    return plain_text_transport(o, gib, found.size_bytes) if intents.ENCRYPTION_TAG in found.tags else through_glance
 
 
 def _found(o: RestoreObserved) -> BackupDescription:
@@ -447,8 +472,8 @@ def pinned(o: RestoreObserved) -> Step | None:
 def volume_stage(o: RestoreObserved) -> Step:
     volume = first_usable(o.volumes, USELESS_VOLUME)
     if volume is None and o.memory.transport is Transport.DEVICE:
-        empty = as_unfinished(o, _wanted(o, None))
-        return clean_device(o, []) or settling(o, intents.VOLUME) or _create_volume(o, empty)
+        blank = as_unfinished(o, _wanted(o, None))
+        return clean_device(o, []) or settling(o, intents.VOLUME) or _create_volume(o, blank)
     if volume is None:
         return settling(o, intents.VOLUME) or _transfer_stage(o)
     if volume.status == "deleting":
@@ -476,18 +501,12 @@ def _hand_over(o: RestoreObserved, volume: VolumeFacts) -> Step:
         return step
     if o.request.drill:
         return read_back(o, volume)
-    if step := put_back(o, volume) or claim_stage(o, volume):
+    to_claim = claim_stage if o.request.mode is ClaimMode.CREATE else reserve_stage
+    if step := put_back(o, volume) or to_claim(o, volume):
         return give_image_back(o) or step
     restored = f"volume {volume.id} ({volume.name}) is restored"
     message = ", but ".join([restored, *(words for _, words in differences(o, volume))])
-    lost, warned = o.memory.lost, "".join(f"; {each.message}" for each in o.warnings)
-    if lost is None:
-        return Conclude(Outcome(Phase.COMPLETED, "Restored", message + warned, o.now))
-    message += (
-        f", but {lost.lost_bytes} bytes in {lost.count} ranges are missing in the bank and were replaced by "
-        "zeros; status.lost lists them"
-    )
-    return Conclude(Outcome(Phase.COMPLETED, "Salvaged", message + warned, o.now))
+    return Conclude(restored_outcome(o, "Restored", message))
 
 
 def _no_conversion(o: RestoreObserved, volume: VolumeFacts) -> FallBack | None:
@@ -597,7 +616,7 @@ def _wanted(o: RestoreObserved, image_id: ImageId | None) -> CreateVolume:
         image_id=image_id,
         name=volume_name(o, source),
         description=source.description if asked is None else asked,
-        size_gib=o.request.size_gib or size_gib(known(o.memory.size_bytes)),
+        size_gib=o.memory.target_gib or o.request.size_gib or size_gib(known(o.memory.size_bytes)),
         volume_type=placement.volume_type,
         availability_zone=placement.availability_zone,
         metadata={**source_metadata(o, source), **without_tags(o.request.metadata), RESTORE_TAG: o.identity.uid},
@@ -634,7 +653,11 @@ RULES = (
     flattening,
     restored,
     ending,
+    swapping,
     canceled,
+    set_failed,
+    undo,
+    empty,
     resolving,
     backup,
     dry,

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
+from cinderbank import lineage
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
 from cinderbank.facts import (
     BackupId,
@@ -28,11 +29,12 @@ from cinderbank.facts import (
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
-from cinderbank.restore.swap_facts import ClaimMode, Swap, SwapSet, Undone
+from cinderbank.restore.swap_facts import ClaimMode, Peer, Swap, SwapSet, Undone
 from cinderbank.runs import intents
-from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, ReclaimPolicy, VolumeMode
+from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, PodFacts, ReclaimPolicy, VolumeMode
 from cinderbank.runs.record import Memory, Observed, Request, TransportChoice, known
 from cinderbank.runs.steps import Effect, Step, TickContext, refused_format
+from cinderbank.runs.storage_class import ClassFacts
 from cinderbank.runs.transport import with_choice
 
 
@@ -92,6 +94,10 @@ class RestoreRequest(Request):
     empty_in_bank: str | None = None
     """The id of the bank that may prove that the claim has no backup. It then gets an empty volume."""
 
+    @property
+    def mode(self) -> ClaimMode:
+        return ClaimMode.CREATE if self.claim is None else self.claim.mode
+
 
 @dataclass(frozen=True, slots=True)
 class RestoreMemory(Memory):
@@ -114,6 +120,34 @@ class RestoreMemory(Memory):
     """Size of the new volume, if its claim needs more than was requested."""
     is_empty: bool | None = None
     """True if the claim gets an empty volume."""
+
+
+def target_gib(request: RestoreRequest, memory: RestoreMemory) -> int:
+    """Size of the new volume, once the backup is pinned."""
+    return memory.target_gib or request.size_gib or size_gib(memory.size_bytes or 0)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SwapContext(TickContext):
+    """What the tick of a restore into a claim works with."""
+
+    peers: Callable[[], Sequence[Peer]]
+    """The restores with the same claim or set, this one included."""
+    find_undone: Callable[[str], Undone | None]
+    """Reads the VolumeRestore of this name. None unless it has ended."""
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """What the cluster offers a claim."""
+
+    storage_class: ClassFacts | None = None
+    is_class_hidden: bool = False
+    """True if the operator may not read it."""
+    node_zones: frozenset[str] | None = None
+    """Those of Cinder's zones that have nodes. None if that is not known, or does not matter."""
+    selected_zone: str = ""
+    """The zone of the node that the first Pod of the claim waits on."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,6 +179,30 @@ class RestoreObserved(Observed):
     has_nodes_in_zone: bool = False
     """True if the CSI driver reports a node in the zone of the new volume. Observed only just before the
     PersistentVolume is created."""
+    around: Surroundings = Surroundings()
+    old_volume: PersistentVolumeFacts | None = None
+    """With the mode Replace: the volume that spec names as the old one, if it is of this claim."""
+    pods: Sequence[PodFacts] = ()
+    """With the mode Replace: those that use the claim. Observed for the plan, and once the claim is closed."""
+    peers: Sequence[Peer] = ()
+    undone: Undone | None = None
+    kept_volume: VolumeFacts | None = None
+    """For an undo: the Cinder volume of `persistent_volume`. It is not among `volumes`, which a clean-up deletes."""
+    doubt: str | None = None
+    """Why the bank may have a backup of the claim; empty if it has none. None if that was not asked."""
+
+    @property
+    def new_volume_name(self) -> str:
+        """The name of the PersistentVolume that the claim gets. Empty if an undo has not found it."""
+        if self.request.undoes is None:
+            return intents.persistent_volume_name(self.identity.uid)
+        planned = self.memory.claim
+        return planned.persistent_volume if planned else self.undone.old_volume if self.undone else ""
+
+    @property
+    def tag(self) -> tuple[str, str]:
+        """The metadata by which the new volume is found."""
+        return lineage.CREATED_EMPTY if self.memory.is_empty else intents.RESTORE_TAG, self.identity.uid
 
     @property
     def backup_id(self) -> BackupId:
@@ -228,6 +286,7 @@ class PinBackup(Step):
     placement: Placement
     claim: ClaimedVolume | None = None
     plan: Plan | None = None
+    target_gib: int | None = None
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         found, bank_name = self.found, o.request.bank_name
@@ -252,6 +311,7 @@ class PinBackup(Step):
             placement=self.placement,
             claim=self.claim,
             plan=self.plan,
+            target_gib=self.target_gib,
             required_encryption=found.tags.get(intents.ENCRYPTION_TAG),
         )
 

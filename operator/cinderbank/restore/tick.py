@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded
-from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind
+from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind, with_planned_class
 from cinderbank.restore.device import with_own_volumes
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import mark_of, with_secrets
@@ -16,6 +16,10 @@ from cinderbank.restore.placement import Offered, Survey
 from cinderbank.restore.room import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.restore.swap import leaves_volume, with_peers, with_pods
+from cinderbank.restore.swap_facts import ClaimMode, SwapStage
+from cinderbank.restore.usable import with_nodes
+from cinderbank.restore.without_backup import observe_empty, observe_undo, with_doubt, with_kept
 from cinderbank.runs import intents
 from cinderbank.runs.clean_up import if_readable
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
@@ -39,20 +43,60 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     if memory.outcome is not None and memory.outcome.final:
         deletes = identity.deleting and request.on_delete is OnDelete.DELETE
         if deletes or intents.has_lost(memory):
-            seen = replace(seen, volumes=context.cinder.volumes_tagged(intents.RESTORE_TAG, uid))
+            seen = replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag))
         if intents.has_lost(memory):
             seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
             seen = with_drill_images(seen, context) if request.drill else seen
         return with_claim(seen, context) if deletes else seen
     cleaning = memory.outcome is not None or request.cancel or identity.deleting
+    seen = with_peers(seen, context)
+    if memory.swap is not None and memory.outcome is None:
+        return _observe_swap(seen, context, memory.swap.stage)
+    if cleaning and memory.source is None:
+        return seen if memory.claim is None else with_claim(_with_new_volume(seen, context), context)
+    if request.undoes is not None:
+        return observe_undo(seen, context)
+    if memory.is_empty:
+        return observe_empty(seen, context)
     if memory.source is None:
-        return seen if cleaning else with_claim(_observe_backup(seen, context), context)
+        return _observe_plan(seen, context)
     if not cleaning and intents.is_done(memory, intents.PIN) and not intents.has_created(memory):
         seen = with_turn(seen, context, with_quota_to_begin)
         if seen.no_room or seen.shortage:
             context.bank.heartbeat(uid)
             return seen
     return _observe_work(seen, context, cleaning=cleaning)
+
+
+def _with_new_volume(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    if seen.request.undoes is not None:
+        return seen
+    return with_own_volumes(replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag)))
+
+
+def _observe_swap(seen: RestoreObserved, context: TickContext, stage: SwapStage) -> RestoreObserved:
+    """Once the volume is reserved, as little as possible is read: an application may be down, or the wait may be long."""
+    memory = seen.memory
+    if stage is SwapStage.RESERVED and intents.find(memory, intents.PIN) and not intents.is_done(memory, intents.UNPIN):
+        seen = replace(seen, transfer=context.transfers.observe())
+        if memory.transport is not Transport.DEVICE:
+            seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(seen.identity.uid)))
+    if seen.request.mode is ClaimMode.RESERVE:
+        return with_claim(seen, context)
+    seen = _with_new_volume(with_pods(seen, context) if stage.has_reached(SwapStage.CLOSED) else seen, context)
+    seen = with_claim_to_bind(seen, context) if seen.volumes else with_claim(seen, context)
+    return seen if seen.request.undoes is None else with_kept(seen, context)
+
+
+def _observe_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """Everything that is checked before the backup is pinned."""
+    seen = with_claim(_observe_backup(seen, context), context)
+    if seen.request.claim is None or seen.offered is None:
+        return seen
+    if seen.request.mode is ClaimMode.REPLACE:
+        context.claims.check_replacing(seen.claim, seen.old_volume)
+        seen = with_pods(seen, context)
+    return with_nodes(with_planned_class(seen, context), context)
 
 
 def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
@@ -72,7 +116,8 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
     seen = if_readable(seen, lambda o: with_snapshots(o, context))
     seen = with_secrets(seen, context, cleaning=cleaning)
     if cleaning:
-        return seen if intents.find(memory, intents.PERSISTENT_VOLUME) is None else with_claim(seen, context)
+        has_begun = intents.find(memory, intents.PERSISTENT_VOLUME) or request.mode is ClaimMode.REPLACE
+        return with_claim(seen, context) if has_begun else seen
     if memory.transport is None:
         seen = replace(seen, found=context.bank.find(seen.backup_id, memory.site))
     seen = with_claim_to_bind(seen, context)
@@ -95,7 +140,7 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
     if request.claim is not None:
         context.claims.check_allowed()  # before anything is created
     if request.selector is not None and resolved is None:
-        return replace(seen, selected=context.bank.select(request.selector))
+        return with_doubt(replace(seen, selected=context.bank.select(request.selector)), context)
     site = request.site if resolved is None else resolved.site
     description = context.bank.find(seen.backup_id, site, request.volume_id)
     if description is None:
@@ -123,6 +168,7 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
 def temporaries(o: RestoreObserved) -> tuple[Temporary, ...]:
     outcome = o.memory.outcome
     handed_over = outcome is not None and outcome.phase is Phase.COMPLETED and not o.request.drill
+    handed_over = handed_over or (outcome is not None and leaves_volume(o))
     volumes = () if handed_over else o.volumes
     return (
         *(Temporary("volume", each.id, each.name) for each in volumes),

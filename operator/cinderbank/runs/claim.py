@@ -8,7 +8,7 @@ write a claimRef. So nothing of a volume is used or shown unless both agree.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Literal, Protocol, get_args
@@ -16,6 +16,7 @@ from typing import Literal, Protocol, get_args
 from cinderbank.errors import CinderbankError, Conflict, SourceGone, Unavailable, Unsupported
 from cinderbank.facts import VolumeId
 from cinderbank.runs.claim_metadata import ClaimMetadata, metadata_of, metadata_tags, portable
+from cinderbank.runs.storage_class import ClassFacts, DriverOptions
 
 CSI_DRIVER = "cinder.csi.openstack.org"
 
@@ -28,6 +29,10 @@ FILE_SYSTEMS, ACCESS_MODES = get_args(FileSystem), get_args(AccessMode)
 
 UNKNOWN_FILE_SYSTEM = "unknown"
 """Recorded if the PersistentVolume could not be read. An empty file system is the driver's default."""
+
+SWAP_FINALIZER = "cinderbank.io/swap"
+"""On a claim whose volume is replaced, until no Pod uses any old claim of its set."""
+REPLACE_FORBIDDEN = "ReplaceForbidden"
 
 MOST_FIELDS_CHARACTERS = 8192
 """Of `ClaimFacts.fields`."""
@@ -71,6 +76,28 @@ class ClaimFacts:
     deleting: bool = False
     labels: Mapping[str, str] = field(default_factory=dict)
     annotations: Mapping[str, str] = field(default_factory=dict)
+    version: str = ""
+    finalizers: tuple[str, ...] = ()
+    selected_node: str = ""
+    """The node that the scheduler has chosen for its first Pod."""
+    is_ephemeral: bool = False
+    """True if a Pod owns it."""
+    fields: str = ""
+    """What else a claim that takes its place needs, as JSON: owners, size and data source."""
+
+    @property
+    def is_held(self) -> bool:
+        return SWAP_FINALIZER in self.finalizers
+
+
+@dataclass(frozen=True, slots=True)
+class PodFacts:
+    """A Pod on a node. Even one that has ended keeps its claims from being deleted."""
+
+    name: str
+    uid: str
+    deleting: bool = False
+    has_controller: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +118,22 @@ class PersistentVolumeFacts:
     storage_class: str = ""
     access_modes: tuple[str, ...] = ()
     volume_mode: VolumeMode = VolumeMode.FILESYSTEM
+    version: str = ""
+    size_gib: int = 0
+    zone: str = ""
+    options: DriverOptions = field(default_factory=DriverOptions)
+    reclaim_policy: ReclaimPolicy = ReclaimPolicy.RETAIN
+    kept_by: str = ""
+    """Uid of the VolumeRestore that has set the policy Retain, to give its claim another volume."""
+    earlier_policy: ReclaimPolicy | None = None
+    """The policy that it had before that."""
+
+    @property
+    def own_policy(self) -> ReclaimPolicy:
+        return self.earlier_policy or self.reclaim_policy
+
+    def names_claim(self, namespace: str, name: str) -> bool:
+        return (self.claim_namespace, self.claim_name) == (namespace, name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +161,9 @@ class NewPersistentVolume:
     restore_uid: str
     zone: str = ""
     """The only zone whose nodes may use the volume. Empty for all nodes."""
+    options: DriverOptions = field(default_factory=DriverOptions)
+    grows: bool = False
+    """True if the driver must grow the file system when it mounts it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +173,8 @@ class NewClaim:
     claim: ClaimedVolume
     size_gib: int
     restore_uid: str
+    fields: str = ""
+    """`ClaimFacts.fields` of the claim whose place it takes."""
 
 
 def volume_mode_of(text: object) -> VolumeMode:
@@ -268,6 +316,14 @@ class Claims(Protocol):
     def has_nodes_in(self, zone: str) -> bool:
         """True if the CSI driver reports a node in this Cinder zone."""
 
+    def zones_matter(self) -> bool:
+        """True if the CSI driver reports the zones of its nodes, and a volume must be in the zone of its node."""
+
+    def is_node_in(self, node: str, zone: str) -> bool: ...
+
+    def find_class(self, name: str) -> ClassFacts | None:
+        """None also for a StorageClass of another driver."""
+
     def create_persistent_volume(self, wanted: NewPersistentVolume) -> str:
         """Create a PersistentVolume that is reserved for the claim. Returns the uid. Also raises InvalidSpec."""
 
@@ -277,3 +333,25 @@ class Claims(Protocol):
     def delete_persistent_volume(self, name: str, uid: str) -> None: ...
 
     def delete_claim(self, name: str, uid: str) -> None: ...
+
+    # To replace the volume of a claim. A missing right is Forbidden with the reason ReplaceForbidden. A change raises
+    # Conflict if the object is not the given version any more.
+
+    def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
+        """Raise Forbidden unless these may be changed. Changes nothing."""
+
+    def pods_using(self, claim: str) -> Sequence[PodFacts]: ...
+
+    def delete_pod(self, pod: PodFacts) -> None: ...
+
+    def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
+        """Add or remove SWAP_FINALIZER."""
+
+    def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
+        """Set the reclaim policy Retain, `kept_by` and `earlier_policy`."""
+
+    def unkeep_volume(self, volume: PersistentVolumeFacts) -> None:
+        """Take `keep_volume` back. The volume MUST be bound."""
+
+    def reopen_volume(self, volume: PersistentVolumeFacts) -> None:
+        """Reserve a released volume for the next claim with the namespace and name of its last one."""

@@ -151,7 +151,7 @@ def blocked(error: CinderbankError) -> tuple[Condition, ...]:
 
 
 def accepted(s: Situation) -> Condition:
-    if s.memory.source is not None:
+    if s.memory.source is not None or s.memory.claim is not None:
         return Condition("Accepted", "True", "Accepted", "everything that spec names was found")
     outcome, trouble = s.memory.outcome, _trouble(s.memory)
     if outcome is not None:

@@ -42,7 +42,7 @@ TRIAL_SECONDS = 120
 
 WORK = frozenset(
     {"Snapshotting", "Cloning", "Imaging", "Transferring", "CreatingVolume", "VolumeBusy", "Held"}
-    | {"WaitingForSet", "WaitingForHookPods", "Freezing", "Thawing"}
+    | {"WaitingForSet", "WaitingForHookPods", "Freezing", "Thawing", "WaitingForClaim"}
 )
 """Reasons of waits that spec.timeouts or the deadline of a set limits, or that the user has asked for."""
 QUEUES = frozenset({NO_TRANSFER_SLOT, "WaitingForQuota", "JobSuspended", "BackupNotCompleted"})

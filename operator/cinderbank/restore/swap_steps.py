@@ -1,0 +1,118 @@
+"""The steps with which a restore keeps the old volume of a claim, and swaps its own in."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from dataclasses import dataclass, replace
+
+from cinderbank.errors import Conflict, Permanent, SourceGone, Unavailable
+from cinderbank.restore.steps import RestoreMemory, RestoreObserved
+from cinderbank.restore.swap_facts import Swap
+from cinderbank.runs.claim import (
+    REPLACE_FORBIDDEN,
+    ClaimedVolume,
+    ClaimFacts,
+    Claims,
+    NewClaim,
+    PersistentVolumeFacts,
+    PodFacts,
+)
+from cinderbank.runs.steps import Effect, Step, TickContext
+
+
+@dataclass(frozen=True, slots=True)
+class Advance(Step):
+    """Remember the stage, which the other members of the set then see, and the claim to create."""
+
+    swap: Swap
+    claim: ClaimedVolume | None = None
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        # The back-off of an earlier stage must not keep an application down.
+        return replace(memory, swap=self.swap, claim=self.claim or memory.claim, failures=0, next_try_at=None)
+
+
+class Change(Effect):
+    """Changes what it has observed, so it needs no intent. No refusal ends the restore: half a swap must go on."""
+
+    __slots__ = ()
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        try:
+            self.change(context.claims)
+        except SourceGone as error:
+            raise Conflict(error.message) from error
+        except Permanent as error:
+            raise Unavailable(error.message, reason=REPLACE_FORBIDDEN) from error
+        return memory
+
+    @abstractmethod
+    def change(self, claims: Claims) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class KeepVolume(Change):
+    volume: PersistentVolumeFacts
+    restore_uid: str
+
+    def change(self, claims: Claims) -> None:
+        claims.keep_volume(self.volume, self.restore_uid)
+
+
+@dataclass(frozen=True, slots=True)
+class UnkeepVolume(Change):
+    volume: PersistentVolumeFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.unkeep_volume(self.volume)
+
+
+@dataclass(frozen=True, slots=True)
+class ReopenVolume(Change):
+    volume: PersistentVolumeFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.reopen_volume(self.volume)
+
+
+@dataclass(frozen=True, slots=True)
+class HoldClaim(Change):
+    claim: ClaimFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.hold_claim(self.claim, is_held=True)
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseClaim(Change):
+    claim: ClaimFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.hold_claim(self.claim, is_held=False)
+
+
+@dataclass(frozen=True, slots=True)
+class CloseClaim(Change):
+    """Deletes the claim. It stays while it is held, but no new Pod can use it."""
+
+    claim: ClaimFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.delete_claim(self.claim.name, self.claim.uid)
+
+
+@dataclass(frozen=True, slots=True)
+class StopPods(Change):
+    pods: tuple[PodFacts, ...]
+
+    def change(self, claims: Claims) -> None:
+        for pod in self.pods:
+            claims.delete_pod(pod)
+
+
+@dataclass(frozen=True, slots=True)
+class RecreateClaim(Change):
+    wanted: NewClaim
+
+    def change(self, claims: Claims) -> None:
+        claims.create_claim(self.wanted)

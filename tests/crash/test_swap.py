@@ -1,0 +1,296 @@
+"""Claims get restored volumes in place of their own. Whatever is interrupted, both old and new data stay."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import count
+
+import pytest
+
+from cinderbank import lineage
+from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
+from cinderbank.facts import GIB, BackupSelector, NoneChosen
+from cinderbank.restore.steps import ClaimRequest, OnDelete
+from cinderbank.restore.swap_facts import ClaimMode, SwapStage, Undone
+from cinderbank.runs.claim import ReclaimPolicy
+from cinderbank.runs.storage_class import ClassFacts
+from tests.crash.swaps import Swaps, condition, outcomes
+
+CLAIMS = ("data-0", "wal-0", "data-1")
+RESERVE = ClaimRequest("data-0", mode=ClaimMode.RESERVE)
+
+
+def installed(lag=0, **options):
+    site = Swaps(lag, **options)
+    site.claims.install(db0=CLAIMS[:2], db1=CLAIMS[2:])
+    site.first = [site.claims.volume_of(each) for each in CLAIMS]
+    return site
+
+
+def volumes(site):
+    return [site.claims.volume_of(each) for each in CLAIMS]
+
+
+def assert_swapped(site, restores, restarts=1):
+    assert outcomes(restores) == ["Replaced"] * 3
+    assert volumes(site) == [each.record.memory.created_volume_id for each in restores]
+    assert_whole(site, restarts)
+    for name in site.first:
+        assert (site.claims.volumes[name].phase, site.claims.volumes[name].reclaim_policy) == ("Released", "Retain")
+
+
+def assert_whole(site, restarts):
+    app = site.claims
+    assert sorted(name for name, _ in app.starts) == sorted(["db0", "db1"] * (restarts + 1))
+    assert not app.mixed and app.provisioned == site.first and set(site.first) <= site.cloud.volumes.keys()
+    for claim in app.claims.values():
+        has = app.volumes[claim.volume_name]
+        assert (claim.deleting, claim.finalizers, claim.labels["app"]) == (False, (), "db")
+        assert (has.reclaim_policy, has.kept_by) == (ReclaimPolicy.DELETE, "")
+
+
+def assert_untouched(site):
+    assert_whole(site, restarts=0)
+    assert sorted(site.cloud.volumes) == sorted(site.claims.volumes) == sorted(site.first)
+
+
+@pytest.mark.parametrize("lag", [0, 5])
+@pytest.mark.parametrize("makes_claims", [True, False], ids=["StatefulSet", "Deployment"])
+def test_one_restart_swaps_all_volumes_and_one_more_goes_back(lag, makes_claims):
+    site = installed(lag, makes_claims=makes_claims)
+    back = site.swap("back", *CLAIMS)
+
+    def nothing_goes_early():
+        if any(each.deleting for each in site.claims.claims.values()):
+            assert all(each.record.memory.swap for each in back)
+
+    assert site.run(each=nothing_goes_early)
+    assert_swapped(site, back)
+    assert site.claims.claims["data-0"].fields == '{"resources": {}}'
+    restored = volumes(site)
+
+    undone = site.swap("undo", *CLAIMS, undoes="back")
+    assert site.run() and outcomes(undone) == ["Undone"] * 3 and volumes(site) == site.first
+    assert_whole(site, restarts=2)
+    assert condition(undone[0], "Accepted").status == "True"
+
+    twice = site.swap("twice", *CLAIMS, undoes="back")
+    assert site.run() and set(outcomes(twice)) <= {"NothingToUndo", "SetFailed"} and volumes(site) == site.first
+
+    again = site.swap("redo", *CLAIMS, undoes="undo")
+    assert site.run() and outcomes(again) == ["Undone"] * 3 and volumes(site) == restored
+    second = site.swap("second", *CLAIMS)
+    assert site.run() and set(restored) <= site.cloud.volumes.keys()
+    assert_swapped(site, second, restarts=4)
+
+
+@pytest.mark.parametrize("when", ["before", "after"])
+@pytest.mark.parametrize("undoes", [False, True], ids=["replace", "undo"])
+def test_a_kill_at_any_effect_of_the_swap_changes_nothing_of_its_result(undoes, when):
+    for number in count():
+        site = installed(lag=number % 3)
+        restores = site.swap("back", *CLAIMS)
+        site.run(until=lambda site=site: not undoes and "keep_volume" in site.faults.effects)
+        if undoes:
+            restores = site.swap("undo", *CLAIMS, undoes="back")
+        site.faults.crashes = {(site.faults.begun + number, when)}
+        assert site.run(), number
+        if undoes:
+            assert outcomes(restores) == ["Undone"] * 3 and volumes(site) == site.first
+            assert_whole(site, restarts=2)
+        else:
+            assert_swapped(site, restores)
+        assert len(site.cloud.volumes) == 6
+        if not site.crashes:
+            break
+    assert number > 30
+
+
+@pytest.mark.parametrize("how", ["cancel", "delete"])
+def test_a_member_that_is_ended_at_any_moment_leaves_all_claims_swapped_or_none(how):
+    seen = set()
+    for ticks in count(0, 2):
+        site = installed(lag=ticks % 3)
+        back = site.swap("back", *CLAIMS)
+        site.run(until=lambda site=site: "KeepVolume" in site.steps)
+        begun = len(site.steps)
+        site.run(until=lambda site=site, last=begun + ticks: len(site.steps) >= last)
+        if back[1].record.memory.outcome:
+            break
+        if how == "delete":
+            back[1].delete()
+        site.edit(back[1], cancel=how == "cancel")
+        if not site.run(seconds=1200):  # the others have not seen it end, and wait for a member
+            assert how == "delete" and condition(back[0], "Stalled").reason == "WaitingForSet"
+            for each in back[::2]:
+                site.edit(each, cancel=True)
+            assert site.run()
+        seen.add(is_swapped := volumes(site) != site.first)
+        assert_swapped(site, back) if is_swapped else assert_untouched(site)
+    assert seen == {True, False}
+
+
+def test_one_damaged_backup_leaves_the_application_alone():
+    site = installed()
+    back = site.swap("back", *CLAIMS)
+    site.edit(back[2], backup_id="01JD0000000000000000000404")
+    assert site.run() and outcomes(back) == ["SetFailed", "SetFailed", "BackupNotFound"]
+    assert_untouched(site)
+
+
+@pytest.mark.parametrize("verb", ["hold_claim", "delete_claim", "delete_pod", "create_claim"])
+@pytest.mark.parametrize("error", [InvalidSpec("a webhook says no"), Forbidden("no"), Unavailable("away")])
+def test_no_refusal_ends_a_swap_that_has_begun(verb, error):
+    site = installed(makes_claims=False)
+    back = site.swap("back", *CLAIMS)
+    site.faults.fail_next(verb, error, times=200)
+    assert site.run(seconds=30 * 3600)
+    assert_swapped(site, back)
+
+
+def test_a_reserved_volume_that_is_deleted_during_the_swap_is_reserved_again():
+    site = installed()
+    back = site.swap("back", *CLAIMS)
+    site.run(until=lambda: "StopPods" in site.steps)
+    del site.claims.volumes["restored-uid-back-data-1"]
+    assert site.run()
+    assert_swapped(site, back)
+
+
+def test_a_restore_that_is_applied_again_replaces_nothing():
+    site = installed()
+    [first] = site.swap("back", "data-1")
+    assert site.run()
+    restored = volumes(site)
+    again = site.add("again", replace(first.record.request.claim, set=None))
+    assert site.run() and outcomes([again]) == ["ClaimChanged"] and volumes(site) == restored
+
+
+def test_a_second_restore_into_the_claim_fails_and_its_plan_warns():
+    site = installed()
+    [first], [second] = site.swap("one", "data-1"), site.swap("two", "data-1")
+    plan = site.add("plan", second.record.request.claim, dry_run=True)
+    assert site.run() and outcomes([first, second, plan]) == ["Replaced", "ClaimTaken", "DryRun"]
+    assert "one-data-1 already restores" in plan.record.memory.outcome.message
+
+
+def test_without_the_rights_nothing_is_created():
+    site = installed()
+    site.claims.may_replace = False
+    [back] = site.swap("back", "data-1")
+    assert not site.run(seconds=600) and condition(back, "Stalled").reason == "ReplaceForbidden"
+    assert_untouched(site)
+
+
+@pytest.mark.parametrize("change", [{"claim_namespace": "other"}, {"kept_by": "uid-of-an-earlier-namespace"}])
+def test_an_undo_gets_no_volume_that_its_own_restore_has_not_kept(change):
+    site = installed()
+    site.swap("back", "data-1")
+    assert site.run()
+    kept = site.claims.volumes[site.first[2]] = replace(site.claims.volumes[site.first[2]], **change)
+    undone = site.swap("undo", "data-1", undoes="back")
+    assert site.run() and outcomes(undone) == ["NothingToUndo"] and site.claims.volumes[kept.name] == kept
+
+
+def test_the_old_volume_cannot_be_that_of_another_claim():
+    site = installed()
+    asked = ClaimRequest("data-1", mode=ClaimMode.REPLACE, old_volume=site.first[0])
+    wrong = [site.add("wrong", asked), site.add("undo", replace(asked, name="new"), undoes=Undone("wrong"))]
+    assert site.run() and outcomes(wrong) == ["ClaimChanged", "NothingToUndo"]
+    assert_untouched(site)
+
+
+def test_a_claim_that_has_grown_gets_a_volume_of_its_size():
+    site = installed(makes_claims=False)
+    site.claims.claims["data-1"] = replace(site.claims.claims["data-1"], requested_bytes=3 * GIB)
+    back = site.swap("back", "data-1")
+    assert site.run() and outcomes(back) == ["Replaced"]
+    assert (site.claims.made[0].size_gib, site.claims.made[0].grows) == (3, True)
+
+
+# Reserve.
+
+
+def test_a_reserved_volume_waits_for_days_without_image_or_pin_and_the_first_sync_finds_it():
+    site = Swaps()
+    held = site.add("all", RESERVE)
+    assert not site.run(seconds=3 * 86400)
+    assert held.record.memory.swap.stage is SwapStage.RESERVED and not site.claims.claims
+    assert (condition(held, "Ready").reason, condition(held, "Stalled").status) == ("WaitingForClaim", "False")
+    assert "UnpinReader" in site.steps and not site.cloud.images
+    site.claims.install(db0=("data-0",))
+    assert site.run() and outcomes([held]) == ["Restored"]
+    assert site.claims.starts == [("db0", (held.record.memory.created_volume_id,))]
+
+
+def test_a_claim_that_gets_an_empty_volume_all_the_same_is_reported():
+    site = Swaps()
+    held = site.add("all", RESERVE)
+    site.run(seconds=600)
+    site.claims.add_claim("data-0", requested_bytes=2 * GIB)
+    assert not site.run(seconds=2 * 86400)
+    assert (condition(held, "Stalled").status, condition(held, "Stalled").reason) == ("True", "ClaimHasOtherVolume")
+    site.edit(held, cancel=True)
+    assert site.run() and list(site.cloud.volumes) == list(site.claims.volumes) == site.claims.provisioned
+
+
+def test_a_cancel_at_any_moment_deletes_no_volume_that_a_claim_has():
+    for ticks in count():
+        site = Swaps()
+        site.claims.bind_seconds = 0
+        site.claims.add_claim("data-0", wants_other_data=True)
+        held = site.add("all", RESERVE, on_delete=OnDelete.DETACH)
+        site.run(until=lambda site=site, last=ticks: len(site.steps) > last)
+        if held.record.memory.outcome:
+            break
+        site.edit(held, cancel=True)
+        assert site.run()
+        is_bound = site.claims.claims["data-0"].phase == "Bound"
+        assert (outcomes([held]), len(site.cloud.volumes)) == (["Restored" if is_bound else "Canceled"], is_bound)
+
+
+# An empty volume.
+
+
+def without_backup(doubt, reason="NoBackupFits"):
+    site = Swaps()
+    site.bank.select = lambda selector: NoneChosen(reason, "none matches")
+    site.bank.doubt_about = lambda claim, bank_id: doubt
+    site.claims.classes = {"fast": ClassFacts("fast", volume_type="ssd", fs_type="xfs")}
+    site.claims.add_claim("data-0", wants_other_data=True, requested_bytes=5 * GIB, storage_class="fast")
+    return site
+
+
+def ask(site, **request):
+    claim = replace(RESERVE, reclaim_policy=ReclaimPolicy.INHERIT)
+    return site.add("fill", claim, selector=BackupSelector(tags={"a": "b"}), backup_id="", **request)
+
+
+@pytest.mark.parametrize("when", ["before", "after"])
+def test_a_claim_without_a_backup_gets_one_empty_volume_as_its_class_would_make_it(when):
+    for number in count():
+        site = without_backup("")
+        filled = ask(site, empty_in_bank="id")
+        site.faults.crashes = {(number, when)}
+        assert site.run(seconds=2 * 3600) and outcomes([filled]) == ["CreatedEmpty"]
+        [made], [wanted] = site.cloud.volumes.values(), site.claims.made
+        assert (made.size_gib, made.volume_type, wanted.claim.fs_type) == (5, "ssd", "xfs")
+        assert wanted.reclaim_policy is ReclaimPolicy.DELETE and not made.metadata.keys() & set(lineage.MARKS)
+        if not site.crashes:
+            break
+
+
+@pytest.mark.parametrize(
+    ("doubt", "found", "bank_id", "reason"),
+    [
+        ("", "NoBackupFits", None, "NoBackupFits"),
+        ("a backup cannot be read", "NoBackupFits", "id", "EmptyNotProven"),
+        ("", "SelectorAmbiguous", "id", "SelectorAmbiguous"),
+        ("", "SelectorTooWide", "id", "SelectorTooWide"),
+    ],
+)
+def test_an_empty_volume_must_be_asked_for_and_proven(doubt, found, bank_id, reason):
+    site = without_backup(doubt, found)
+    filled = ask(site, empty_in_bank=bank_id)
+    assert site.run() and outcomes([filled]) == [reason]
+    assert not site.cloud.volumes and site.claims.claims["data-0"].phase == "Pending"
