@@ -160,6 +160,7 @@ class Swaps(RestoreSimulation):
             due = {name: at for name, at in self._due.items() if at and not self.restores[name].gone}
             if not due:
                 self.claims.pods_using("")
+                self._views = [self._peers()] * len(self._views)
                 return True
             self.clock.advance(max((min(due.values()) - self.clock.now()).total_seconds(), 0.01))
             for name in (name for name, at in due.items() if at <= self.clock.now()):

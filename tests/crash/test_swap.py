@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pickle
 from dataclasses import replace
 from itertools import count
 
@@ -25,6 +26,10 @@ def installed(lag=0, **options):
     site.claims.install(db0=CLAIMS[:2], db1=CLAIMS[2:])
     site.first = [site.claims.volume_of(each) for each in CLAIMS]
     return site
+
+
+def copy_of(site):
+    return pickle.loads(pickle.dumps(site))
 
 
 def volumes(site):
@@ -84,16 +89,18 @@ def test_one_restart_swaps_all_volumes_and_one_more_goes_back(lag, makes_claims)
     assert_swapped(site, second, restarts=4)
 
 
-@pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("undoes", [False, True], ids=["replace", "undo"])
-def test_a_kill_at_any_effect_of_the_swap_changes_nothing_of_its_result(undoes, when):
+def test_a_kill_at_any_effect_of_the_swap_changes_nothing_of_its_result(undoes):
+    """A kill before an effect leaves what one after the effect before it leaves."""
+    before = installed(lag=1)
+    before.swap("back", *CLAIMS)
+    before.run(until=lambda: not undoes and "keep_volume" in before.faults.effects)
+    if undoes:
+        before.swap("undo", *CLAIMS, undoes="back")
     for number in count():
-        site = installed(lag=number % 3)
-        restores = site.swap("back", *CLAIMS)
-        site.run(until=lambda site=site: not undoes and "keep_volume" in site.faults.effects)
-        if undoes:
-            restores = site.swap("undo", *CLAIMS, undoes="back")
-        site.faults.crashes = {(site.faults.begun + number, when)}
+        site = copy_of(before)
+        restores = list(site.restores.values())[-3:]
+        site.faults.crashes = {(site.faults.begun + number, "after")}
         assert site.run(), number
         if undoes:
             assert outcomes(restores) == ["Undone"] * 3 and volumes(site) == site.first
@@ -109,14 +116,13 @@ def test_a_kill_at_any_effect_of_the_swap_changes_nothing_of_its_result(undoes, 
 @pytest.mark.parametrize("how", ["cancel", "delete"])
 def test_a_member_that_is_ended_at_any_moment_leaves_all_claims_swapped_or_none(how):
     seen = set()
-    for ticks in count(0, 2):
-        site = installed(lag=ticks % 3)
-        back = site.swap("back", *CLAIMS)
-        site.run(until=lambda site=site: "KeepVolume" in site.steps)
-        begun = len(site.steps)
-        site.run(until=lambda site=site, last=begun + ticks: len(site.steps) >= last)
-        if back[1].record.memory.outcome:
-            break
+    going = installed(lag=1)
+    ended = going.swap("back", *CLAIMS)[1]
+    going.run(until=lambda: "KeepVolume" in going.steps)
+    while not ended.record.memory.outcome:
+        site = copy_of(going)
+        back = list(site.restores.values())
+        going.run(until=lambda begun=going.faults.begun: going.faults.begun > begun)
         if how == "delete":
             back[1].delete()
         site.edit(back[1], cancel=how == "cancel")

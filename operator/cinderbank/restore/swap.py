@@ -66,8 +66,8 @@ def refuse_taken(o: RestoreObserved) -> BackOff | None:
     rival = None if o.request.dry_run else _rival(o)
     if rival is None:
         return None
-    if rival.outcome:
-        return BackOff(Conflict(f"waiting until VolumeRestore {rival.name} has cleaned up", reason="Conflict"))
+    if rival.outcome or _has_reached(rival, SwapStage.COMMITTED):
+        return BackOff(Conflict(f"waiting until VolumeRestore {rival.name} of the same claim has ended"))
     raise InvalidSpec(_taken_by(rival), reason="ClaimTaken")
 
 

@@ -1,0 +1,102 @@
+"""A restored claim can be used by a Pod, or the plan says why not."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from cinderbank.errors import Forbidden
+from cinderbank.facts import VolumeTypeFacts
+from cinderbank.restore.placement import Wanted
+from cinderbank.restore.steps import ClaimRequest
+from cinderbank.restore.swap_facts import ClaimMode
+from cinderbank.runs.claim import ReclaimPolicy, VolumeMode
+from cinderbank.runs.storage_class import ClassFacts, DriverOptions
+from tests.crash.simulation import OLD, RestoreSimulation, run
+
+CLAIM = ClaimRequest("data", storage_class="fast", volume_mode=VolumeMode.FILESYSTEM, fs_type="ext4")
+
+
+def site_with(claim=CLAIM, nodes=(), **request):
+    site = RestoreSimulation(replace(OLD, availability_zone="az2"), claim=claim, **request)
+    site.cloud.availability_zones, site.claims.zones = ["az1", "az2", "az3"], set(nodes)
+    return site
+
+
+def warnings(site):
+    return {each.reason: each.message for each in site.stored.record.memory.placement.warnings}
+
+
+@pytest.mark.parametrize(
+    ("nodes", "asked", "zone", "warned"),
+    [
+        ({"az1"}, None, "az1", ["AvailabilityZoneSubstituted"]),
+        ({"az1", "az2"}, None, "az2", []),
+        ({"az1"}, "az3", "az3", ["ZoneWithoutNodes"]),
+        ({"compute-1"}, None, "az2", ["ZoneWithoutNodes"]),
+        (set(), None, "az2", []),
+    ],
+)
+def test_the_volume_is_created_where_a_node_is(nodes, asked, zone, warned):
+    site = run(site_with(nodes=nodes, wanted=Wanted(availability_zone=asked)))
+    assert [each.availability_zone for each in site.cloud.volumes.values()] == [zone]
+    assert list(warnings(site)) == warned
+
+
+def test_the_volume_of_a_waiting_pod_is_created_in_the_zone_of_its_node():
+    site = site_with(replace(CLAIM, mode=ClaimMode.RESERVE), nodes={"az2", "az3"})
+    site.claims.nodes = {"node-7": "az3"}
+    site.claims.add_claim("data", storage_class="fast", selected_node="node-7", wants_other_data=True)
+    assert run(site).claims.made[0].zone == "az3" and site.claims.claims["data"].phase == "Bound"
+
+
+@pytest.mark.parametrize(
+    ("modes", "volume_mode", "multiattach", "said"),
+    [
+        ("ReadWriteMany", VolumeMode.BLOCK, True, None),
+        ("ReadWriteMany", VolumeMode.BLOCK, False, "does not have multiattach"),
+        ("ReadOnlyMany", VolumeMode.BLOCK, None, "is not known to have multiattach"),
+        ("ReadWriteMany", VolumeMode.FILESYSTEM, True, "two nodes write"),
+        ("ReadWriteOnce", VolumeMode.FILESYSTEM, False, None),
+    ],
+)
+def test_the_plan_says_if_the_type_cannot_be_shared(modes, volume_mode, multiattach, said):
+    site = site_with(replace(CLAIM, access_modes=(modes,), volume_mode=volume_mode), dry_run=True)
+    site.cloud.volume_types = [VolumeTypeFacts("1", "ssd", None, multiattach)]
+    found = warnings(run(site)).get("AccessModeUnsupported")
+    assert found is None if said is None else said in found
+    assert not site.cloud.volumes
+
+
+def test_the_class_gives_secrets_mount_options_policy_and_a_missing_type():
+    site = site_with(replace(CLAIM, reclaim_policy=ReclaimPolicy.INHERIT))
+    secrets = {
+        "controller-publish": ("kube-system", "cloud"),
+        "node-stage": ("${pvc.namespace}", "key-${pvc.name}"),
+        "node-publish": ("${pvc.name}", "theirs"),
+    }
+    site.claims.classes = {"fast": ClassFacts("fast", "nvme", options=DriverOptions(secrets, ("discard",)))}
+    site.cloud.volume_types = [VolumeTypeFacts("1", "nvme")]
+    made, namespace = run(site).claims.made[0], site.stored.record.identity.namespace
+    given = {"controller-publish": ("kube-system", "cloud"), "node-stage": (namespace, "key-data")}
+    assert (made.options, made.reclaim_policy) == (DriverOptions(given, ("discard",)), ReclaimPolicy.DELETE)
+    assert [each.volume_type for each in site.cloud.volumes.values()] == ["nvme"]
+    assert "node-publish" in warnings(site)["StorageClassNotUsed"]
+
+
+@pytest.mark.parametrize("is_hidden", [True, False])
+def test_a_class_that_cannot_be_read_is_a_warning(is_hidden):
+    site = site_with(replace(CLAIM, reclaim_policy=ReclaimPolicy.INHERIT))
+    site.claims.classes = {}
+    site.faults.fail_next("find_class", Forbidden("no"), times=99 * is_hidden)
+    assert ("may not read" in warnings(run(site))["StorageClassNotUsed"]) is is_hidden
+    assert site.claims.made[0].reclaim_policy is ReclaimPolicy.RETAIN
+
+
+@pytest.mark.parametrize(
+    ("size_gib", "mode", "grows"),
+    [(None, VolumeMode.FILESYSTEM, False), (2, VolumeMode.FILESYSTEM, True), (2, VolumeMode.BLOCK, False)],
+)
+def test_the_file_system_of_a_larger_volume_is_grown(size_gib, mode, grows):
+    assert run(site_with(replace(CLAIM, volume_mode=mode), size_gib=size_gib)).claims.made[0].grows is grows
