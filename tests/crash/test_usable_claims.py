@@ -7,7 +7,6 @@ from dataclasses import replace
 import pytest
 
 from cinderbank.errors import Forbidden
-from cinderbank.facts import VolumeTypeFacts
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import ClaimRequest
 from cinderbank.restore.swap_facts import ClaimMode
@@ -63,7 +62,7 @@ def test_the_volume_of_a_waiting_pod_is_created_in_the_zone_of_its_node():
 )
 def test_the_plan_says_if_the_type_cannot_be_shared(modes, volume_mode, multiattach, said):
     site = site_with(replace(CLAIM, access_modes=(modes,), volume_mode=volume_mode), dry_run=True)
-    site.cloud.volume_types = [VolumeTypeFacts("1", "ssd", None, multiattach)]
+    site.cloud.multiattach = {"ssd": multiattach}
     found = warnings(run(site)).get("AccessModeUnsupported")
     assert found is None if said is None else said in found
     assert not site.cloud.volumes
@@ -77,7 +76,7 @@ def test_the_class_gives_secrets_mount_options_policy_and_a_missing_type():
         "node-publish": ("${pvc.name}", "theirs"),
     }
     site.claims.classes = {"fast": ClassFacts("fast", "nvme", options=DriverOptions(secrets, ("discard",)))}
-    site.cloud.volume_types = [VolumeTypeFacts("1", "nvme")]
+    site.cloud.volume_types = ["nvme"]
     made, namespace = run(site).claims.made[0], site.stored.record.identity.namespace
     given = {"controller-publish": ("kube-system", "cloud"), "node-stage": (namespace, "key-data")}
     assert (made.options, made.reclaim_policy) == (DriverOptions(given, ("discard",)), ReclaimPolicy.DELETE)

@@ -353,7 +353,8 @@ class FakeCinder:
 
     def volume_types(self) -> Sequence[VolumeTypeFacts]:
         self._faults.read("volume_types")
-        return [VolumeTypeFacts(f"id-of-{name}", name) for name in self.cloud.volume_types]
+        shared = self.cloud.multiattach
+        return [VolumeTypeFacts(f"id-of-{name}", name, None, shared.get(name)) for name in self.cloud.volume_types]
 
     def availability_zones(self) -> Sequence[str] | None:
         self._faults.read("availability_zones")

@@ -155,6 +155,8 @@ class FakeCloud:
     images: dict[str, Image] = field(default_factory=dict)
     messages: list[UserMessage] = field(default_factory=list)
     volume_types: list[str] = field(default_factory=lambda: ["ssd", "hdd"])
+    multiattach: dict[str, bool | None] = field(default_factory=dict, kw_only=True)
+    """By type, as far as the cloud shows it."""
     """The first one is the default. The same applies to the zones."""
     availability_zones: list[str] = field(default_factory=lambda: ["nova"])
     quota_left: QuotaLeft | None = field(default_factory=lambda: QuotaLeft(None, None))
