@@ -11,3 +11,4 @@ resources:
 - check.yaml
 - claim-backup.yaml
 - claim-restore.yaml
+- claim-filled.yaml

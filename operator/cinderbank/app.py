@@ -25,11 +25,13 @@ from cinderbank.controllers.devices import delete_device
 from cinderbank.controllers.failing import FailingTicks
 from cinderbank.controllers.left import LeftInCloud
 from cinderbank.controllers.policy import PolicyReconciler
+from cinderbank.controllers.populator import CLAIM_LIST, Populator
 from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, is_in_set
 from cinderbank.controllers.sets import SetIndex
 from cinderbank.errors import CinderbankError, Forbidden
 from cinderbank.jobs.job import CHECK, COLLECTION, TRANSFER, Kind
 from cinderbank.jobs.processes import JobProcesses
+from cinderbank.kube.claim_watch import ClaimWatches
 from cinderbank.kube.client import KubeApi, KubeSecrets, connect, is_in_pod, own_namespace
 from cinderbank.kube.inventory import Inventory
 from cinderbank.kube.jobs import KubeJobs, Runner
@@ -38,6 +40,7 @@ from cinderbank.kube.namespaces import NAMESPACE, Namespaces
 from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
+    CLAIM,
     CONFIG_MAP,
     SECRET,
     VOLUME_BACKUP,
@@ -94,7 +97,7 @@ def run_operator(settings: Settings) -> int:
         api = connect(
             settings.kube_connect_timeout_seconds,
             settings.kube_read_timeout_seconds,
-            pool_size=settings.max_concurrent_ticks + 4,
+            pool_size=settings.max_concurrent_ticks + 5 + len(settings.namespaces),  # each watch of claims holds one
         )
         lease = None
         if is_in_pod():
@@ -150,6 +153,8 @@ class Operator:
             VOLUME_BACKUP_POLICY: PolicyReconciler(self._context).reconcile,  # it reports its failures itself
             **{kind: partial(self._failing.run, work) for kind, work in works.items()},
         }
+        self._claim_watches = ClaimWatches(api, settings.namespaces, self._on_event)
+        self._populator = Populator(self._context, self._queue.wake, self._claim_watches.is_watched)
         self._namespaces = namespaces = Namespaces(
             api, settings.namespaces, self._context.clock, on_listed=self._on_listed, on_change=self._on_namespace
         )
@@ -198,6 +203,7 @@ class Operator:
             return 0
         self._context.events.start()
         self._informer.start()
+        self._claim_watches.start(self._stop)
         self._workers.start()
         self._resync.start()
         while not self._stop.wait(1.0):
@@ -241,6 +247,10 @@ class Operator:
         try:
             if key.kind == SECRET:
                 return self._ask(key)
+            if key.kind == CLAIM:
+                return self._populator.reconcile(key)
+            if key.kind == CLAIM_LIST:
+                return self._populator.poll(key.namespace)
             return reconcile(key, self._context.api, self._works, self._on_gone)
         except Forbidden:
             self._check_namespace(key.namespace)  # an open watch outlives the right to it
@@ -258,10 +268,20 @@ class Operator:
             self._queue.add(key)
 
     def _on_event(self, gone: bool, raw: Raw) -> None:
-        if gone:
+        if raw["kind"] == CLAIM:
+            self._on_claim(raw)
+        elif gone:
+            self._populator.see(raw)
             self._queue.add(key_of(raw))  # its tick handles the deletion, outside of the event loop
         else:
             self._see(raw)
+
+    def _on_claim(self, raw: Raw) -> None:
+        claim = key_of(raw)
+        self._populator.see(raw)
+        for key, peer in self._context.claim_restores.of_claim(claim.namespace, claim.name).items():
+            if not peer.is_final:
+                self._queue.wake(key, SET_WAKE_SECONDS)  # an application may be down until it continues
 
     def _on_listed(self, raw: Raw) -> None:
         key = self._see(raw)
@@ -273,6 +293,7 @@ class Operator:
         if is_in_set(raw):
             self._context.sets.see(seen.key, raw)
         self._context.claim_restores.see(seen.key, raw)
+        self._populator.see(raw)
         if seen.key.kind in self._runs and (owes_copies(raw) or has_ranges_as_objects(raw)):
             self._queue.remind(seen.key)  # for the inventory it is finished
         if seen.must_run:
@@ -330,6 +351,7 @@ class Operator:
             work.forget(key)
         self._context.sets.forget(key)
         self._context.claim_restores.forget(key)
+        self._populator.forget(key)
         self._banks.forget(key)
         self._copies.forget(key)
         for jobs in self._jobs:
