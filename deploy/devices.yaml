@@ -2,6 +2,47 @@
 # Rendered from deploy/chart by `make manifest`. Do not edit.
 ---
 # Source: cinderbank/templates/devices.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cinderbank-devices.cinderbank-system
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["v1"]
+      resources: ["persistentvolumes"]
+      operations: ["CREATE","DELETE"]
+  matchConditions:
+  - name: the-operator
+    expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:cinderbank-operator$')
+  # Whoever may create Pods and any PersistentVolume can mount the files of a node, by one with a hostPath.
+  validations:
+  - expression: object == null || (has(object.spec.csi) && object.spec.csi.driver == 'cinder.csi.openstack.org')
+    message: cinderbank may create only PersistentVolumes of the Cinder CSI driver
+  - expression: >-
+      object == null || (object.spec.?claimRef.?namespace.orValue('') != '' && object.spec.?claimRef.?name.orValue('') != '')
+    message: cinderbank may create only PersistentVolumes that are reserved for a claim
+  - expression: oldObject == null || oldObject.metadata.name.matches('^(cinderbank-device|restored)-')
+    message: cinderbank may delete only its own PersistentVolumes
+---
+# Source: cinderbank/templates/devices.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cinderbank-devices.cinderbank-system
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  policyName: cinderbank-devices.cinderbank-system
+  validationActions: ["Deny"]
+---
+# Source: cinderbank/templates/devices.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -10,7 +51,7 @@ metadata:
     app.kubernetes.io/name: cinderbank
     app.kubernetes.io/part-of: cinderbank
 rules:
-- apiGroups: [""]  # one for each volume that a Job gets; the policy below limits this right
+- apiGroups: [""]  # one for each volume that a Job gets; an admission policy limits this right
   resources: ["persistentvolumes"]
   verbs: ["get", "create", "delete"]
 - apiGroups: [""]  # whether a node is in the zone of the volume
@@ -71,41 +112,3 @@ subjects:
 - kind: ServiceAccount
   name: cinderbank-operator
   namespace: cinderbank-system
----
-# Source: cinderbank/templates/devices.yaml
-# Whoever may create Pods and any PersistentVolume can mount the files of a node, by one with a hostPath.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: cinderbank-devices.cinderbank-system
-  labels:
-    app.kubernetes.io/name: cinderbank
-    app.kubernetes.io/part-of: cinderbank
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-    - apiGroups: [""]
-      apiVersions: ["v1"]
-      resources: ["persistentvolumes"]
-      operations: ["CREATE", "DELETE"]
-  matchConditions:
-  - name: the-operator
-    expression: request.userInfo.username == 'system:serviceaccount:cinderbank-system:cinderbank-operator'
-  validations:
-  - expression: object == null || (has(object.spec.csi) && object.spec.csi.driver == 'cinder.csi.openstack.org')
-    message: cinderbank may create only PersistentVolumes of the Cinder CSI driver
-  - expression: oldObject == null || oldObject.metadata.name.matches('^(cinderbank-device|restored)-')
-    message: cinderbank may delete only its own PersistentVolumes
----
-# Source: cinderbank/templates/devices.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: cinderbank-devices.cinderbank-system
-  labels:
-    app.kubernetes.io/name: cinderbank
-    app.kubernetes.io/part-of: cinderbank
-spec:
-  policyName: cinderbank-devices.cinderbank-system
-  validationActions: ["Deny"]

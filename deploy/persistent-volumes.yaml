@@ -2,6 +2,47 @@
 # Rendered from deploy/chart by `make manifest`. Do not edit.
 ---
 # Source: cinderbank/templates/persistent-volumes.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cinderbank-persistent-volumes.cinderbank-system
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["v1"]
+      resources: ["persistentvolumes"]
+      operations: ["CREATE","DELETE"]
+  matchConditions:
+  - name: the-operator
+    expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:cinderbank-operator$')
+  # Whoever may create Pods and any PersistentVolume can mount the files of a node, by one with a hostPath.
+  validations:
+  - expression: object == null || (has(object.spec.csi) && object.spec.csi.driver == 'cinder.csi.openstack.org')
+    message: cinderbank may create only PersistentVolumes of the Cinder CSI driver
+  - expression: >-
+      object == null || (object.spec.?claimRef.?namespace.orValue('') != '' && object.spec.?claimRef.?name.orValue('') != '')
+    message: cinderbank may create only PersistentVolumes that are reserved for a claim
+  - expression: oldObject == null || oldObject.metadata.name.matches('^(cinderbank-device|restored)-')
+    message: cinderbank may delete only its own PersistentVolumes
+---
+# Source: cinderbank/templates/persistent-volumes.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cinderbank-persistent-volumes.cinderbank-system
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  policyName: cinderbank-persistent-volumes.cinderbank-system
+  validationActions: ["Deny"]
+---
+# Source: cinderbank/templates/persistent-volumes.yaml
 # PersistentVolumes belong to no namespace, so no Role can grant these.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -17,6 +58,22 @@ rules:
 - apiGroups: [""]  # whether the driver's nodes know the zone of a new volume
   resources: ["nodes"]
   verbs: ["list"]
+- apiGroups: ["storage.k8s.io"]  # what the driver would give a new volume: type, secrets, mount options, reclaim policy
+  resources: ["storageclasses"]
+  verbs: ["get"]
+---
+# Source: cinderbank/templates/watch-claims.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cinderbank-watch-claims:cinderbank-system
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+rules:
+- apiGroups: [""]  # new claims that name a policy; without this right it lists them every two minutes
+  resources: ["persistentvolumeclaims"]
+  verbs: ["watch"]
 ---
 # Source: cinderbank/templates/persistent-volumes.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -30,6 +87,23 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: cinderbank-persistent-volumes:cinderbank-system
+subjects:
+- kind: ServiceAccount
+  name: cinderbank-operator
+  namespace: cinderbank-system
+---
+# Source: cinderbank/templates/watch-claims.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cinderbank-watch-claims:cinderbank-system
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: cinderbank-watch-claims:cinderbank-system
 subjects:
 - kind: ServiceAccount
   name: cinderbank-operator

@@ -21,6 +21,10 @@ CHART = DEPLOY / "chart"
 NAMESPACE = "cinderbank-system"
 OBJECT = "---\n# Source: cinderbank/templates/"
 RENDERED = "# Rendered from deploy/chart by `make manifest`. Do not edit.\n"
+CLAIMS = ("persistentVolumes=true", "replaceClaims=true")
+THE_OPERATOR = f"username == 'system:serviceaccount:{NAMESPACE}:cinderbank-operator'"
+ANY_OPERATOR = "username.matches('^system:serviceaccount:[^:]+:cinderbank-operator$')"
+"""A kustomization can move the account of a binding to another namespace, but not that of an admission policy."""
 
 NAMESPACE_OBJECT = f"""\
 apiVersion: v1
@@ -41,8 +45,10 @@ class Chart(NamedTuple):
 
     def of(self, *templates: str, kind: str = "") -> str:
         sources = tuple(f"{OBJECT}{each}.yaml\n" for each in templates)
-        found = (each for each in self.objects if not sources or each.startswith(sources))
-        return "".join(each for each in found if not kind or f"\nkind: {kind}\n" in each)
+        found = [each for each in self.objects if not sources or each.startswith(sources)]
+        found.sort(key=lambda each: bool(sources) and "\nkind: ValidatingAdmissionPolicy" not in each)  # limits first
+        text = "".join(each for each in found if not kind or f"\nkind: {kind}\n" in each)
+        return text.replace(THE_OPERATOR, ANY_OPERATOR)
 
 
 def main(check: bool) -> None:
@@ -60,7 +66,7 @@ def main(check: bool) -> None:
 def manifests(helm: str) -> dict[str, str]:
     """The CRDs come last, and as they are in crds/, so that `make crds` can write them without Helm."""
     crds = "".join(path.read_text("utf-8") for path in sorted(DEPLOY.parent.glob("crds/*.cinderbank.io.yaml")))
-    optional = rendered(helm, "persistentVolumes=true", "devices.enabled=true")
+    optional = rendered(helm, *CLAIMS, "devices.enabled=true")
     beside = "# Beside cinderbank.yaml,"
     return {
         "cinderbank.yaml": "# The whole operator, for all namespaces: kubectl apply -f cinderbank.yaml\n"
@@ -68,13 +74,15 @@ def manifests(helm: str) -> dict[str, str]:
         "devices.yaml": f"{beside} so that Jobs can read and write volumes as block devices (docs/transport.md).\n"
         f"{RENDERED}{optional.of('devices')}",
         "persistent-volumes.yaml": f"{beside} for backups and restores of PersistentVolumeClaims"
-        f" (docs/kubernetes-volumes.md).\n{RENDERED}{optional.of('persistent-volumes')}",
+        f" (docs/kubernetes-volumes.md).\n{RENDERED}{optional.of('persistent-volumes', 'watch-claims')}",
+        "replace-claims.yaml": "# Beside persistent-volumes.yaml, to replace the volumes of claims that are in use"
+        f" (docs/rollback.md).\n{RENDERED}{optional.of('replace-volumes', 'replace-claims')}",
     }
 
 
 def kustomize_resources(helm: str) -> dict[str, str]:
     """kustomize lets a folder use neither a file nor a kustomization above it, so each folder has its objects."""
-    chart = rendered(helm, "persistentVolumes=true", "image.repository=cinderbank")
+    chart = rendered(helm, *CLAIMS, "image.repository=cinderbank")
     whole = "deploy/cinderbank.yaml, or the chart"
     # Without a namespace, the account of a RoleBinding is that of its own, wherever a kustomization puts it.
     own_rights = chart.of("jobs", "replicas", "running").replace(f"  namespace: {NAMESPACE}\n", "")
@@ -86,19 +94,29 @@ def kustomize_resources(helm: str) -> dict[str, str]:
         "base/jobs-and-lease.yaml": (whole, own_rights),
         "rbac-cluster/operator.yaml": (whole, chart.of("rights")),
         "rbac-cluster/users.yaml": (whole, chart.of("users")),
-        "overlays/namespaced/role.yaml": (
-            "the chart with namespaces={...}",
-            chart.of("rights").replace("kind: ClusterRole", "kind: Role"),
+        "overlays/namespaced/role.yaml": ("the chart with namespaces={...}", as_role(chart.of("rights"))),
+        "overlays/namespaced/watch-claims.yaml": (
+            "the chart with namespaces={...} and persistentVolumes=true",
+            as_role(chart.of("watch-claims")),
         ),
+        "overlays/namespaced/replace-claims.yaml": (
+            "the chart with namespaces={...} and replaceClaims=true",
+            chart.of("replace-volumes") + as_role(chart.of("replace-claims")),
+        ),
+        # Without the watch of claims: the operator beside it may serve single namespaces.
         "persistent-volumes/operator.yaml": ("deploy/persistent-volumes.yaml", chart.of("persistent-volumes")),
     }
     return {name: f"{RENDERED}# Successor: {to}.\n{without_namespace(text)}" for name, (to, text) in files.items()}
 
 
+def as_role(text: str) -> str:
+    return text.replace("kind: ClusterRole", "kind: Role")
+
+
 def without_namespace(text: str) -> str:
-    """A kustomization or `kubectl -n` says where an object goes. Roles lose the namespace in their names: installations
-    of these folders have them without it, and the role of a binding cannot be changed."""
-    return re.sub(rf":{NAMESPACE}\b.*", "", re.sub(rf"(?m)^  namespace: {NAMESPACE}\n(?=  labels:)", "", text))
+    """A kustomization or `kubectl -n` says where an object goes. Roles and admission policies lose the namespace in
+    their names: installations of these folders have roles without it, and the role of a binding cannot be changed."""
+    return re.sub(rf"[:.]{NAMESPACE}\b.*", "", re.sub(rf"(?m)^  namespace: {NAMESPACE}\n(?=  labels:)", "", text))
 
 
 def rendered(helm: str, *values: str) -> Chart:

@@ -30,8 +30,13 @@ jobs:
     limits: {memory: 512Mi}
   placement: {}
 
-# Rights to PersistentVolumes and Nodes, for backups and restores of PersistentVolumeClaims: docs/kubernetes-volumes.md.
+# Rights for backups and restores of PersistentVolumeClaims: docs/kubernetes-volumes.md.
+# It needs Kubernetes 1.30, for the admission policy that limits them.
 persistentVolumes: false
+
+# Rights to replace the volume of a claim that is in use, and to delete its Pods for that: docs/rollback.md.
+# It needs persistentVolumes. docs/security.md says what users can then do.
+replaceClaims: false
 
 # Jobs read and write volumes as block devices, through the Cinder CSI driver: docs/transport.md.
 # It needs CINDERBANK_CSI_AUTH_URLS in `settings`, and Kubernetes 1.30.

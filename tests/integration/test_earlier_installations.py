@@ -63,6 +63,7 @@ class Cluster:
         kinds = (
             "deployment,service,serviceaccount,podtemplate,configmap,role,rolebinding,clusterrole,clusterrolebinding"
         )
+        kinds += ",validatingadmissionpolicy,validatingadmissionpolicybinding"
         self.home.run("delete", kinds, OURS, "--wait=false")
         self.home.run("delete", "role,rolebinding", OPERATOR_ACCOUNT, "--ignore-not-found")
         self.run(f"helm uninstall cinderbank --namespace {OPERATOR_NAMESPACE} --ignore-not-found")

@@ -57,11 +57,18 @@ def only(kind: str, objects: list[dict[str, Any]]) -> dict[str, Any]:
 
 @pytest.mark.parametrize("value", VALUES)
 def test_a_value_of_the_docs_is_taken(folder: Path, value: str) -> None:
-    assert rendered(folder, "--set", value)
+    assert rendered(folder, "--set persistentVolumes=true", "--set", value)  # replaceClaims needs it
 
 
 @pytest.mark.parametrize(
-    "value", ["image.repo=x", "settings.LOG_LEVEL=debug", "settings.CINDERBANK_NAMESPACES=x", "replicas=-1"]
+    "value",
+    [
+        "image.repo=x",
+        "settings.LOG_LEVEL=debug",
+        "settings.CINDERBANK_NAMESPACES=x",
+        "replicas=-1",
+        "replaceClaims=true",
+    ],
 )
 def test_a_wrong_value_is_refused(folder: Path, value: str) -> None:
     with pytest.raises(AssertionError, match=re.escape(value.split("=")[0].split(".")[0])):
@@ -78,6 +85,10 @@ def test_an_operator_of_single_namespaces_has_no_rights_in_others(folder: Path) 
     bindings = [each for each in rendered(folder, "--set 'namespaces={shop,blog}'") if "subjects" in each]
     where = {(each["kind"], each["metadata"].get("namespace")) for each in bindings}
     assert where == {("RoleBinding", each) for each in ("blog", "here", "shop")}
+    objects = rendered(folder, "--set 'namespaces={shop,blog}' --set persistentVolumes=true,replaceClaims=true")
+    everywhere = {each["roleRef"]["name"] for each in objects if each["kind"] == "ClusterRoleBinding"}
+    rules = [rule for each in objects if each["metadata"]["name"] in everywhere for rule in each.get("rules", ())]
+    assert {name for rule in rules for name in rule["resources"]} == {"persistentvolumes", "nodes", "storageclasses"}
 
 
 def test_several_replicas_are_on_several_nodes_if_possible(folder: Path) -> None:

@@ -5,7 +5,7 @@ metadata:
   name: cinderbank-devices:{{ .Release.Namespace }}
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 rules:
-- apiGroups: [""]  # one for each volume that a Job gets; the policy below limits this right
+- apiGroups: [""]  # one for each volume that a Job gets; an admission policy limits this right
   resources: ["persistentvolumes"]
   verbs: ["get", "create", "delete"]
 - apiGroups: [""]  # whether a node is in the zone of the volume
@@ -58,35 +58,5 @@ subjects:
   name: cinderbank-operator
   namespace: {{ .Release.Namespace }}
 ---
-# Whoever may create Pods and any PersistentVolume can mount the files of a node, by one with a hostPath.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: cinderbank-devices.{{ .Release.Namespace }}
-  labels: {{- include "cinderbank.labels" . | nindent 4 }}
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-    - apiGroups: [""]
-      apiVersions: ["v1"]
-      resources: ["persistentvolumes"]
-      operations: ["CREATE", "DELETE"]
-  matchConditions:
-  - name: the-operator
-    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:cinderbank-operator'
-  validations:
-  - expression: object == null || (has(object.spec.csi) && object.spec.csi.driver == 'cinder.csi.openstack.org')
-    message: cinderbank may create only PersistentVolumes of the Cinder CSI driver
-  - expression: oldObject == null || oldObject.metadata.name.matches('^(cinderbank-device|restored)-')
-    message: cinderbank may delete only its own PersistentVolumes
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: cinderbank-devices.{{ .Release.Namespace }}
-  labels: {{- include "cinderbank.labels" . | nindent 4 }}
-spec:
-  policyName: cinderbank-devices.{{ .Release.Namespace }}
-  validationActions: ["Deny"]
+{{ include "cinderbank.volumePolicy" (list . "cinderbank-devices") }}
 {{- end }}

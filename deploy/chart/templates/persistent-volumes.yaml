@@ -12,18 +12,11 @@ rules:
 - apiGroups: [""]  # whether the driver's nodes know the zone of a new volume
   resources: ["nodes"]
   verbs: ["list"]
+- apiGroups: ["storage.k8s.io"]  # what the driver would give a new volume: type, secrets, mount options, reclaim policy
+  resources: ["storageclasses"]
+  verbs: ["get"]
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: cinderbank-persistent-volumes:{{ .Release.Namespace }}
-  labels: {{- include "cinderbank.labels" . | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: cinderbank-persistent-volumes:{{ .Release.Namespace }}
-subjects:
-- kind: ServiceAccount
-  name: cinderbank-operator
-  namespace: {{ .Release.Namespace }}
+{{ include "cinderbank.bindEverywhere" (list . "cinderbank-persistent-volumes") }}
+---
+{{ include "cinderbank.volumePolicy" (list . "cinderbank-persistent-volumes") }}
 {{- end }}

@@ -39,22 +39,5 @@ rules:
 - apiGroups: ["events.k8s.io"]
   resources: ["events"]
   verbs: ["create"]
-{{- range .Values.namespaces | default (list "") }}
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: {{ empty . | ternary "ClusterRoleBinding" "RoleBinding" }}
-metadata:
-  name: cinderbank-operator:{{ $.Release.Namespace }}
-  {{- with . }}
-  namespace: {{ . }}
-  {{- end }}
-  labels: {{- include "cinderbank.labels" $ | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: cinderbank-operator:{{ $.Release.Namespace }}
-subjects:
-- kind: ServiceAccount
-  name: cinderbank-operator
-  namespace: {{ $.Release.Namespace }}
-{{- end }}
+{{ include "cinderbank.bindWhereServed" (list . "cinderbank-operator") }}

@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import sys
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +31,8 @@ def documents(path: Path) -> list[Object]:
 
 INSTALLED = documents(DEPLOY / "cinderbank.yaml")
 PERSISTENT_VOLUMES = documents(DEPLOY / "persistent-volumes.yaml")
+FOR_CLAIMS = PERSISTENT_VOLUMES + documents(DEPLOY / "replace-claims.yaml")
+RENDERED = [path for path in DEPLOY.rglob("*.yaml") if "\n# Source: cinderbank/templates/" in path.read_text()]
 
 
 def named(kind: str, name: str, objects: list[Object] = INSTALLED) -> Object:
@@ -69,7 +72,7 @@ def unknown_fields(value: Any, kind: str, path: str) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    "document", INSTALLED + PERSISTENT_VOLUMES, ids=lambda each: f"{each['kind']}-{each['metadata']['name']}"
+    "document", INSTALLED + FOR_CLAIMS, ids=lambda each: f"{each['kind']}-{each['metadata']['name']}"
 )
 def test_kubernetes_knows_every_field(document: Object) -> None:
     assert unknown_fields(document, f"V1{document['kind']}", document["kind"]) == []
@@ -114,7 +117,7 @@ def test_secrets_are_only_read_by_name() -> None:
 
 
 def test_no_rule_is_wild() -> None:
-    roles = [each for each in INSTALLED + PERSISTENT_VOLUMES if each["kind"] in ("ClusterRole", "Role")]
+    roles = [each for each in INSTALLED + FOR_CLAIMS if each["kind"] in ("ClusterRole", "Role")]
     words = [word for role in roles for rule in role["rules"] for words in rule.values() for word in words]
     assert words
     assert not any("*" in word for word in words)
@@ -122,17 +125,55 @@ def test_no_rule_is_wild() -> None:
 
 def test_every_role_is_the_operator_s_or_the_users_() -> None:
     """Jobs have no rights: nothing is bound to another account, and their Pods get no token."""
-    bindings = [each for each in INSTALLED + PERSISTENT_VOLUMES if each["kind"].endswith("Binding")]
+    bindings = [each for each in INSTALLED + FOR_CLAIMS if each["kind"].endswith("RoleBinding")]
     account = {"kind": "ServiceAccount", "name": "cinderbank-operator", "namespace": "cinderbank-system"}
-    assert [each["subjects"] for each in bindings] == [[account]] * 4
+    assert [each["subjects"] for each in bindings] == [[account]] * 7
     assert [pod["automountServiceAccountToken"] for pod in PODS] == [True, False]
 
 
 def test_persistent_volumes_are_only_had_by_name() -> None:
-    [role] = [each for each in PERSISTENT_VOLUMES if each["kind"] == "ClusterRole"]
-    verbs = {r["resources"][0]: set(r["verbs"]) for r in role["rules"]}
-    assert verbs == {"persistentvolumes": {"get", "create", "delete"}, "nodes": {"list"}}
+    assert rights(PERSISTENT_VOLUMES) == {
+        *(("persistentvolumes", verb) for verb in ("get", "create", "delete")),
+        *(("nodes", "list"), ("storageclasses", "get"), ("persistentvolumeclaims", "watch")),
+    }
     assert not any("persistentvolumes" in rule["resources"] for rule in OPERATOR_RULES)
+
+
+def rights(objects: list[Object]) -> set[tuple[str, str]]:
+    rules = [rule for each in objects for rule in each.get("rules", ())]
+    return {(resource, verb) for rule in rules for resource in rule["resources"] for verb in rule["verbs"]}
+
+
+def test_a_file_with_a_dangerous_right_has_its_admission_policy_first() -> None:
+    limits = {
+        ("persistentvolumes", "create"): "CREATE",
+        ("persistentvolumes", "delete"): "DELETE",
+        ("persistentvolumes", "patch"): "UPDATE",
+        ("persistentvolumeclaims", "patch"): "UPDATE",
+    }
+    checked = 0
+    for path in (each for each in RENDERED if each.name != "cinderbank.yaml"):
+        objects = documents(path)
+        before = list(takewhile(lambda each: "rules" not in each, objects))
+        denying = {
+            each["spec"]["policyName"] for each in before if each.get("spec", {}).get("validationActions") == ["Deny"]
+        }
+        policies = [named("ValidatingAdmissionPolicy", name, before)["spec"] for name in denying]
+        rules = [rule for each in policies for rule in each["matchConstraints"]["resourceRules"]]
+        for right in rights(objects) & limits.keys():
+            assert any(right[0] in each["resources"] and limits[right] in each["operations"] for each in rules), path
+            checked += 1
+        for each in policies:  # wherever a kustomization moves the account
+            assert "'^system:serviceaccount:[^:]+:cinderbank-operator$'" in each["matchConditions"][0]["expression"]
+    assert checked == 10
+
+
+def test_an_operator_of_single_namespaces_gets_no_right_to_all_claims_or_pods() -> None:
+    files = [*(DEPLOY / "overlays/namespaced").glob("*.yaml"), DEPLOY / "persistent-volumes/operator.yaml"]
+    objects = [each for path in files for each in documents(path)]
+    everywhere = rights([each for each in objects if each["kind"] == "ClusterRole"])
+    assert {resource for resource, _ in everywhere} == {"persistentvolumes", "nodes", "storageclasses"}
+    assert rights(objects) >= rights(FOR_CLAIMS)
 
 
 def test_rules_name_our_kinds() -> None:

@@ -52,7 +52,14 @@ def test_a_release_has_all_manifests_and_they_name_its_image_and_docs(tmp_path: 
     shell(script(JOBS["release"]["release"], "render.py"), tmp_path, helm(), IMAGE=image, VERSION=version, **release)
     dist = tmp_path / "dist"
     assert set(os.listdir(dist)) == {
-        *("cinderbank.yaml", "devices.yaml", "hooks.yaml", "persistent-volumes.yaml", "alerts.yaml"),
+        *(
+            "cinderbank.yaml",
+            "devices.yaml",
+            "hooks.yaml",
+            "persistent-volumes.yaml",
+            "replace-claims.yaml",
+            "alerts.yaml",
+        ),
         *(f"cinderbank-{version}.tgz", f"cinderbank-manifests-{version}.tar.gz"),
     }
     assert f"image: {image}:{version}" in (dist / "cinderbank.yaml").read_text()

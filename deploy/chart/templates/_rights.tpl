@@ -1,0 +1,93 @@
+{{/* What the optional rights and their admission policies have in common. */}}
+
+{{- /* An admission policy up to its validations, and its binding. Takes the root, its name, a resource and operations. */}}
+{{- define "cinderbank.policy" -}}
+{{- $root := index . 0 -}}
+{{- $name := printf "%s.%s" (index . 1) $root.Release.Namespace -}}
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}
+  labels: {{- include "cinderbank.labels" $root | nindent 4 }}
+spec:
+  policyName: {{ $name }}
+  validationActions: ["Deny"]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}
+  labels: {{- include "cinderbank.labels" $root | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["v1"]
+      resources: [{{ index . 2 | quote }}]
+      operations: {{ slice . 3 | toJson }}
+  matchConditions:
+  - name: the-operator
+    expression: request.userInfo.username == 'system:serviceaccount:{{ $root.Release.Namespace }}:cinderbank-operator'
+{{- end }}
+
+{{- /* Limits the right to create and delete PersistentVolumes. Takes the root and the name of the policy. */}}
+{{- define "cinderbank.volumePolicy" -}}
+{{- $root := index . 0 -}}
+{{ include "cinderbank.policy" (list $root (index . 1) "persistentvolumes" "CREATE" "DELETE") }}
+  # Whoever may create Pods and any PersistentVolume can mount the files of a node, by one with a hostPath.
+  validations:
+  - expression: object == null || (has(object.spec.csi) && object.spec.csi.driver == 'cinder.csi.openstack.org')
+    message: cinderbank may create only PersistentVolumes of the Cinder CSI driver
+  - expression: >-
+      object == null || (object.spec.?claimRef.?namespace.orValue('') != '' && object.spec.?claimRef.?name.orValue('') != '')
+    message: cinderbank may create only PersistentVolumes that are reserved for a claim
+  {{- with $root.Values.namespaces }}
+  - expression: >-
+      object == null || object.spec.?claimRef.?namespace.orValue('') in {{ append . $root.Release.Namespace | uniq | toJson }}
+    message: cinderbank may create PersistentVolumes only for the namespaces that it serves
+  {{- end }}
+  - expression: oldObject == null || oldObject.metadata.name.matches('^(cinderbank-device|restored)-')
+    message: cinderbank may delete only its own PersistentVolumes
+{{- end }}
+
+{{- /* CEL: two objects or maps are equal, apart from some keys. Takes both, and the keys. */}}
+{{- define "cinderbank.sameBut" -}}
+[[dyn({{ index . 0 }}), dyn({{ index . 1 }})], [dyn({{ index . 1 }}), dyn({{ index . 0 }})]].all(two,
+  two[0].all(key, key in {{ slice . 2 | toJson }} || (key in two[1] && two[0][key] == two[1][key])))
+{{- end }}
+
+{{- /* Gives the operator a ClusterRole in the whole cluster. Takes the root and its name. */}}
+{{- define "cinderbank.bindEverywhere" -}}
+{{ include "cinderbank.binding" (append . "") }}
+{{- end }}
+
+{{- /* The same, but only in the namespaces that it serves. */}}
+{{- define "cinderbank.bindWhereServed" -}}
+{{- range $number, $namespace := (index . 0).Values.namespaces | default (list "") }}
+{{- if $number }}
+---
+{{ end }}
+{{- include "cinderbank.binding" (append $ $namespace) }}
+{{- end }}
+{{- end }}
+
+{{- define "cinderbank.binding" -}}
+{{- $root := index . 0 -}}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ empty (index . 2) | ternary "ClusterRoleBinding" "RoleBinding" }}
+metadata:
+  name: {{ index . 1 }}:{{ $root.Release.Namespace }}
+  {{- with index . 2 }}
+  namespace: {{ . | quote }}
+  {{- end }}
+  labels: {{- include "cinderbank.labels" $root | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ index . 1 }}:{{ $root.Release.Namespace }}
+subjects:
+- kind: ServiceAccount
+  name: cinderbank-operator
+  namespace: {{ $root.Release.Namespace }}
+{{- end }}

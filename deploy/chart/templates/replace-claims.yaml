@@ -1,0 +1,17 @@
+{{- if .Values.replaceClaims }}
+# Admission policies limit these rights.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cinderbank-replace-claims:{{ .Release.Namespace }}
+  labels: {{- include "cinderbank.labels" . | nindent 4 }}
+rules:
+- apiGroups: [""]  # our finalizer, which holds the old claim until none of a set is in use
+  resources: ["persistentvolumeclaims"]
+  verbs: ["patch"]
+- apiGroups: [""]  # those that use the old claim
+  resources: ["pods"]
+  verbs: ["list", "delete"]
+---
+{{ include "cinderbank.bindWhereServed" (list . "cinderbank-replace-claims") }}
+{{- end }}

@@ -1,0 +1,13 @@
+{{- if .Values.persistentVolumes }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cinderbank-watch-claims:{{ .Release.Namespace }}
+  labels: {{- include "cinderbank.labels" . | nindent 4 }}
+rules:
+- apiGroups: [""]  # new claims that name a policy; without this right it lists them every two minutes
+  resources: ["persistentvolumeclaims"]
+  verbs: ["watch"]
+---
+{{ include "cinderbank.bindWhereServed" (list . "cinderbank-watch-claims") }}
+{{- end }}

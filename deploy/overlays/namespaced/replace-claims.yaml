@@ -1,0 +1,216 @@
+# Rendered from deploy/chart by `make manifest`. Do not edit.
+# Successor: the chart with namespaces={...} and replaceClaims=true.
+---
+# Source: cinderbank/templates/replace-volumes.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cinderbank-replace-volumes
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["v1"]
+      resources: ["persistentvolumes"]
+      operations: ["UPDATE"]
+  matchConditions:
+  - name: the-operator
+    expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:cinderbank-operator$')
+  # Whoever may change any PersistentVolume can give it to another namespace, or have its data deleted.
+  variables:
+  - name: annotations
+    expression: object.metadata.?annotations.orValue({})
+  - name: oldAnnotations
+    expression: oldObject.metadata.?annotations.orValue({})
+  - name: phase
+    expression: oldObject.?status.?phase.orValue('')
+  - name: isUnchanged  # as in the dry run that tests this right
+    expression: object.spec == oldObject.spec && variables.annotations == variables.oldAnnotations
+  validations:
+  - expression: >-
+      variables.isUnchanged || has(oldObject.spec.cinder)
+      || oldObject.spec.?csi.?driver.orValue('') == 'cinder.csi.openstack.org'
+    message: cinderbank may change only PersistentVolumes of Cinder
+  - expression: >-
+      [[dyn(object.metadata), dyn(oldObject.metadata)], [dyn(oldObject.metadata), dyn(object.metadata)]].all(two,
+        two[0].all(key, key in ["annotations","managedFields"] || (key in two[1] && two[0][key] == two[1][key])))
+      &&
+      [[dyn(variables.annotations), dyn(variables.oldAnnotations)], [dyn(variables.oldAnnotations), dyn(variables.annotations)]].all(two,
+        two[0].all(key, key in ["cinderbank.io/kept-by","cinderbank.io/reclaim-policy"] || (key in two[1] && two[0][key] == two[1][key])))
+      &&
+      [[dyn(object.spec), dyn(oldObject.spec)], [dyn(oldObject.spec), dyn(object.spec)]].all(two,
+        two[0].all(key, key in ["persistentVolumeReclaimPolicy","claimRef"] || (key in two[1] && two[0][key] == two[1][key])))
+    message: cinderbank may change only the reclaim policy, the claimRef and its own annotations of a PersistentVolume
+  - expression: >-
+      object.spec.persistentVolumeReclaimPolicy in ['Retain', oldObject.spec.persistentVolumeReclaimPolicy]
+      || (variables.phase == 'Bound' && 'cinderbank.io/reclaim-policy' in variables.oldAnnotations
+      && object.spec.persistentVolumeReclaimPolicy == variables.oldAnnotations['cinderbank.io/reclaim-policy'])
+    message: cinderbank may set the reclaim policy only to Retain, or that of a Bound PersistentVolume back to what it was
+  - expression: >-
+      !has(oldObject.spec.claimRef) ? !has(object.spec.claimRef) : has(object.spec.claimRef) && (
+      object.spec.claimRef == oldObject.spec.claimRef
+      || (variables.phase == 'Released' && 'cinderbank.io/kept-by' in variables.oldAnnotations
+      && !has(object.spec.claimRef.uid) && !has(object.spec.claimRef.resourceVersion)
+      &&
+      [[dyn(object.spec.claimRef), dyn(oldObject.spec.claimRef)], [dyn(oldObject.spec.claimRef), dyn(object.spec.claimRef)]].all(two,
+        two[0].all(key, key in ["uid","resourceVersion"] || (key in two[1] && two[0][key] == two[1][key])))))
+    message: cinderbank may only free a Released PersistentVolume that it has kept, for a claim of the same namespace and name
+---
+# Source: cinderbank/templates/replace-volumes.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cinderbank-replace-claims
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["v1"]
+      resources: ["persistentvolumeclaims"]
+      operations: ["UPDATE"]
+  matchConditions:
+  - name: the-operator
+    expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:cinderbank-operator$')
+  validations:
+  - expression: >-
+      object.spec == oldObject.spec
+      &&
+      [[dyn(object.metadata), dyn(oldObject.metadata)], [dyn(oldObject.metadata), dyn(object.metadata)]].all(two,
+        two[0].all(key, key in ["finalizers","managedFields"] || (key in two[1] && two[0][key] == two[1][key])))
+      && object.metadata.?finalizers.orValue([]).filter(each, each != 'cinderbank.io/swap')
+      == oldObject.metadata.?finalizers.orValue([]).filter(each, each != 'cinderbank.io/swap')
+    message: cinderbank may change only its own finalizer of a PersistentVolumeClaim
+---
+# Source: cinderbank/templates/replace-volumes.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cinderbank-replace-pods
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["v1"]
+      resources: ["pods"]
+      operations: ["DELETE"]
+  matchConditions:
+  - name: the-operator
+    expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:cinderbank-operator$')
+  validations:
+  # Its own namespace has the Pods of its Jobs.
+  - expression: >-
+      request.namespace == request.userInfo.username.split(':')[2]
+      || oldObject.spec.?volumes.orValue([]).exists(each, has(each.persistentVolumeClaim) || has(each.ephemeral))
+    message: cinderbank may delete only Pods that use a PersistentVolumeClaim
+---
+# Source: cinderbank/templates/replace-volumes.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cinderbank-replace-volumes
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  policyName: cinderbank-replace-volumes
+  validationActions: ["Deny"]
+---
+# Source: cinderbank/templates/replace-volumes.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cinderbank-replace-claims
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  policyName: cinderbank-replace-claims
+  validationActions: ["Deny"]
+---
+# Source: cinderbank/templates/replace-volumes.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cinderbank-replace-pods
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  policyName: cinderbank-replace-pods
+  validationActions: ["Deny"]
+---
+# Source: cinderbank/templates/replace-volumes.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cinderbank-replace-volumes
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+rules:
+- apiGroups: [""]  # keep the old volume of a claim, and give it back; an admission policy limits this right
+  resources: ["persistentvolumes"]
+  verbs: ["patch"]
+---
+# Source: cinderbank/templates/replace-volumes.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cinderbank-replace-volumes
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: cinderbank-replace-volumes
+subjects:
+- kind: ServiceAccount
+  name: cinderbank-operator
+  namespace: cinderbank-system
+---
+# Source: cinderbank/templates/replace-claims.yaml
+# Admission policies limit these rights.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: cinderbank-replace-claims
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+rules:
+- apiGroups: [""]  # our finalizer, which holds the old claim until none of a set is in use
+  resources: ["persistentvolumeclaims"]
+  verbs: ["patch"]
+- apiGroups: [""]  # those that use the old claim
+  resources: ["pods"]
+  verbs: ["list", "delete"]
+---
+# Source: cinderbank/templates/replace-claims.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: cinderbank-replace-claims
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: cinderbank-replace-claims
+subjects:
+- kind: ServiceAccount
+  name: cinderbank-operator
+  namespace: cinderbank-system

@@ -1,0 +1,32 @@
+# Rendered from deploy/chart by `make manifest`. Do not edit.
+# Successor: the chart with namespaces={...} and persistentVolumes=true.
+---
+# Source: cinderbank/templates/watch-claims.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: cinderbank-watch-claims
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+rules:
+- apiGroups: [""]  # new claims that name a policy; without this right it lists them every two minutes
+  resources: ["persistentvolumeclaims"]
+  verbs: ["watch"]
+---
+# Source: cinderbank/templates/watch-claims.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: cinderbank-watch-claims
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: cinderbank-watch-claims
+subjects:
+- kind: ServiceAccount
+  name: cinderbank-operator
+  namespace: cinderbank-system
