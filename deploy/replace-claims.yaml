@@ -35,6 +35,7 @@ spec:
       variables.isUnchanged || has(oldObject.spec.cinder)
       || oldObject.spec.?csi.?driver.orValue('') == 'cinder.csi.openstack.org'
     message: cinderbank may change only PersistentVolumes of Cinder
+    reason: Forbidden
   - expression: >-
       [[dyn(object.metadata), dyn(oldObject.metadata)], [dyn(oldObject.metadata), dyn(object.metadata)]].all(two,
         two[0].all(key, key in ["annotations","managedFields"] || (key in two[1] && two[0][key] == two[1][key])))
@@ -45,11 +46,13 @@ spec:
       [[dyn(object.spec), dyn(oldObject.spec)], [dyn(oldObject.spec), dyn(object.spec)]].all(two,
         two[0].all(key, key in ["persistentVolumeReclaimPolicy","claimRef"] || (key in two[1] && two[0][key] == two[1][key])))
     message: cinderbank may change only the reclaim policy, the claimRef and its own annotations of a PersistentVolume
+    reason: Forbidden
   - expression: >-
       object.spec.persistentVolumeReclaimPolicy in ['Retain', oldObject.spec.persistentVolumeReclaimPolicy]
       || (variables.phase == 'Bound' && 'cinderbank.io/reclaim-policy' in variables.oldAnnotations
       && object.spec.persistentVolumeReclaimPolicy == variables.oldAnnotations['cinderbank.io/reclaim-policy'])
     message: cinderbank may set the reclaim policy only to Retain, or that of a Bound PersistentVolume back to what it was
+    reason: Forbidden
   - expression: >-
       !has(oldObject.spec.claimRef) ? !has(object.spec.claimRef) : has(object.spec.claimRef) && (
       object.spec.claimRef == oldObject.spec.claimRef
@@ -59,6 +62,7 @@ spec:
       [[dyn(object.spec.claimRef), dyn(oldObject.spec.claimRef)], [dyn(oldObject.spec.claimRef), dyn(object.spec.claimRef)]].all(two,
         two[0].all(key, key in ["uid","resourceVersion"] || (key in two[1] && two[0][key] == two[1][key])))))
     message: cinderbank may only free a Released PersistentVolume that it has kept, for a claim of the same namespace and name
+    reason: Forbidden
 ---
 # Source: cinderbank/templates/replace-volumes.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -88,6 +92,7 @@ spec:
       && object.metadata.?finalizers.orValue([]).filter(each, each != 'cinderbank.io/swap')
       == oldObject.metadata.?finalizers.orValue([]).filter(each, each != 'cinderbank.io/swap')
     message: cinderbank may change only its own finalizer of a PersistentVolumeClaim
+    reason: Forbidden
 ---
 # Source: cinderbank/templates/replace-volumes.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -112,8 +117,9 @@ spec:
   # Its own namespace has the Pods of its Jobs.
   - expression: >-
       request.namespace == request.userInfo.username.split(':')[2]
-      || oldObject.spec.?volumes.orValue([]).exists(each, has(each.persistentVolumeClaim) || has(each.ephemeral))
+      || oldObject.spec.?volumes.orValue([]).exists(each, has(each.persistentVolumeClaim))
     message: cinderbank may delete only Pods that use a PersistentVolumeClaim
+    reason: Forbidden
 ---
 # Source: cinderbank/templates/replace-volumes.yaml
 apiVersion: admissionregistration.k8s.io/v1

@@ -30,21 +30,25 @@ rules:
       variables.isUnchanged || has(oldObject.spec.cinder)
       || oldObject.spec.?csi.?driver.orValue('') == 'cinder.csi.openstack.org'
     message: cinderbank may change only PersistentVolumes of Cinder
+    reason: Forbidden
   {{- with .Values.namespaces }}
   - expression: >-
       variables.isUnchanged || oldObject.spec.?claimRef.?namespace.orValue('') in {{ toJson . }}
     message: cinderbank may change only PersistentVolumes of the namespaces that it serves
+    reason: Forbidden
   {{- end }}
   - expression: >-
       {{- include "cinderbank.sameBut" (list "object.metadata" "oldObject.metadata" "annotations" "managedFields") | nindent 6 }}
       && {{- include "cinderbank.sameBut" (list "variables.annotations" "variables.oldAnnotations" "cinderbank.io/kept-by" "cinderbank.io/reclaim-policy") | nindent 6 }}
       && {{- include "cinderbank.sameBut" (list "object.spec" "oldObject.spec" "persistentVolumeReclaimPolicy" "claimRef") | nindent 6 }}
     message: cinderbank may change only the reclaim policy, the claimRef and its own annotations of a PersistentVolume
+    reason: Forbidden
   - expression: >-
       object.spec.persistentVolumeReclaimPolicy in ['Retain', oldObject.spec.persistentVolumeReclaimPolicy]
       || (variables.phase == 'Bound' && 'cinderbank.io/reclaim-policy' in variables.oldAnnotations
       && object.spec.persistentVolumeReclaimPolicy == variables.oldAnnotations['cinderbank.io/reclaim-policy'])
     message: cinderbank may set the reclaim policy only to Retain, or that of a Bound PersistentVolume back to what it was
+    reason: Forbidden
   - expression: >-
       !has(oldObject.spec.claimRef) ? !has(object.spec.claimRef) : has(object.spec.claimRef) && (
       object.spec.claimRef == oldObject.spec.claimRef
@@ -52,6 +56,7 @@ rules:
       && !has(object.spec.claimRef.uid) && !has(object.spec.claimRef.resourceVersion)
       && {{- include "cinderbank.sameBut" (list "object.spec.claimRef" "oldObject.spec.claimRef" "uid" "resourceVersion") | nindent 6 }}))
     message: cinderbank may only free a Released PersistentVolume that it has kept, for a claim of the same namespace and name
+    reason: Forbidden
 ---
 {{ include "cinderbank.policy" (list . "cinderbank-replace-claims" "persistentvolumeclaims" "UPDATE") }}
   validations:
@@ -61,12 +66,14 @@ rules:
       && object.metadata.?finalizers.orValue([]).filter(each, each != 'cinderbank.io/swap')
       == oldObject.metadata.?finalizers.orValue([]).filter(each, each != 'cinderbank.io/swap')
     message: cinderbank may change only its own finalizer of a PersistentVolumeClaim
+    reason: Forbidden
 ---
 {{ include "cinderbank.policy" (list . "cinderbank-replace-pods" "pods" "DELETE") }}
   validations:
   # Its own namespace has the Pods of its Jobs.
   - expression: >-
       request.namespace == request.userInfo.username.split(':')[2]
-      || oldObject.spec.?volumes.orValue([]).exists(each, has(each.persistentVolumeClaim) || has(each.ephemeral))
+      || oldObject.spec.?volumes.orValue([]).exists(each, has(each.persistentVolumeClaim))
     message: cinderbank may delete only Pods that use a PersistentVolumeClaim
+    reason: Forbidden
 {{- end }}

@@ -41,7 +41,6 @@ POLL_SECONDS = 120.0
 CONFLICT_SECONDS = 1.0
 ASKED = f"{GROUP}/fill-digest"
 ATTEMPT = f"{GROUP}/fill-attempt"
-SELECTED_NODE = "volume.kubernetes.io/selected-node"
 PROVISIONER = "volume.kubernetes.io/storage-provisioner"
 """Kubernetes sets it on a claim when it is time to provision."""
 
@@ -215,7 +214,7 @@ def claim_of(raw: Mapping[str, Any]) -> Claim | None:
         volume_name=found.volume_name,
         is_deleting=found.deleting,
         storage_class=found.storage_class,
-        has_node=bool(found.annotations.get(SELECTED_NODE)),
+        has_node=bool(found.selected_node),
     )
 
 

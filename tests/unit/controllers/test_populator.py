@@ -4,8 +4,9 @@ import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.controllers.claim_restores import ClaimRestores
-from cinderbank.controllers.populator import CLAIM_LIST, POLL_SECONDS, PROVISIONER, SELECTED_NODE, Populator
+from cinderbank.controllers.populator import CLAIM_LIST, POLL_SECONDS, PROVISIONER, Populator
 from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.kube.claims import SELECTED_NODE
 from cinderbank.kube.known import child_of
 from cinderbank.kube.objects import CLAIM, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, key_of
 from cinderbank.kube.paths import claim_path, collection_path, object_path
