@@ -6,6 +6,7 @@ from dataclasses import fields
 from typing import Any
 
 from cinderbank.controllers.context import Context, DeviceSettings
+from cinderbank.controllers.surveys import Surveys
 from cinderbank.kube.inventory import Inventory
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.queue import Turns
@@ -35,6 +36,7 @@ class FakeContext(Context):
             "retry_seconds": 60.0,
             "csi_auth_urls": (),
             "devices": DeviceSettings(),
+            "surveys": Surveys(),
         }
         super().__init__(**usual | {name: given[name] for name in given.keys() & names})
         for name in given.keys() - names:

@@ -6,6 +6,7 @@ becomes a part of a key, and again when it comes from a listing. A key that does
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -132,6 +133,12 @@ def heartbeat(site: str, session: str) -> str:
 def writer(site: str, token: str) -> str:
     """The key of the marker of an operator that writes as this site."""
     return folder(site, "writers") + _checked(token, is_uuid, "writer's id (a UUID)")
+
+
+def taken_name(site: str, namespace_uid: str, name: str) -> str:
+    """The key of the marker that a namespace has had a VolumeBackup of this name."""
+    namespace = _checked(namespace_uid, is_uuid, "namespace's uid (a UUID)")
+    return f"{folder(site, 'names')}{namespace}/{hashlib.sha256(f'{namespace}/{name}'.encode()).hexdigest()}"
 
 
 def probe(site: str, token: str) -> str:

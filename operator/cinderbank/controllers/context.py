@@ -35,6 +35,7 @@ from cinderbank.cache import Cache
 from cinderbank.controllers.claim_restores import ClaimRestores
 from cinderbank.controllers.left import LeftInCloud
 from cinderbank.controllers.sets import SetIndex
+from cinderbank.controllers.surveys import Surveys
 from cinderbank.errors import Forbidden, InvalidSpec, StoreFull, naming
 from cinderbank.facts import MIB, StoreCapabilities
 from cinderbank.jobs.job import JobAccess, JobBank, JobCloud
@@ -568,6 +569,7 @@ class Context:
     csi_auth_urls: tuple[str, ...] = ()
     devices: DeviceSettings = field(default_factory=DeviceSettings)
     claim_restores: ClaimRestores = field(default_factory=ClaimRestores)
+    surveys: Surveys = field(default_factory=Surveys)
 
     def open_bank(self, namespace: str, name: str) -> OpenBank:
         """Opens the bank of a BackupBank. Raises CinderbankError with a reason if it does not exist or cannot be used."""

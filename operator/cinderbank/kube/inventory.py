@@ -137,6 +137,11 @@ class Inventory:
             needed_by = self._needed_by.get((bank.namespace, bank.kind, bank.name), ())
             return {key: found for key in needed_by if (found := self._objects[key].committed)}
 
+    def committed(self, site: str) -> set[BackupId]:
+        """Returns the backups of a site that a VolumeBackup of any namespace stands for."""
+        with self._lock:
+            return {it[1] for known in self._objects.values() if (it := known.committed) and it[0] == site}
+
     def bank_version(self, namespace: str, name: str) -> str:
         """Returns a text that changes when a BackupBank may open other backups than before."""
         with self._lock:
@@ -196,6 +201,14 @@ class Inventory:
         """Stores which volumes a policy selects."""
         with self._lock:
             self._selected[key] = (project, volumes)
+
+    def of_namesakes(self, key: Key) -> set[VolumeId]:
+        """Returns the volumes that the policies with this name in other namespaces select."""
+        with self._lock:
+            others = (
+                it for each, it in self._selected.items() if each.name == key.name and each.namespace != key.namespace
+            )
+            return {volume_id for _, volumes in others for volume_id in volumes}
 
     def keep_selection(self, key: Key) -> None:
         """Called when the volumes of a policy cannot be listed: its last selection stays valid."""

@@ -58,6 +58,28 @@ class BackupDescription:
     """The server that had the volume: the JSON text of a backup.server.Server."""
 
 
+@dataclass(frozen=True, slots=True)
+class Made:
+    """A backup of our site, and what it says about the VolumeBackup that made it. A reader must not trust it."""
+
+    backup_id: BackupId
+    volume_id: VolumeId
+    begun_at: datetime
+    snapshot_at: datetime
+    name: str = ""
+    """Of the object, or of the backup if it is not `is_tagged`. Empty if the manifest cannot be read."""
+    is_tagged: bool = False
+    """False if an earlier release made it, or no operator."""
+    namespace: str = ""
+    """Of the object; empty if it is not known."""
+    namespace_uid: str = ""
+    run: str = ""
+    """The value of `lineage.RUN_TAG`."""
+    volume_name: str = ""
+    claim: str = ""
+    """namespace/name"""
+
+
 class Bank(Protocol):
     """One bank: a prefix in a bucket.
 
