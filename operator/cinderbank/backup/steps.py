@@ -22,6 +22,7 @@ from cinderbank.facts import (
     VolumeFacts,
     VolumeId,
 )
+from cinderbank.lineage import MAKER_TAGS
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
@@ -208,6 +209,7 @@ class StartTransfer(Effect):
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
         claimed = {} if memory.claim is None else to_tags(memory.claim, o.identity.namespace)
         of_set = {} if o.request.set is None else tags_of(o.request.set, known(memory.set), known(memory.backup_id))
+        asked = {name: value for name, value in o.request.tags.items() if name not in MAKER_TAGS}
         context.transfers.start(
             BackupTransfer(
                 site=known(memory.site),
@@ -219,7 +221,7 @@ class StartTransfer(Effect):
                 backup_name=o.request.backup_name,
                 description=o.request.description,
                 snapshot_at=known(memory.snapshot_taken_at),
-                tags={**o.request.tags, **(memory.source_tags or {}), **claimed, **of_set, **o.request.maker_tags},
+                tags={**asked, **(memory.source_tags or {}), **claimed, **of_set, **o.request.maker_tags},
                 server=o.request.server or memory.server_description,
             )
         )

@@ -24,6 +24,7 @@ from cinderbank.backup.sets import Stage
 from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy
 from cinderbank.backup.tick import BACKUP, has_turn
 from cinderbank.bank.layout import is_backup_id, is_site, is_uuid
+from cinderbank.controllers.backup_origins import earlier_of, home_of, maker_tags
 from cinderbank.controllers.context import Cloud, Context, OpenBank, claims_refusal, sharing_transfers
 from cinderbank.controllers.devices import KubeDevices
 from cinderbank.controllers.left import PATIENCE
@@ -49,6 +50,7 @@ from cinderbank.kube.paths import object_path
 from cinderbank.kube.queue import LONGEST_RETRY_SECONDS
 from cinderbank.kube.records import KubeRecords
 from cinderbank.model import FINALIZER
+from cinderbank.policy.earlier import Home
 from cinderbank.ports.bank import Bank
 from cinderbank.restore.room import restore_standings
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreRequest, SwapContext
@@ -147,6 +149,10 @@ class Reconciler(ABC):
         Deleting one is no request to delete backups or volumes, so these are kept. It is called only if deleting the
         object would delete them."""
 
+    def recalled(self, key: Key, raw: Raw, spec: Any, memory: Any) -> dict[str, Any]:
+        """Returns the fields of the request that are not in the spec. The bank is open. Raises CinderbankError."""
+        return {}
+
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Runs one tick; returns the seconds until the next one. Raises InvalidSpec if the status has a value that we
         must know and cannot read."""
@@ -178,6 +184,7 @@ class Reconciler(ABC):
         try:
             named = self.named(key.namespace, spec, memory)
             world = self._world(key, raw, spec, named.bank_name, records, memory)
+            recalled = self.recalled(key, raw, spec, memory)
         except CinderbankError as error:
             self._reached.pop(key.uid, None)
             offline = Offline(records, self._context.clock)
@@ -189,7 +196,7 @@ class Reconciler(ABC):
             return blocked_seconds(result, self._context.retry_seconds)
         memory = replace(memory, project=memory.project or world.project)
         has_bank = not isinstance(world.bank, ClosedBank)
-        record = Record(identity, request(), self._resumed(key, memory, has_bank))
+        record = Record(identity, replace(request(), **recalled), self._resumed(key, memory, has_bank))
         result = tick(self.kind, record, world)
         after = result.memory.last_error
         self._reserve(key, raw, record.request, result.memory, world.project)
@@ -360,6 +367,26 @@ class BackupReconciler(Reconciler):
     kind = BACKUP
     spec = VolumeBackupSpec
     status = VolumeBackupStatus
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self._homes: dict[str, Home | None] = {}
+
+    def forget(self, key: Key) -> None:
+        self._homes.pop(key.uid, None)
+        super().forget(key)
+
+    def recalled(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> dict[str, Any]:
+        bank = self._opened[key.uid][1]
+        is_ending = memory.outcome is not None or spec.cancel or "deletionTimestamp" in raw["metadata"]
+        if bank is None or is_ending or spec.backup_id or holds_freeze(memory):
+            return {}
+        if key.uid not in self._homes:
+            self._homes[key.uid] = home_of(self._context, key.namespace)
+        home = self._homes[key.uid]
+        if memory.backup_id is not None:
+            return {"maker_tags": maker_tags(raw, home)}
+        return {"earlier": earlier_of(self._context, bank.bank, raw, spec.to_request(key.name), home)}
 
     def named(self, namespace: str, spec: VolumeBackupSpec, memory: BackupMemory) -> Named:
         return Named(BackupId(""), spec.bank_ref.name)
