@@ -91,3 +91,4 @@ nav:
     - adr/0027-one-clock-for-delays.md
     - adr/0028-what-exists-and-what-can-be-read.md
     - adr/0029-check-before-the-freeze.md
+    - adr/0030-the-bank-remembers-for-the-cluster.md

@@ -13,6 +13,7 @@ import pytest
 import yaml
 
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
+from cinderbank.bank.bank import StoredBank
 from cinderbank.controllers.policy import PolicyReconciler
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BankFacts, VolumeId
@@ -24,6 +25,7 @@ from cinderbank.policy.schedule import Run
 from cinderbank.policy.selection import RUN_LABEL, VOLUME_LABEL, read_run_label
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import FakeContext
+from tests.fakes.object_store import MemoryStore
 from tests.stage.namespace import GROUP, Namespace, Object, Refused, condition
 from tests.stage.site import Site
 from tests.unit.policy.children import volume, volume_id
@@ -56,7 +58,7 @@ class Operator:
     def __init__(self, api: KubeApi, namespace: Namespace) -> None:
         self.api, self.namespace = api, namespace.name
         self.clock = FakeClock(datetime.now(UTC))
-        self.clouds = FakeClouds()
+        self.clouds, self.store = FakeClouds(), MemoryStore()
         self.clouds.found = [volume(1, "v1"), volume(2, "v2")]
         self.writer = StatusWriter(api, KubeEvents(api, "test"))
         context = FakeContext(
@@ -110,8 +112,8 @@ class Operator:
     def open_bank(self, namespace: str, name: str) -> Any:
         """A bank that has every backup."""
         facts = BankFacts(manifest=True, sealed=True)
-        bank = SimpleNamespace(observe=lambda site, backup_id: facts, damaged_backups=frozenset)
-        bank.accepts_plain = False
+        bank: Any = StoredBank(self.store, "a")
+        bank.observe, bank.damaged_backups = lambda site, backup_id: facts, frozenset
         return SimpleNamespace(bank=bank)
 
 

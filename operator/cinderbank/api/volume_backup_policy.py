@@ -411,6 +411,12 @@ class Retention(ApiModel):
             )
         return rules_of_retention.Retention(keep, self.min_good, self.failed_last, self.max_deletes_per_run, within)
 
+    @property
+    def has_rules(self) -> bool:
+        """False if every good backup is kept."""
+        counts = (getattr(self, f"keep_{why.lower()}") for why in (Why.LAST, *rules_of_retention.PERIODS))
+        return any(counts) or bool(self.keep_within or self.expire_gone_after)
+
     def to_expiry(self) -> timedelta | None:
         """Raises InvalidSpec."""
         after = self.expire_gone_after

@@ -27,7 +27,7 @@ ORDINARY = frozenset({
     "InUse", "NotCommitted", "NotCompared", "NotObserved",
     "Checking", "Copying",
     "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoCheckYet",
-    "NoDrillYet", "Suspended", "VolumesNotSelected",
+    "AdoptedKept", "EarlierBackups", "NoDrillYet", "SearchingBank", "Suspended", "VolumesNotSelected",
 })  # fmt: skip
 """Work in progress, or what the spec asks for."""
 

@@ -22,6 +22,7 @@ from cinderbank.backup.server import Server
 from cinderbank.controllers.context import Context
 from cinderbank.controllers.policy_checks import verify
 from cinderbank.controllers.policy_group import holds_snapshot, release, with_members
+from cinderbank.controllers.policy_memory import confirm_gone, gone_since, recall
 from cinderbank.controllers.policy_objects import COPIES_MISSING, PolicyObjects
 from cinderbank.controllers.policy_sets import divide, sets_of, units_of
 from cinderbank.controllers.policy_status import (
@@ -37,6 +38,7 @@ from cinderbank.controllers.policy_status import (
     remembered_volumes,
     runs_missed,
 )
+from cinderbank.controllers.surveys import GAP
 from cinderbank.errors import (
     BrokenInvariant,
     CinderbankError,
@@ -191,8 +193,7 @@ class PolicyReconciler:
             )
         outcome = replace(outcome, coverage=coverage, repeat_at=repeat_at)
         if outcome.memory.run is None:
-            mine = [child for child in children if child.volume_id in coverage.lines]
-            tick, outcome = self._apply_retention(tick, rules, outcome, mine)
+            tick, outcome = self._apply_retention(tick, rules, outcome, volumes, selection)
         unprotected = self._unprotected(tick, volumes, frozenset(chosen))
         checks = self._verify(tick, rules)
         outcome = self._drill(tick, rules, selected, replace(outcome, unprotected=unprotected, checks=checks))
@@ -201,7 +202,11 @@ class PolicyReconciler:
         self._context.writer.write_if_worth_it(tick.raw, status.dump())
         if outcome.memory.run is not None or outcome.more or not (standing.is_proven or standing.error):
             return SHORTEST_DELAY_SECONDS
+        recalled = outcome.recalled
+        if recalled is not None and (recalled.is_reading or recalled.adopted):
+            return GAP.total_seconds()
         is_waiting = standing.error or coverage.lost or selection.unseen or (checks and checks.is_running)
+        is_waiting = is_waiting or (recalled is not None and recalled.left is None)
         longest = self._context.retry_seconds if is_waiting else LONGEST_DELAY_SECONDS
         check_at = checks.status.next_run_time if checks and checks.status else None
         return min(longest, *(_until(at, now) for at in (turns_at, judged.next_at, repeat_at, check_at)))
@@ -225,7 +230,9 @@ class PolicyReconciler:
             with suppress(Forbidden):  # an installation without the rights for claims
                 claims = self.objects.claimed(tick.key.namespace, {})
         listed = {VolumeId(each.volume_id) for each in (*before.volumes, *(before.lost_volumes or ()))}
-        released = frozenset(map(VolumeId, before.released_volume_ids or ()))
+        # The bank does not say which of the volumes of an earlier cluster were dropped on purpose.
+        inherited = {c.volume_id for c in tick.children} - {c.volume_id for c in tick.children if not c.is_adopted}
+        released = frozenset(map(VolumeId, before.released_volume_ids or ())) | (inherited - listed)
         found = judge_coverage(
             volumes,
             selection,
@@ -378,13 +385,26 @@ class PolicyReconciler:
     # Retention.
 
     def _apply_retention(
-        self, tick: Tick, rules: RunRules, outcome: Outcome, children: Sequence[Child]
+        self, tick: Tick, rules: RunRules, outcome: Outcome, volumes: Sequence[VolumeFacts], selection: Selection
     ) -> tuple[Tick, Outcome]:
-        """Applies retention to `children`, the backups of `Coverage.lines`. Only called when no run is active."""
+        """Applies retention to the backups of `Coverage.lines` and of expired volumes. Only called when no run is active."""
+        asked, gone = tick.spec.retention, {}
         try:
-            retention = tick.spec.retention.to_domain()
+            retention, expiry = replace(asked.to_domain(), now=tick.now), asked.to_expiry()
+            if expiry is not None and selection.volumes:
+                gone = gone_since(self._context, tick, volumes, outcome.coverage)
         except CinderbankError as error:
             return tick, replace(outcome, retention_error=error)
+        recalled = recall(self._context, self.objects, tick, rules, retention, selection.volumes)
+        outcome = replace(outcome, gone=gone, recalled=recalled)
+        retention = replace(
+            retention,
+            expired=frozenset(each for each, at in gone.items() if expiry is not None and tick.now - at >= expiry),
+            prunes_adopted=asked.adopt == "Prune" and recalled.is_alone and not recalled.adopted,
+        )
+        children = [
+            c for c in tick.children if c.volume_id in outcome.coverage.lines or c.volume_id in retention.expired
+        ]
         zone, lines = rules.timetable.zone, outcome.coverage.watched
         needed = needed_together(retention, tick.children, zone, lines)
         verdicts = judge(retention, children, zone, outcome.memory.deleted_in_run, needed, lines)
@@ -401,6 +421,7 @@ class PolicyReconciler:
             outcome = replace(outcome, lost=list(dict.fromkeys([*lost, *found_lost])))
             # if the policy has changed, the next tick decides by its new rules
             if going and self.objects.is_unchanged(tick.raw):
+                confirm_gone(self._context, tick, retention.expired & {each.child.volume_id for each in going})
                 return self._prune(tick, outcome, going)
         except CinderbankError as error:
             self._context.metrics.error(error.reason)
@@ -418,10 +439,10 @@ class PolicyReconciler:
         zone, lines = rules.timetable.zone, outcome.coverage.watched
         for state, min_good in ((ChildState.FAILED, 0), (ChildState.GOOD, limited.min_good)):
             going: list[Verdict] = []
-            volumes = list(dict.fromkeys(lines[each] for each in _volumes_of(outcome.verdicts or (), state)))
+            volumes = list(dict.fromkeys(lines.get(each, each) for each in _volumes_of(outcome.verdicts or (), state)))
             for first in range(0, len(volumes), BATCH):
                 batch = frozenset(volumes[first : first + BATCH])
-                some = frozenset(each for each, line in lines.items() if line in batch)
+                some = frozenset(each for each, line in lines.items() if line in batch) | batch
                 read = some | _siblings(tick.children, some)
                 truth = self.objects.verified_children(tick.key, read, min_good, tick.children, lines)
                 needed = needed_together(limited, truth, zone, lines)

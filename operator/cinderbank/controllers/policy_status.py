@@ -11,6 +11,8 @@ from cinderbank.api.deprecated import DrillCounts, VerifyStatus
 from cinderbank.api.volume_backup_policy import (
     MAX_LISTED,
     MOST_RELEASED,
+    EarlierBackups,
+    GoneVolume,
     Judgement,
     PolicyVolume,
     RetentionStatus,
@@ -27,6 +29,7 @@ from cinderbank.kube.known import is_late
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.model import clipped, condition_of
 from cinderbank.policy.coverage import Coverage
+from cinderbank.policy.earlier import Left
 from cinderbank.policy.health import backups_succeeded, consistent, not_covered
 from cinderbank.policy.retention import RpoVerdict, Verdict, Why, counted_from, judge_rpo
 from cinderbank.policy.schedule import RunMemory
@@ -195,6 +198,20 @@ class Checks:
 
 
 @dataclass(frozen=True, slots=True)
+class Recalled:
+    """What the bank has of a policy beside its VolumeBackups."""
+
+    left: Left | None = None
+    """None until the bank is searched."""
+    is_reading: bool = False
+    """True if the next tick continues the search."""
+    is_alone: bool = False
+    """True if no other cluster can count on the adopted backups."""
+    adopted: int = 0
+    error: CinderbankError | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Outcome:
     """What a tick has done, for the status."""
 
@@ -220,6 +237,9 @@ class Outcome:
     """True if the run that ended at this tick was a repeat."""
     drills: DrillCounts | None = None
     checks: Checks | None = None
+    recalled: Recalled | None = None
+    gone: Mapping[VolumeId, datetime] | None = None
+    """Since when each volume is gone whose backups will expire. Both are None if retention did not get so far."""
 
 
 def build_status(
@@ -258,10 +278,30 @@ def build_status(
             "drills": outcome.drills,
             "verify": outcome.checks and outcome.checks.status,
             "retention": retention,
+            **_past(outcome),
             "unprotected": _unprotected(outcome.unprotected),
         }
     )
     return status.remembering(outcome.memory), turns_at
+
+
+def _past(outcome: Outcome) -> dict[str, object]:
+    """Returns the fields about earlier backups and gone volumes, as far as this tick knows them."""
+    found: dict[str, object] = {}
+    if outcome.gone is not None:
+        gone = (GoneVolume(volume_id=each, since_time=at) for each, at in sorted(outcome.gone.items()))
+        found["gone_volumes"] = tuple(gone) or None
+    if outcome.recalled is not None and (left := outcome.recalled.left) is not None:
+        times = [each.point_at.replace(microsecond=0) for each in left.ours]
+        earlier = EarlierBackups(
+            count=len(left.ours),
+            volumes=len({each.volume_id for each in left.ours}),
+            oldest_time=min(times, default=None),
+            newest_time=max(times, default=None),
+            unproven=left.unproven,
+        )
+        found["earlier_backups"] = earlier if left.ours or left.unproven else None
+    return found
 
 
 def _health(tick: Tick, outcome: Outcome, selection: Selection, standing: Standing) -> list[Condition]:
@@ -407,9 +447,11 @@ def _retention(tick: Tick, outcome: Outcome, conditions: list[facts.Condition]) 
         conditions.append(backups_lost(outcome.lost))
     elif outcome.verdicts is not None:
         dry_run = tick.spec.retention.dry_run
-        others = (each for each in tick.children if each.volume_id not in outcome.coverage.lines)
+        judged = {each.child.volume_id for each in outcome.verdicts}.union(outcome.coverage.lines, outcome.gone or ())
+        others = (each for each in tick.children if each.volume_id not in judged)
         unjudged = [each for each in others if each.state is ChildState.GOOD and not each.hold]
-        conditions.append(retention_applied(outcome.verdicts, dry_run=dry_run, unjudged=unjudged))
+        applied = retention_applied(outcome.verdicts, dry_run=dry_run, unjudged=unjudged)
+        conditions.append(_with_earlier(applied, tick, outcome) if applied.status == "True" else applied)
     elif (previous := _previous(tick.before, "RetentionApplied")) is not None:
         conditions.append(previous)
     if outcome.verdicts is None:
@@ -420,6 +462,41 @@ def _retention(tick: Tick, outcome: Outcome, conditions: list[facts.Condition]) 
         to_delete=len(outcome.verdicts) - kept,
         preview=tuple(_judgement(each) for each in outcome.verdicts[:MAX_LISTED]),
     )
+
+
+def _with_earlier(applied: Condition, tick: Tick, outcome: Outcome) -> Condition:
+    """Returns `applied`, which is True, unless the bank has backups of the policy that the rules do not reach."""
+    recalled, adopt = outcome.recalled, tick.spec.retention.adopt
+    verdicts = outcome.verdicts or ()
+    if recalled is None or not tick.spec.retention.has_rules:
+        return applied
+    if recalled.error is not None:
+        return Condition(applied.type, "False", recalled.error.reason, recalled.error.message)
+    if recalled.left is None:
+        return Condition(applied.type, "Unknown", "SearchingBank", "the bank is searched for earlier backups")
+    if count := len(recalled.left.ours):
+        message = (
+            f"{count} backups of this policy in the bank have no VolumeBackup, so the rules do not apply to them; "
+        )
+        if adopt is None:
+            message += "spec.retention.adopt makes VolumeBackups of them"
+        elif recalled.adopted:
+            message += "they are being adopted"
+        else:
+            message += "other VolumeBackups have their names. `cinderbank bank delete` deletes a backup"
+        return Condition(applied.type, "False", "EarlierBackups", message)
+    if count := sum(Why.ADOPTED in each.why for each in verdicts):
+        until = "whoever made them has missed a scheduled run"
+        if adopt != "Prune":
+            until = "spec.retention.adopt is Prune; before that, set spec.hold on those that were held"
+        return Condition(applied.type, "False", "AdoptedKept", f"{count} adopted backups are kept until {until}")
+    if count := recalled.left.unproven:
+        message = (
+            f"{count} backups in the bank may be of this policy, but do not show it, so they stay;"
+            " `cinderbank bank ls` lists them, and `cinderbank bank delete` deletes one"
+        )
+        return Condition(applied.type, "False", "EarlierBackups", message)
+    return applied
 
 
 def _previous(before: VolumeBackupPolicyStatus, type_: str) -> facts.Condition | None:

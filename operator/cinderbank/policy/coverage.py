@@ -5,6 +5,7 @@
 | was deleted | no loss |
 | matches `exclude`, or was dropped by an edit of the selector | released |
 | was replaced: its claim has a selected volume now, or a selected one was restored in its place | released |
+| was restored into a claim, which has its earlier volume again | released |
 | still exists | lost |
 
 A volume that has taken the place of one of the policy's, and is not selected, is lost too.
@@ -83,7 +84,10 @@ def judge_coverage(
             lines[volume_id] = heir
         later = {each.id for each in copies if at is None or each.created_at is None or each.created_at >= at}
         is_replaced = heir is not None or holder not in (None, volume_id) or (is_idle and bool(later & selected))
-        if is_replaced or volume_id in released:
+        # An undo has given the claim back to the volume that this one was restored from, before it had a backup.
+        parent = present[volume_id].metadata.get(RESTORED_FROM) if volume_id in present else None
+        is_undone = at is None and is_idle and volume_id not in claims and parent in selected and parent in claims
+        if is_replaced or is_undone or volume_id in released:
             continue
         if volume_id in present:
             wanted.add(volume_id)

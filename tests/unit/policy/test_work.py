@@ -10,6 +10,7 @@ import pytest
 
 from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.api.volume_backup_policy import OF_EACH_BACKUP, Template
+from cinderbank.bank.bank import StoredBank
 from cinderbank.controllers.policy import BATCH, PolicyReconciler
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId, BankFacts, VolumeFacts
@@ -22,6 +23,7 @@ from tests.fakes.context import FakeContext
 from tests.fakes.faults import Faults
 from tests.fakes.kube import FakeKube
 from tests.fakes.nova import FakeNova
+from tests.fakes.object_store import MemoryStore
 from tests.unit.policy.children import volume, volume_id
 
 API = "/apis/cinderbank.io/v1alpha1/namespaces/team"
@@ -45,16 +47,20 @@ class FakeClouds:
         self.found: list[VolumeFacts] = [volume(1), volume(2), volume(3)]
         self.error: CinderbankError | None = None
         self.lists = 0
+        self.unlisted: list[VolumeFacts] = []
         self.nova = FakeNova(FakeCloud(FakeClock(), Faults()))
 
     def open(self, namespace: str, secret_name: str, cloud_name: str) -> Any:
         if self.error is not None:
             raise self.error
-        return SimpleNamespace(cinder=self, nova=self.nova, origin=secret_name)
+        return SimpleNamespace(cinder=self, nova=self.nova, origin=secret_name, project=secret_name)
 
     def volumes(self) -> list[VolumeFacts]:
         self.lists += 1
         return self.found
+
+    def find_volume(self, wanted: str) -> VolumeFacts | None:
+        return next((each for each in (*self.found, *self.unlisted) if each.id == wanted), None)
 
 
 class House:
@@ -62,6 +68,7 @@ class House:
 
     def __init__(self, **spec: Any) -> None:
         self.kube, self.clouds, self.clock = FakeKube(), FakeClouds(), FakeClock()
+        self.store = MemoryStore()
         self.not_in_bank: set[str] = set()
         self.not_held: set[str] = set()
         self.bank_error: CinderbankError | None = None
@@ -200,8 +207,8 @@ class House:
         if self.bank_error is not None:
             raise self.bank_error
         damaged = frozenset(("a", each) for each in self.damaged)
-        bank = SimpleNamespace(observe=observe, damaged_backups=lambda: damaged)
-        bank.accepts_plain = False
+        bank: Any = StoredBank(self.store, "a")
+        bank.observe, bank.damaged_backups = observe, lambda: damaged
         return SimpleNamespace(bank=bank)
 
 
