@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw
-from cinderbank.restore.swap_facts import ClaimMode, Peer, SwapSet
+from cinderbank.restore.swap_facts import ClaimMode, Peer, SwapSet, SwapStage
 
 _Group = tuple[str, str, str]
 """Namespace, `claim` or `set`, and its name."""
@@ -66,6 +66,12 @@ class ClaimRestores:
                 self._groups.get(each, ()) for each in ((namespace, "claim", claim), (namespace, "set", set_name))
             )
             return sorted((self._peers[each][0] for each in set().union(*groups)), key=lambda each: each.name)
+
+    def count_swapping(self) -> int:
+        """The number of restores that may have deleted their claim, and have not ended."""
+        with self._lock:
+            stages = [peer.stage for peer, _ in self._peers.values() if not peer.outcome]
+        return sum(stage not in (None, SwapStage.RESERVED) for stage in stages)
 
     def _others(self, key: Key, peer: Peer) -> set[Key]:
         return {each for group in _groups_of(key, peer) for each in self._groups[group] if each != key}
