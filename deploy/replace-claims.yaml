@@ -48,7 +48,8 @@ spec:
     message: cinderbank may change only the reclaim policy, the claimRef and its own annotations of a PersistentVolume
     reason: Forbidden
   - expression: >-
-      object.spec.persistentVolumeReclaimPolicy in ['Retain', oldObject.spec.persistentVolumeReclaimPolicy]
+      object.spec.persistentVolumeReclaimPolicy == oldObject.spec.persistentVolumeReclaimPolicy
+      || object.spec.persistentVolumeReclaimPolicy == 'Retain'
       || (variables.phase == 'Bound' && 'cinderbank.io/reclaim-policy' in variables.oldAnnotations
       && object.spec.persistentVolumeReclaimPolicy == variables.oldAnnotations['cinderbank.io/reclaim-policy'])
     message: cinderbank may set the reclaim policy only to Retain, or that of a Bound PersistentVolume back to what it was

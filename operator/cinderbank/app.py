@@ -163,7 +163,9 @@ class Operator:
         )
         self._chores = {
             "left-in-cloud": self._context.left.clean,
-            "running": RunningWork(api, own_namespace(), self._context.inventory).publish,
+            "running": RunningWork(
+                api, own_namespace(), self._context.inventory, self._context.claim_restores.count_swapping
+            ).publish,
         }
         for name in self._chores:
             self._queue.add(Key(CONFIG_MAP, "", name, ""))

@@ -5,6 +5,7 @@ The operator's requests are dry runs, so all tests see the same objects.
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Iterator
 from unittest.mock import patch
@@ -246,6 +247,21 @@ def test_others_are_not_limited(operator: Installed) -> None:
     operator.team.run("annotate", "pv", operator.named("kept"), "a=b", "--dry-run=server")
     operator.team.run("label", "pvc", "bound", "a=b", "--dry-run=server")
     assert "deleted" in operator.team.run("delete", "pod", "web", "--dry-run=server")
+
+
+def test_an_uninstallation_warns_of_a_swap(operator: Installed) -> None:
+    kubectl = f"kubectl --namespace {operator.home.name}"
+    for swaps, is_told in ((None, False), ("0", False), ("2", True)):  # an earlier release does not count them
+        data = json.dumps({"data": {"backups": "0", "restores": "3", "swaps": swaps}})
+        said = shell(
+            f"{kubectl} patch configmap cinderbank-running --type=merge --patch '{data}'\n"
+            f"{kubectl} delete configmap cinderbank-running --dry-run=server 2>&1",
+            ROOT,
+            operator.home.kubectl,
+            KUBECONFIG=str(operator.home.kubeconfig),
+        )
+        assert "(backups: 0, restores: 3)" in said
+        assert ("being replaced (2) may stay Terminating" in said) == is_told
 
 
 def test_the_api_server_finds_no_mistake_in_a_policy(operator: Installed) -> None:

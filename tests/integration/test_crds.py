@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from collections.abc import Iterator
 from dataclasses import fields, replace
 from datetime import UTC, datetime
@@ -33,6 +34,7 @@ from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.record import Intent, LastError, Memory, Outcome, Phase, Report, Temporary, Transport
 from tests.rig.cluster import ApiError, Cluster
 from tests.rig.kubernetes import cluster as rig_cluster
+from tests.stage.cloud import until
 from tests.stage.namespace import Namespace, Refused
 from tests.stage.required import required_rig
 from tests.stage.site import install
@@ -163,7 +165,7 @@ def test_explain_has_words_for_every_field(cluster: Cluster, namespace: Namespac
 
 # --- what is refused, and in which words -----------------------------------------------------------
 
-ONE_BACKUP = "set exactly one of backupRef, bank and recoveryPointRef"
+ONE_BACKUP = "set exactly one of backupRef, bank, recoveryPointRef and undoRef"
 ONE_OF_BANK = "set exactly one of backupID and selector"
 
 
@@ -372,6 +374,57 @@ def test_what_may_be_changed_can_be(
         cluster.request("PATCH", path_of(namespace, body), {"spec": change})
 
 
+NO_BACKUP = {"backupRef": None}
+UNDO = {**NO_BACKUP, "undoRef": {"name": "rollback"}}
+OR_EMPTY = {"bankRef": {"name": "none"}, "emptyIfNone": {"bankID": BACKUP}}
+MAY_BE_EMPTY = {**NO_BACKUP, "bank": {**OR_EMPTY, "selector": {"tags": {"a": "b"}}}}
+REPLACE = {"mode": "Replace", "oldVolume": "pv"}
+SET = {"name": "db", "size": 3}
+
+
+def into_claim(claim: Object, **spec: Any) -> Object:
+    return restore(target={"persistentVolumeClaim": {"name": "data", **claim}}, **spec)
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        into_claim({"mode": "Reserve", "reclaimPolicy": "Inherit"}, source=MAY_BE_EMPTY),
+        into_claim({"mode": "Create"}, mappings={"storageClass": {f"{n:0255}": "x" * 255 for n in range(64)}}),
+        into_claim({**REPLACE, "oldVolume": "", "set": SET}),
+        into_claim(REPLACE, source=UNDO),
+    ],
+)
+def test_each_way_into_a_claim_is_accepted(cluster: Cluster, namespace: Namespace, body: Object) -> None:
+    made = create(cluster, namespace, body)
+    assert with_changes(made["spec"], body["spec"]) == made["spec"]
+
+
+@pytest.mark.parametrize(
+    ("body", "words"),
+    [
+        (into_claim({"mode": "Replace"}), "the mode Replace, and no other, needs oldVolume"),
+        (into_claim({"oldVolume": "pv"}), "the mode Replace, and no other, needs oldVolume"),
+        (into_claim({**REPLACE, "mode": "Reserve"}), "the mode Replace, and no other, needs oldVolume"),
+        (into_claim({"mode": "Reserve", "set": SET}), "set needs the mode Replace"),
+        (into_claim({**REPLACE, "set": {**SET, "size": 0}}), "greater than or equal to 1"),
+        (into_claim(REPLACE, drill=True), "with drill, only volumeType"),
+        (into_claim(REPLACE, source={"undoRef": {"name": "rollback"}}), ONE_BACKUP),
+        (into_claim({"mode": "Reserve"}, source=UNDO), "source.undoRef needs"),
+        (restore(source=UNDO), "source.undoRef needs"),
+        (into_claim(REPLACE, source=MAY_BE_EMPTY), "source.bank.emptyIfNone needs"),
+        (restore(source=MAY_BE_EMPTY), "source.bank.emptyIfNone needs"),
+        (
+            into_claim({"mode": "Reserve"}, source={**NO_BACKUP, "bank": {**OR_EMPTY, "backupID": BACKUP}}),
+            "emptyIfNone needs a selector",
+        ),
+    ],
+)
+def test_a_wrong_way_into_a_claim_is_refused(cluster: Cluster, namespace: Namespace, body: Object, words: str) -> None:
+    with pytest.raises(ApiError, match=re.escape(words)):
+        create(cluster, namespace, body)
+
+
 # --- status ----------------------------------------------------------------------------------------
 
 
@@ -577,6 +630,14 @@ MADE = (*CHANGED, f"{GROUP}/bankchecks")
 """By policies and by the maintenance of a bank."""
 
 
+@pytest.fixture(scope="module")
+def without_optional_rights(cluster: Cluster) -> None:
+    """Other tests leave them installed."""
+    files = [f"--filename={ROOT}/deploy/{each}.yaml" for each in ("replace-claims", "persistent-volumes")]
+    in_namespace(cluster, OPERATOR_NAMESPACE).run("delete", "--ignore-not-found", *files)
+    until(lambda: not may(cluster, OPERATOR, "watch", "/persistentvolumeclaims", "any"), 240, "the end of the rights")
+
+
 def test_the_operator_may_do_what_it_does(cluster: Cluster) -> None:
     asked = [
         *((verb, kind) for kind in KINDS for verb in ("get", "list", "watch")),
@@ -592,6 +653,7 @@ def test_the_operator_may_do_what_it_does(cluster: Cluster) -> None:
     assert [each for each in asked if not may(cluster, OPERATOR, *each, "any")] == []
 
 
+@pytest.mark.usefixtures("without_optional_rights")
 def test_jobs_are_made_in_the_operator_s_own_namespace_only(cluster: Cluster) -> None:
     asked = [
         *((verb, "batch/jobs") for verb in ("get", "list", "create", "delete")),
@@ -604,6 +666,7 @@ def test_jobs_are_made_in_the_operator_s_own_namespace_only(cluster: Cluster) ->
     assert [each for each in asked if may(cluster, OPERATOR, *each, "any")] == []
 
 
+@pytest.mark.usefixtures("without_optional_rights")
 def test_the_operator_may_do_no_more(cluster: Cluster) -> None:
     asked = [
         *(

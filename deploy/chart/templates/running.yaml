@@ -31,6 +31,8 @@ spec:
     messageExpression: >-
       'cinderbank is removed while work runs (backups: ' + oldObject.data.backups + ', restores: '
       + oldObject.data.restores + '). Their snapshots, volumes and images stay in the cloud, and they cannot finish or be deleted.'
+      + (oldObject.data.?swaps.orValue('0') == '0' ? '' : ' Claims that are being replaced (' + oldObject.data.swaps
+      + ') may stay Terminating, and their applications down.')
       + ' Install cinderbank again, and they continue. To list them: kubectl get vbk,vrs -A'
 ---
 apiVersion: admissionregistration.k8s.io/v1

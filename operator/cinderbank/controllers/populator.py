@@ -22,6 +22,7 @@ from cinderbank.controllers.context import Context
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone
 from cinderbank.facts import Warned
 from cinderbank.kube.claims import claim_facts
+from cinderbank.kube.driver_options import PROVISIONERS
 from cinderbank.kube.objects import CLAIM, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import claim_path, collection_path, object_path
 from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
@@ -180,8 +181,8 @@ class Populator:
             found = self._context.api.get(path)
             if found is None:
                 return None
-            return Provisioning(found["provisioner"], found.get("volumeBindingMode") == "WaitForFirstConsumer")
-        return Provisioning(claim_facts(raw).annotations.get(PROVISIONER, ""))
+            return Provisioning(_driver(found["provisioner"]), found.get("volumeBindingMode") == "WaitForFirstConsumer")
+        return Provisioning(_driver(claim_facts(raw).annotations.get(PROVISIONER, "")))
 
     def _create(self, key: Key, claim: Claim, spec: Raw, attempt: int) -> None:
         metadata = {
@@ -234,6 +235,10 @@ def restore_spec(claim: Key, policy: VolumeBackupPolicy) -> Raw:
         target={"persistentVolumeClaim": target},
         mappings=dict(stored(asked.mappings)),
     )
+
+
+def _driver(provisioner: str) -> str:
+    return CSI_DRIVER if provisioner in PROVISIONERS else provisioner
 
 
 def _given(**fields: object) -> Raw:

@@ -7,6 +7,7 @@ objects of other namespaces itself.
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 
 from cinderbank.errors import Forbidden, SourceGone
 from cinderbank.kube.client import KubeApi
@@ -25,7 +26,11 @@ REFUSED_SECONDS = 600.0
 class RunningWork:
     """Keeps the ConfigMap NAME in the operator's namespace up to date. Not thread-safe."""
 
-    def __init__(self, api: KubeApi, namespace: str, inventory: Inventory) -> None:
+    def __init__(
+        self, api: KubeApi, namespace: str, inventory: Inventory, count_swaps: Callable[[], int] = lambda: 0
+    ) -> None:
+        """`count_swaps` counts the restores that are replacing their claim."""
+        self._count_swaps = count_swaps
         self._api = api
         self._path = f"{namespace_path(namespace)}/configmaps/{NAME}"
         self._inventory = inventory
@@ -35,6 +40,7 @@ class RunningWork:
         """Writes the numbers if they have changed, and returns the seconds until the next call. An installation without
         the ConfigMap or the right to it is no error; raises what other failed requests raise."""
         data = {"backups": self._count(VOLUME_BACKUP), "restores": self._count(VOLUME_RESTORE)}
+        data["swaps"] = str(self._count_swaps())
         if data != self._written:
             self._written = None  # a request that fails may have had its effect
             try:

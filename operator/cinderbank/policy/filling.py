@@ -22,8 +22,6 @@ from cinderbank.runs.claim import CSI_DRIVER
 from cinderbank.runs.failure import Curve
 from cinderbank.runs.record import Phase
 
-PROVISIONERS = (CSI_DRIVER, "kubernetes.io/cinder")
-"""Kubernetes gives the claims of the second to the first."""
 RETRY = Curve(30, 3600)
 WATCHED_SECONDS = 300.0
 """A change wakes the claim earlier. This repeats its Events, which expire."""
@@ -159,7 +157,7 @@ def _obstacle(o: Observed) -> Decision | None:
     if provisioning is None:
         message = f'StorageClass "{claim.storage_class}" does not exist; the claim is filled once it does'
         return Decision(UNWATCHED_SECONDS, (Note("WaitingForStorageClass", message),))
-    if provisioning.provisioner not in ("", *PROVISIONERS):
+    if provisioning.provisioner not in ("", CSI_DRIVER):
         message = (
             f'StorageClass "{claim.storage_class}" has the provisioner {provisioning.provisioner}, so the claim is not'
             f" filled. Create it again with a class of {CSI_DRIVER}"

@@ -1,7 +1,8 @@
 """Tests the numbers by which an uninstallation warns."""
 
+from cinderbank.controllers.claim_restores import ClaimRestores
 from cinderbank.kube.inventory import Inventory
-from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.running import COUNT_SECONDS, NAME, REFUSED_SECONDS, RunningWork
 from tests.fakes.kube import FakeKube
@@ -15,7 +16,7 @@ def test_unfinished_runs_are_counted_and_written_when_they_change() -> None:
     assert running.publish() == REFUSED_SECONDS
     kube.put(PATH, {"kind": "ConfigMap", "metadata": {"name": NAME}, "data": {"backups": "7", "restores": "7"}})
     assert running.publish() == COUNT_SECONDS
-    assert kube.get(PATH)["data"] == {"backups": "0", "restores": "0"}
+    assert kube.get(PATH)["data"] == {"backups": "0", "restores": "0", "swaps": "0"}
 
     phases = {VOLUME_BACKUP: ["Cloning", "Queued", "Completed", "Failed"], VOLUME_RESTORE: ["CleaningUp", "Canceled"]}
     for kind, name in ((kind, each) for kind, names in phases.items() for each in names):
@@ -23,6 +24,19 @@ def test_unfinished_runs_are_counted_and_written_when_they_change() -> None:
         inventory.see(kube.put(object_path(kind, "team", name), body))
     running.publish()
     written = kube.get(PATH)
-    assert written["data"] == {"backups": "2", "restores": "1"}
+    assert written["data"] == {"backups": "2", "restores": "1", "swaps": "0"}
     running.publish()
     assert kube.get(PATH) == written
+
+
+def test_restores_that_may_hold_a_claim_are_counted_as_swaps() -> None:
+    kube, restores = FakeKube(), ClaimRestores()
+    kube.put(PATH, {"kind": "ConfigMap", "metadata": {"name": NAME}})
+    statuses = [{"swap": {"stage": each}} for each in ("Reserved", "Committed", "Closed", "Stopped")]
+    for number, status in enumerate([*statuses, {}, {**statuses[-1], "outcome": {"phase": "Completed"}}]):
+        metadata, target = {"namespace": "team", "name": f"r{number}"}, {"persistentVolumeClaim": {"name": "data"}}
+        body = {"kind": VOLUME_RESTORE, "metadata": metadata, "spec": {"target": target}, "status": status}
+        raw = kube.put(object_path(VOLUME_RESTORE, "team", metadata["name"]), body)
+        restores.see(key_of(raw), raw)
+    RunningWork(kube, "home", Inventory(), restores.count_swapping).publish()
+    assert kube.get(PATH)["data"]["swaps"] == "3"
