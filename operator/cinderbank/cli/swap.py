@@ -148,6 +148,10 @@ def _follow(cluster: Cluster, arguments: argparse.Namespace, restores: list[Raw]
             note = {"metadata": {"annotations": {REPORTED_ANNOTATION: "true"}}}
             with suppress(CinderbankError):  # the next command then only repeats the result
                 cluster.api.merge_patch(cluster.path(found[0]), note)
+        elif not any(ClaimRestore(raw).is_given_up for raw in found):
+            cancel = command(arguments, "cancel", ClaimRestore(found[0]).title)
+            say("The operator swaps the volumes and restarts the Pods as soon as it can, also without this command.")
+            say(f"The same command follows it. Until the stage Committed, {cancel} stops the whole set.")
         return OK
 
     def gives_up(found: Sequence[Raw]) -> bool:
