@@ -89,6 +89,20 @@ def current(namesakes: Sequence[Holder]) -> Holder | None:
     return next((one for one in namesakes if all(one is other or replaces(one, other) for other in namesakes)), None)
 
 
+def not_replaced(namesakes: Sequence[Holder]) -> list[Holder]:
+    """Those that no other has replaced. Only one of the same line or claim can have, so thousands are no problem."""
+    groups: dict[object, list[Holder]] = {}
+    for each in namesakes:
+        for shared in filter(None, (*each.origins, each.claim)):
+            groups.setdefault(shared, []).append(each)
+
+    def is_replaced(one: Holder) -> bool:
+        near = (other for shared in (*one.origins, one.claim) for other in groups.get(shared, ()))
+        return any(other is not one and replaces(other, one) for other in near)
+
+    return [each for each in namesakes if not is_replaced(each)]
+
+
 def are_related(one: Holder, other: Holder) -> bool:
     """True if restores connect the two. The same id at two sites proves nothing: any site can write any id."""
     return one.id != other.id and bool(one.origins & other.origins) and (one.is_restored or other.is_restored)
