@@ -392,7 +392,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: bb966317db395514
+    cinderbank.io/schema-hash: 1e5946452dbfcce1
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -718,6 +718,7 @@ spec:
                 default:
                   interval: 10m
                   maxEntries: 1000
+                  everyVolume: true
                   suspend: false
                 properties:
                   interval:
@@ -732,13 +733,19 @@ spec:
                       rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
                         duration(self) <= duration('720h')
                   maxEntries:
-                    description: Maximum number of RecoveryPoints. The newest backups that match the selector
-                      get one. With 0 there are none.
+                    description: Maximum number of RecoveryPoints, apart from those of everyVolume. The
+                      newest backups that match the selector get one. With 0 there are none at all.
                     type: integer
                     format: int64
                     default: 1000
                     maximum: 10000
                     minimum: 0
+                  everyVolume:
+                    description: The newest readable backup of each volume, for up to 10000 volumes, gets
+                      a RecoveryPoint even beyond maxEntries. `cinderbank restore --all` needs that. It
+                      has no effect with selector.tags.
+                    type: boolean
+                    default: true
                   selector:
                     description: 'Selects the backups that get a RecoveryPoint. Unset: all backups.'
                     type: object
@@ -1166,6 +1173,17 @@ spec:
                     minimum: 0
                   leftOut:
                     description: Number of these backups without a RecoveryPoint because of maxEntries.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  volumes:
+                    description: Number of volumes that these backups are of, counted up to 20000.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  volumesLeftOut:
+                    description: Number of these volumes without a RecoveryPoint. 0 means that the catalogue
+                      shows every volume.
                     type: integer
                     format: int64
                     minimum: 0

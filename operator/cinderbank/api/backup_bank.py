@@ -66,7 +66,11 @@ class Catalog(ApiModel):
     """Time between two syncs with the bank, for example 10m. Completed VolumeBackups are compared with the bank as
     often, whatever the other fields here say."""
     max_entries: Annotated[int, Field(ge=0, le=MAX_ENTRIES)] = 1000
-    """Maximum number of RecoveryPoints. The newest backups that match the selector get one. With 0 there are none."""
+    """Maximum number of RecoveryPoints, apart from those of everyVolume. The newest backups that match the selector get
+    one. With 0 there are none at all."""
+    every_volume: bool = True
+    """The newest readable backup of each volume, for up to 10000 volumes, gets a RecoveryPoint even beyond maxEntries.
+    `cinderbank restore --all` needs that. It has no effect with selector.tags."""
     selector: CatalogSelector | None = None
     """Selects the backups that get a RecoveryPoint. Unset: all backups."""
     suspend: bool = False
@@ -105,6 +109,10 @@ class CatalogStatus(ApiModel):
     """Number of these backups that have a RecoveryPoint."""
     left_out: Count = 0
     """Number of these backups without a RecoveryPoint because of maxEntries."""
+    volumes: Count | None = None
+    """Number of volumes that these backups are of, counted up to 20000."""
+    volumes_left_out: Count | None = None
+    """Number of these volumes without a RecoveryPoint. 0 means that the catalogue shows every volume."""
     pending: Count = 0
     """Number of RecoveryPoints that are still to be created or deleted; the sync continues."""
     unreadable: Count = 0

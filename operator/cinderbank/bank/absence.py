@@ -23,6 +23,7 @@ from functools import partial
 from cinderbank.bank import layout, shelves, state, twice
 from cinderbank.bank.choice import Point
 from cinderbank.bank.layout import SealKey
+from cinderbank.bank.marks import SEAL_VOID
 from cinderbank.bank.shelves import Ids, Shelf, TooManyError
 from cinderbank.bank.store import ObjectStore, OutOfTime, side_by_side
 from cinderbank.errors import CinderbankError
@@ -56,7 +57,7 @@ class Absence:
         except _DoubtError as doubt:
             return str(doubt)
         except TooManyError as error:
-            return f"the bank cannot be searched to its end: {error}"
+            return f"the bank cannot be searched to its end: {error.message}"
         except OutOfTime as error:
             return f"the bank was not searched to its end: {error.message}"
         return ""
@@ -116,7 +117,7 @@ class Absence:
                 f" be read ({error.reason}): {error.message[:500]}"
             )
         seal = state.seal_state(self.store, key)
-        if seal == state.SEAL_VOID or state.has_tomb(self.store, *key.session):
+        if seal == SEAL_VOID or state.has_tomb(self.store, *key.session):
             return None
         raise _DoubtError(why if seal else f"{why}. It has no seal: it is still being written, or the seal is lost")
 

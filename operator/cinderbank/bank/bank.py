@@ -20,10 +20,11 @@ from functools import partial
 from itertools import islice
 from uuid import uuid4
 
-from cinderbank.bank import commit, deletion, layout, scrub, state, twice
+from cinderbank.bank import commit, deletion, layout, scrub, shelves, state, twice
 from cinderbank.bank import manifest as manifests
 from cinderbank.bank.absence import Absence
-from cinderbank.bank.catalog import FUTURE, Filter, of_site, rank
+from cinderbank.bank.catalog import FUTURE, first_id
+from cinderbank.bank.choice import Point
 from cinderbank.bank.chunk import is_envelope
 from cinderbank.bank.commit import Beats, choose_base, previous_backup
 from cinderbank.bank.crypto import KeyEncryptionKey, WrappedKey, key_missing, list_keys
@@ -31,6 +32,7 @@ from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES
 from cinderbank.bank.marks import BankHeader, BaseRef, Intent
 from cinderbank.bank.reader import BackupReader, find_chunks
+from cinderbank.bank.recall import Recall
 from cinderbank.bank.selection import Search, read_point
 from cinderbank.bank.state import observe, site_of
 from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, TimedStore, is_empty
@@ -194,6 +196,7 @@ class StoredBank:
         self._heartbeats = Beats(self.store)
         self._header: BankHeader | None = None
         self._keys: Keyring | None = None
+        self._recall = Recall(self.now)
 
     def open(self) -> BankHeader:
         """Read bank.json, or create it at an empty place. The result is cached.
@@ -348,13 +351,18 @@ class StoredBank:
         def look(key: layout.SealKey) -> ChunksFound:
             return find_chunks(store, *key.session, self.keys)
 
-        return Search(store, self.site, selector, self.keys, look, self.now()).select()
+        return Search(store, self.site, selector, self.keys, look, self.now(), self._recall).select()
 
     def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
         if (found := self.open().bank_id) != bank_id:
             return f"{self.store.where()} holds bank {found}, not {bank_id}"
         store, keys = self.within(LOOK_SECONDS), self.keys
-        doubt = Absence(store, claim, lambda key: read_point(store, keys, key)[0], self.now()).doubt()
+
+        def read(key: layout.SealKey) -> Point:
+            return self._recall.point(key) or read_point(store, keys, key)[0]
+
+        self._recall.drop_old()
+        doubt = Absence(store, claim, read, self.now()).doubt()
         # A bucket that was emptied since the bank was opened lists nothing, too.
         if not doubt and ((header := find_header(self.store)) is None or header.bank_id != bank_id):
             return f"{self.store.where()} does not hold bank {bank_id} any more"
@@ -437,7 +445,12 @@ class StoredBank:
 
 
 LIST_SECONDS = 30.0
-"""The time limit for listing the bank and reading its damage reports: 200 LISTs of 150 ms."""
+"""The time limit for listing the bank and reading its damage reports."""
+OF_A_VOLUME = 3
+"""How far a catalogue goes back in the backups of a volume to find one that can be read."""
+
+_Ranked = tuple[bool, BackupId, PointKey]
+"""Sorts as `catalog.rank` does."""
 
 
 class StoredCatalog:
@@ -455,25 +468,33 @@ class StoredCatalog:
     def newest(self, choice: Choice, passed: Set[PointKey], now: datetime) -> Newest:
         self._bank.open()
         still_there: set[PointKey] = set()
-        count = 0
+        of_volumes: dict[tuple[str, VolumeId], list[_Ranked]] = {}
+        count, future = 0, first_id(now + FUTURE)
 
-        def candidates() -> Iterator[PointKey]:
+        def candidates() -> Iterator[_Ranked]:
             nonlocal count
             for site in sorted(choice.sites) or state.sites(self._in_time()):
-                for key in of_site(self._in_time(), site, Filter(site, since=choice.since)):
+                for key in shelves.keys(self._in_time(), site, now, choice.since):
                     if choice.volume_ids and key.volume_id not in choice.volume_ids:
                         continue
                     if key in passed:
                         still_there.add(key)
-                    else:
-                        count += 1
-                        yield key
+                        continue
+                    count, ranked, volume = (
+                        count + 1,
+                        (key.backup_id < future, key.backup_id, key),
+                        (site, key.volume_id),
+                    )
+                    if volume in of_volumes or len(of_volumes) < shelves.MOST_VOLUMES:
+                        of_volumes[volume] = sorted([ranked, *of_volumes.get(volume, ())], reverse=True)[:OF_A_VOLUME]
+                    yield ranked
 
-        stream, limit = candidates(), now + FUTURE
-        found = heapq.nlargest(choice.limit, stream, key=lambda key: rank(key, limit))
+        stream = candidates()
+        found = heapq.nlargest(choice.limit, stream)
         for _ in stream:  # with a limit of 0 nlargest reads nothing, and the backups must be counted
             pass
-        return Newest(tuple(found), count, frozenset(still_there))
+        volumes = tuple(tuple(key for *_, key in own) for own in sorted(of_volumes.values(), reverse=True))
+        return Newest(tuple(key for *_, key in found), count, frozenset(still_there), volumes)
 
     def _in_time(self) -> ObjectStore:
         if self._timed is None:

@@ -18,7 +18,7 @@ from cinderbank.bank.succession import (
     holder_of,
     is_younger,
     joined,
-    replaces,
+    not_replaced,
     share_claim,
     succeeds,
 )
@@ -168,7 +168,7 @@ class Decision:
 
 def choose(points: Iterable[Point], wanted: BackupSelector) -> Decision:
     """Decides among these backups, which must have the wanted site and volume id."""
-    points = [each for each in points if is_in_time(each, wanted)]
+    points = _concerned([each for each in points if is_in_time(each, wanted)], wanted)
     volumes = by_volume(points)
     fitting = by_volume(each for each in points if has_tags(each, wanted))
     holders = {volume: _holder(own, volumes[volume]) for volume, own in fitting.items()}
@@ -193,10 +193,26 @@ def choose(points: Iterable[Point], wanted: BackupSelector) -> Decision:
             return Decision(chosen, locked=newest_locked, warnings=bounded(warnings))
         spoiled += own
         left = [each for each in left if are_related(holder, each)]
-    open_ones = [one for one in left if not any(replaces(other, one) for other in left if other is not one)]
+    open_ones = not_replaced(left)
     left = open_ones if len(open_ones) > 1 else left
     rivals = sorted((fitting[each.site, each.id][0] for each in left), key=lambda each: each.rank, reverse=True)
     return Decision(rivals=tuple(rivals), are_copies=all(are_related(left[0], each) for each in left[1:]))
+
+
+def _concerned(points: list[Point], wanted: BackupSelector) -> list[Point]:
+    """Leaves out the volumes that can change neither the choice nor a warning, as they may be thousands. Those stay that
+    have or had the name or the claim, share a claim or a line with one of those, or have an unreadable backup."""
+    claim = claim_wanted(wanted)
+    if claim is None and wanted.volume_name is None:
+        return points
+    near = [each for each in points if (claim in each.claims if claim else each.name == wanted.volume_name)]
+    volumes = {each.volume for each in near}
+    claims = {one for each in points if each.volume in volumes for one in each.claims} - {None}
+    if claims != {claim}:
+        volumes |= {each.volume for each in points if not claims.isdisjoint(each.claims)}
+    origins = {each.origin for each in points if each.volume in volumes}
+    volumes |= {each.volume for each in points if each.unreadable or each.origin in origins}
+    return [each for each in points if each.volume in volumes]
 
 
 def _holder(fitting: Sequence[Point], every: Sequence[Point]) -> Holder:

@@ -1,12 +1,13 @@
 """Reads as much of a bank as `bank.choice` needs to decide on a selector, with a limited number of requests.
 
 The volume's id is in the key of a seal. Names, tags and times are in manifests, and each costs a GET. So keys are
-listed (one LIST per 1000), the newest MAX_KEYS of them are kept, and at most MAX_MANIFESTS manifests are read:
+listed (`bank.shelves`; `bank.recall` keeps them for the next search), and these manifests are read:
 
-1. The newest of each volume. It has the volume's name and claim.
+1. The newest of each volume, side by side. It has the volume's name and claim.
 2. Of the volumes with the wanted name or claim, until one matches. A selector with neither wants every volume.
 3. Those that may still be newer than the match; without a match, all that may match. And of a volume whose newest
-   backups cannot be read, the newest that can.
+   backups cannot be read, the newest that can. If no backup has the claim and the unread ones are too many, a volume
+   with the same claim in its oldest and its newest backup counts as having had no other.
 
 A limit that is reached in the first two steps leaves open which volume is meant, so no backup is selected. In the third
 it is a warning.
@@ -15,26 +16,37 @@ it is a warning.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import Future
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
+from itertools import chain, islice
+from typing import TypeVar
 
 from cinderbank import lineage
-from cinderbank.bank import catalog, choice, scrub, state
+from cinderbank.bank import catalog, choice, scrub, shelves, state
 from cinderbank.bank.choice import Decision, Point, Volume
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey
-from cinderbank.bank.scrub import Damage
-from cinderbank.bank.store import ObjectStore, OutOfTime
+from cinderbank.bank.recall import Recall, refreshed
+from cinderbank.bank.shelves import Shelf, Shelves, TooManyError
+from cinderbank.bank.store import ObjectStore, OutOfTime, side_by_side
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
-from cinderbank.facts import BackupSelector, Chosen, ChunksFound, NoneChosen, PointKey, Selection, Warned
-from cinderbank.ports.bank import BackupDescription, Unreadable
+from cinderbank.facts import BackupId, BackupSelector, Chosen, ChunksFound, NoneChosen, PointKey, Selection, Warned
+from cinderbank.ports.bank import Unreadable
 
-MAX_KEYS = 20_000
-"""Some 300 bytes each."""
+A = TypeVar("A")
+B = TypeVar("B")
+
+MAX_KEYS = 40_000
+"""The maximum number of backups that are read in all. Each takes some 700 bytes of memory."""
 MAX_MANIFESTS = 2_000
-"""One GET each: some 5 ms with a nearby store."""
+"""The maximum number of backups that are read beside the newest and the oldest of each volume."""
+READERS = 16
+IN_TURN = 32
+"""So many reads go one after the other. Threads are not worth it, and most searches need no more."""
 MAX_VERIFIED = 20
 """The maximum number of backups whose chunks are checked when only verified ones are wanted."""
 MAX_UNREADABLE = 3
@@ -45,7 +57,7 @@ CLOCK_SKEW = timedelta(hours=1)
 
 
 class _LimitReachedError(Exception):
-    """MAX_MANIFESTS or MAX_VERIFIED."""
+    """MAX_KEYS, MAX_MANIFESTS or MAX_VERIFIED."""
 
 
 def read_point(store: ObjectStore, keyring: Keyring | None, key: SealKey) -> tuple[Point, str]:
@@ -69,20 +81,39 @@ class Search:
     keyring: Keyring | None
     find_chunks: Callable[[SealKey], ChunksFound]
     now: datetime
-    _damage: Damage = field(default_factory=Damage)
-    _sealed_at: dict[SealKey, datetime | None] = field(default_factory=dict)
-    """The listed backups, the last begun first."""
-    _volumes: dict[Volume, list[SealKey]] = field(default_factory=dict)
+    recall: Recall | None = None
+    _damaged: set[tuple[str, BackupId]] = field(default_factory=set)
+    _volumes: dict[Volume, Shelf] = field(default_factory=dict)
+    """The listed backups."""
+    _kept: dict[str, tuple[Shelves, datetime]] = field(default_factory=dict)
+    """The sites that an earlier search has listed, and when."""
+    _steady: set[Volume] = field(default_factory=set)
+    """Volumes that count as never having had the claim."""
+    _fetched: int = 0
+    """Roughly how many manifests were asked of the store."""
+    _allowed: int = 0
+    """How many backups may be in `_read`."""
     _read: dict[PointKey, Point | None] = field(default_factory=dict)
     """None for what turned out to be no backup."""
     _unconfirmed: dict[PointKey, str] = field(default_factory=dict)
-    """The digests of the manifests that were not compared with their seals yet."""
+    """The digests of the manifests that were not compared with their seals yet. Empty for one that an earlier
+    search has read."""
     _verified: set[PointKey] = field(default_factory=set)
     _is_cut: bool = False
     """True when a limit was reached: other backups may match too."""
     _late: str = ""
-    """The error message when the time limit was reached."""
+    """A sentence about the limit of time or size that was reached."""
     _key_problem: InvalidSpec | None = None
+
+    def __post_init__(self) -> None:
+        wanted = self.selector
+        self._claim = choice.claim_wanted(wanted)
+        is_narrow = wanted.volume_id or wanted.volume_name or self._claim
+        # Every volume is in question for a wide selector, so nothing that was kept would spare a request.
+        self._recall = self.recall if self.recall and is_narrow else Recall(lambda: self.now)
+        self._needs_tags = not wanted.tags.keys() <= {lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG}
+        self._future = catalog.first_id(self.now + catalog.FUTURE)
+        self._end = shelves.END if (until := self._until()) is None else catalog.first_id(until)
 
     def select(self) -> Selection:
         """Search the bank. Raises what the store raises when the store itself fails, and InvalidSpec (BankKeyMissing,
@@ -92,6 +123,7 @@ class Search:
             self._read_volumes()
         is_open = self._is_cut and None in (self.selector.volume_id, self.selector.site)
         with self._until_limit():
+            self._find_steady()
             self._read_doubtful()
             if self._read_behind_unreadable():
                 self._read_doubtful()
@@ -125,21 +157,47 @@ class Search:
         except _LimitReachedError:
             self._is_cut = True
         except OutOfTime as error:
-            self._is_cut, self._late = True, error.message
+            self._is_cut, self._late = True, f"The time limit was reached: {error.message}. "
+        except TooManyError as error:
+            self._is_cut, self._late = True, f"The bank is too large: {error.message}. "
 
     # Which backups are read
 
     def _list(self) -> None:
-        wanted = catalog.Filter(self.selector.site, self.selector.volume_id, until=self._until())
-        sites = [wanted.site] if wanted.site else list(state.sites(self.store))
-        rows = (row for site in sites for row in catalog.dated_of_site(self.store, site, wanted))
-        limit = self.now + catalog.FUTURE
-        newest = heapq.nlargest(MAX_KEYS + 1, rows, key=lambda row: catalog.rank(row[0], limit))
-        listed = {key.session for key, _ in newest}
-        self._damage = scrub.known_damage(self.store, listed, self.here, skips_unreadable=True)
-        self._is_cut, self._sealed_at = len(newest) > MAX_KEYS, dict(newest[:MAX_KEYS])
-        for key in self._sealed_at:
-            self._volumes.setdefault((key.site, key.volume_id), []).append(key)
+        volume_id, listed = self.selector.volume_id, dict[Volume, Shelf]()
+        self._recall.drop_old()
+        for site in [self.selector.site] if self.selector.site else list(state.sites(self.store)):
+            found, listed_at = self._recall.shelves(self.store, site, volume_id)
+            if listed_at is not None:
+                self._kept[site] = found, listed_at
+            if volume_id is None:
+                listed |= {(site, each): shelf for each, shelf in found.volumes.items()}
+            else:
+                listed[site, volume_id] = (
+                    refreshed(self.store, found, volume_id) if listed_at else found.shelf(volume_id)
+                )
+        for _, report in scrub.read_reports(self.store, self.here):
+            if not isinstance(report, CinderbankError):  # a BankCheck reports this error
+                self._damaged.update(
+                    (site, backup_id)
+                    for (site, backup_id), of in report.damage.backups.items()
+                    if (shelf := listed.get((site, of))) and (backup_id in shelf.ids or site in self._kept)
+                )
+        self._volumes = {volume: shelf for volume, shelf in listed.items() if shelf.ids[0] and shelf.ids[0] < self._end}
+
+    def _places(self, shelf: Shelf) -> Iterator[int]:
+        """Of the backups up to asOf, the last begun first. Those with ids of the future come last."""
+        end = shelf.ids.before(self._end)
+        present = end if shelf.ids[end - 1] < self._future else shelf.ids.before(self._future)
+        return chain(reversed(range(present)), reversed(range(present, end)))
+
+    def _oldest(self, volume: Volume) -> Point | None:
+        shelf = self._volumes[volume]
+        end = shelf.ids.before(self._end)
+        return self._point(shelf.key(shelf.ids.before(self._future) if shelf.ids[end - 1] >= self._future else 0))
+
+    def _count(self) -> int:
+        return sum(each.ids.before(self._end) for each in self._volumes.values())
 
     def _until(self) -> datetime | None:
         if self.selector.as_of is None:
@@ -149,21 +207,46 @@ class Search:
 
     def _read_volumes(self) -> None:
         """The first two steps."""
-        heads = list(filter(None, map(self._newest, self._volumes)))
-        called = [each for each in heads if choice.is_called(each, self.selector)]
-        claims = {each.last_claim for each in called} - {None}
-        heads = [each for each in heads if choice.is_called(each, self.selector) or each.last_claim in claims]
+        heads = self._in_question(self._of_every(self._newest, list(self._volumes)))
+        if self._kept and self.selector.volume_id is None:
+            volumes = [each.volume for each in heads]
+            _each(self._refresh, volumes)
+            heads = self._in_question(self._of_every(self._newest, volumes))
         # Volumes that have left the wanted claim have long runs of backups that do not match: the third step reads them.
-        claim = choice.claim_wanted(self.selector)
-        for head in (each for each in heads if claim in (None, each.claim)):
-            self._read_to_match(head.volume)
-        if len(heads) > 1:
-            for head in heads:  # the oldest backup tells since when a volume exists, and whether it ever had the claim
-                self._point(self._volumes[head.volume][-1])
+        _each(self._read_to_match, [each.volume for each in heads if self._claim in (None, each.claim)])
+        if len(heads) > 1:  # the oldest backup tells since when a volume exists, and whether it ever had the claim
+            self._of_every(self._oldest, [each.volume for each in heads])
+
+    def _in_question(self, newest: Iterable[Point | None]) -> list[Point]:
+        heads = list(filter(None, newest))
+        called = {each.volume: each.last_claim for each in heads if choice.is_called(each, self.selector)}
+        claims = set(called.values()) - {None}
+        return [each for each in heads if each.volume in called or each.last_claim in claims]
+
+    def _refresh(self, volume: Volume) -> None:
+        if kept := self._kept.get(volume[0]):
+            self._volumes[volume] = refreshed(self.store, kept[0], self._volumes[volume].volume_id)
+
+    def _of_every(self, read: Callable[[Volume], Point | None], volumes: Sequence[Volume]) -> list[Point | None]:
+        """Read an end of each of these volumes, in any order. That does not count for MAX_MANIFESTS."""
+        left = self._allowed - len(self._read) if self._read else MAX_MANIFESTS
+        self._allowed, found = MAX_KEYS, list[Point | None]()
+        try:
+            with self._recall.turn if len(volumes) > IN_TURN else nullcontext():
+                # An earlier search may have read nearly all. Threads would then cost more than they save.
+                waiting, limit = iter(volumes), self._fetched + IN_TURN
+                for volume in waiting:
+                    found.append(read(volume))
+                    if self._fetched >= limit:
+                        break
+                return found + _each(read, list(waiting))
+        finally:
+            self._allowed = min(len(self._read) + left, MAX_KEYS)
 
     def _in_time(self, volume: Volume) -> Iterator[Point]:
-        for key in self._volumes[volume]:
-            if (point := self._point(key)) and choice.is_in_time(point, self.selector):
+        shelf = self._volumes[volume]
+        for place in self._places(shelf):
+            if (point := self._point(shelf.key(place))) and choice.is_in_time(point, self.selector):
                 yield point
 
     def _newest(self, volume: Volume) -> Point | None:
@@ -179,10 +262,25 @@ class Search:
                 next(points, None)
                 return
 
+    def _find_steady(self) -> None:
+        """Keep a search for a claim without backups from ending at MAX_MANIFESTS."""
+        if self._claim is None or (decision := self._decide()).chosen or decision.rivals:
+            return
+        if self._count() > self._allowed:
+            oldest = list(filter(None, self._of_every(self._oldest, list(self._volumes))))
+            volumes = choice.by_volume(self._points())
+            self._steady = {
+                each.volume
+                for each in oldest
+                if not each.unreadable and self._claim not in each.claims
+                if all(other.claims == each.claims for other in volumes[each.volume])
+                if self._newest(each.volume) is not None
+            }
+
     def _read_doubtful(self) -> None:
         """The third step. A new match changes what is in doubt."""
         while not (decision := self._decide()).rivals:
-            for key in self._doubtful(decision.chosen):
+            for key in self._read_ahead(self._doubtful(decision.chosen)):
                 point = self._point(key)
                 if (
                     not point
@@ -196,34 +294,45 @@ class Search:
                 self._decide()
                 return
 
+    def _read_ahead(self, keys: Iterator[SealKey]) -> Iterator[SealKey]:
+        """Yield these keys. If they are many, the next ones are read side by side."""
+        yield from islice(keys, IN_TURN)
+        while some := list(islice(keys, max(1, min(8 * READERS, self._allowed - len(self._read))))):
+            _each(self._point, [key for key in some if self._recalled(key) is None])
+            yield from some
+
     def _read_behind_unreadable(self) -> bool:
         """Find out name and claim of the volumes of which only unreadable backups were read. Returns True if it has for
         any. A volume whose oldest backup is unreadable too costs one request."""
-        unknown, is_found = self._volumes.keys() - choice.by_volume(self._points()).keys(), False
-        for volume in sorted(unknown):
-            if (oldest := self._point(self._volumes[volume][-1])) and not oldest.unreadable:
-                is_found |= any(not each.unreadable for each in self._in_time(volume))
-        return is_found
+        unknown = sorted(self._volumes.keys() - {each.volume for each in self._points() if not each.unreadable})
+        readable = [each.volume for each in self._of_every(self._oldest, unknown) if each and not each.unreadable]
+        return any(_each(lambda volume: any(not each.unreadable for each in self._in_time(volume)), readable))
 
     def _doubtful(self, chosen: Point | None) -> Iterator[SealKey]:
-        """The unread backups that may match and be newer than `chosen`."""
+        """The unread backups that may match and be newer than `chosen`, the last begun first."""
         volumes = choice.by_volume(each for each in self._points() if choice.is_in_time(each, self.selector))
-        claim, unlikely = choice.claim_wanted(self.selector), []
-        for key, sealed_at in self._sealed_at.items():
-            if key in self._read:
+        claim, likely, unlikely = self._claim, [], []
+        for volume, shelf in self._volumes.items():
+            own, is_chosen = volumes.get(volume), chosen is not None and chosen.volume == volume
+            if chosen is None and volume in self._steady:
                 continue
-            own = volumes.get((key.site, key.volume_id))
-            is_newer = chosen is None or key.backup_id > chosen.key.backup_id
-            if own is None or (claim and own[0].last_claim is None and not (chosen and chosen.volume == own[0].volume)):
-                if is_newer:
-                    yield key
-            elif choice.is_called(own[0], self.selector) or (chosen and chosen.volume == own[0].volume):
-                # A snapshot is earlier than its seal, however long its backup has waited.
-                if is_newer or (chosen and sealed_at and sealed_at > chosen.at):
-                    yield key
-            elif claim and (chosen is None or (is_newer and own[0].origin == chosen.origin)):
-                unlikely.append(key)  # its volume has another claim now, and may have had this one
-        yield from unlikely
+            if own is None or (claim and own[0].last_claim is None and not is_chosen):
+                likely.append(self._unread(shelf, chosen))
+            elif is_chosen or choice.is_called(own[0], self.selector):
+                likely.append(self._unread(shelf, chosen, by_seal=True))
+            elif claim and (chosen is None or own[0].origin == chosen.origin):
+                unlikely.append(self._unread(shelf, chosen))  # its volume has another claim now, and may have had this
+        for each in (likely, unlikely):
+            yield from heapq.merge(*each, key=lambda key: (key.backup_id < self._future, key.backup_id), reverse=True)
+
+    def _unread(self, shelf: Shelf, chosen: Point | None, *, by_seal: bool = False) -> Iterator[SealKey]:
+        """Those that were begun after `chosen`. With `by_seal` also those that were sealed after its snapshot: a snapshot
+        is earlier than its seal, however long its backup has waited."""
+        newer = 0 if chosen is None else shelf.ids.before(chosen.key.backup_id + "~")
+        for place in self._places(shelf):
+            is_late = by_seal and chosen and (sealed_at := shelf.sealed_at(place)) and sealed_at > chosen.at
+            if (place >= newer or is_late) and (key := shelf.key(place)) not in self._read:
+                yield key
 
     def _decide(self) -> Decision:
         """Decide on what was read, until the chosen backup passes its checks."""
@@ -245,29 +354,38 @@ class Search:
 
     def _point(self, key: SealKey) -> Point | None:
         if key not in self._read:
-            if len(self._read) >= MAX_MANIFESTS:
+            if len(self._read) >= self._allowed:
                 raise _LimitReachedError
             try:
-                read = state.read_manifest(self.store, *key, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
-                if read is None:
-                    raise DataCorrupt(f"backup {key.backup_id} of site {key.site} has no manifest")
-                # Checked before its names are used: a forged manifest could claim any volume name.
-                state.refuse_plain(read[0], self.keyring)
-                self._read[key], self._unconfirmed[key] = self._described(read[0].description), read[1]
+                point, digest = self._recalled(key), ""
+                if point is None:
+                    self._fetched += 1
+                    point, digest = read_point(self.store, self.keyring, key)
+                    self._recall.keep(point)
+                    point = choice.lean(point, self.selector.tags)
+                self._read[key], self._unconfirmed[key] = self._judged(point), digest
             except CinderbankError as error:
                 self._read[key] = self._unreadable(key, error)
         return self._read[key]
 
-    def _described(self, about: BackupDescription) -> Point:
-        point = Point.of(about, choice.DAMAGED if self._damage.has_backup(about.site, about.backup_id) else "")
-        is_future = max(point.at, catalog.begun_at(about.backup_id)) >= self.now + catalog.FUTURE
-        return replace(choice.lean(point, self.selector.tags), is_future=is_future)
+    def _recalled(self, key: SealKey) -> Point | None:
+        return None if self._needs_tags else self._recall.point(key)
+
+    def _judged(self, point: Point) -> Point:
+        site, backup_id, _ = point.key
+        fault = choice.DAMAGED if (site, backup_id) in self._damaged else ""
+        is_future = backup_id >= self._future or point.at >= self.now + catalog.FUTURE
+        return replace(point, fault=fault, is_future=is_future) if fault or is_future else point
+
+    def _was_deleted(self, key: SealKey) -> bool:
+        """Only a kept listing has deleted backups."""
+        return key.site in self._kept and state.has_tomb(self.store, *key.session)
 
     def _unreadable(self, key: SealKey, error: CinderbankError) -> Point | None:
         """None if its seal is void or gone. Raises the error again when the store itself fails."""
         if state.is_of_store(error):
             raise error
-        if catalog.entry(self.store, key) is None:
+        if catalog.entry(self.store, key) is None or self._was_deleted(key):
             return None
         if isinstance(error, InvalidSpec):
             self._key_problem = self._key_problem or error
@@ -279,11 +397,11 @@ class Search:
         if key in self._unconfirmed:
             try:
                 sealed = state.read_seal(self.store, *key)
-                if sealed is None or not sealed.is_ok:
+                if sealed is None or not sealed.is_ok or self._was_deleted(key):
                     self._read[key] = None
                 elif sealed.seal.manifest_digest != self._unconfirmed[key]:
                     manifest = state.sealed_manifest(self.store, sealed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
-                    self._read[key] = self._described(manifest.description)
+                    self._read[key] = self._judged(choice.lean(Point.of(manifest.description), self.selector.tags))
             except CinderbankError as error:
                 self._read[key] = self._unreadable(key, error)
             del self._unconfirmed[key]
@@ -308,17 +426,20 @@ class Search:
     # Messages
 
     def _looked(self) -> str:
-        said = f"{len(self._read)} of {len(self._sealed_at)} backups were read"
+        said = f"{len(self._read)} of {self._count()} backups were read"
+        if self._steady:
+            said += ", of volumes with one other claim, or none, only the oldest and the newest"
+        if self._kept and self.selector.volume_id is None:
+            said += f", other volumes as listed at {min(at for _, at in self._kept.values()):%H:%M:%SZ}"
         if skipped := [each.unreadable for each in self._points() if each.unreadable]:
             said += f", {len(skipped)} could not be read (the first: {skipped[0].message[:500]})"
         return said
 
     def _too_wide(self, what: str) -> NoneChosen:
-        late = f"The time limit was reached: {self._late}. " if self._late else ""
         return NoneChosen(
             "SelectorTooWide",
             f"spec.source.bank.selector is too wide for this bank: {self._looked()}, which is not all, and"
-            f" {what}. {late}Add volumeID or site, or name the backup by backupID",
+            f" {what}. {self._late}Add volumeID or site, or name the backup by backupID",
         )
 
     def _none(self) -> NoneChosen:
@@ -343,6 +464,13 @@ class Search:
                     return f"the closest is {point}: its volume had left the claim"
                 return f"the closest is {point}" + (point.problem and f": {point.problem}")
         return "none is similar" + (" among those up to asOf, so try a later time" if wanted.as_of else "")
+
+
+def _each(call: Callable[[A], B], among: Sequence[A]) -> list[B]:
+    if len(among) <= IN_TURN:
+        return list(map(call, among))
+    with closing(side_by_side((partial(call, each) for each in among), READERS)) as calls:
+        return list(map(Future.result, calls))
 
 
 def _ambiguous(decision: Decision) -> NoneChosen:

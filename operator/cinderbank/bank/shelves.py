@@ -9,7 +9,8 @@ from __future__ import annotations
 import math
 from array import array
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Generator, Iterator
 from concurrent.futures import Future
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -20,6 +21,7 @@ from itertools import groupby, pairwise, takewhile
 from cinderbank.bank import catalog, layout
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.store import ObjectStore, side_by_side
+from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, VolumeId
 
 MOST_BACKUPS = 1_000_000
@@ -31,12 +33,14 @@ RANGES = 8
 RANGE_BACKUPS = 25_000
 """After so many the rest of a range is cut again."""
 ID_BYTES, UUID_BYTES = 26, 36
-_END = "8"
+END = "8"
 """Sorts after every id."""
 
 
-class TooManyError(Exception):
+class TooManyError(InvalidSpec):
     """More than MOST_BACKUPS or MOST_VOLUMES."""
+
+    default_reason = "SelectorTooWide"
 
 
 @dataclass(slots=True)
@@ -59,7 +63,8 @@ class Ids:
 
     def before(self, text: str) -> int:
         """The number of ids that sort before this text."""
-        return bisect_left(self, text)
+        count = len(self)
+        return count if not count or self[count - 1] < text else bisect_left(self, text)
 
     def append(self, backup_id: str) -> None:
         self.packed += backup_id.encode()
@@ -77,6 +82,10 @@ class Shelf:
 
     def key(self, place: int) -> SealKey:
         return SealKey(self.site, self.ids[place], self.volume_id)
+
+    def newest_first(self, before: str = END) -> Iterator[SealKey]:
+        """The backups whose ids sort before this text."""
+        return map(self.key, reversed(range(self.ids.before(before))))
 
     def sealed_at(self, place: int) -> datetime | None:
         return None if math.isnan(seconds := self.seconds[place]) else datetime.fromtimestamp(seconds, UTC)
@@ -99,8 +108,6 @@ class Shelves:
     volumes: dict[VolumeId, Shelf] = field(default_factory=dict)
     deleted: Ids = field(default_factory=Ids)
     """The sessions that have a tombstone."""
-    is_long: bool = False
-    """True if the listing took more than a few requests."""
 
     def shelf(self, volume_id: VolumeId) -> Shelf:
         return self.volumes.get(volume_id) or Shelf(self.site, volume_id)
@@ -119,25 +126,55 @@ class _Range:
     stopped_at: str = ""
     """The last id that was listed, if more follow."""
 
+    def backups(self) -> Iterator[tuple[BackupId, VolumeId, float]]:
+        """Those without a tombstone."""
+        size, deleted = ID_BYTES + UUID_BYTES, iter(self.deleted)
+        tomb: str = ""
+        for place, seconds in enumerate(self.seconds):
+            name = self.names[place * size : (place + 1) * size].decode()
+            backup_id = BackupId(name[:ID_BYTES])
+            while tomb < backup_id:
+                tomb = next(deleted, END)
+            if tomb != backup_id:
+                yield backup_id, VolumeId(name[ID_BYTES:]), seconds
+
+
+def keys(store: ObjectStore, site: str, now: datetime, since: datetime | None = None) -> Iterator[SealKey]:
+    """Yield the keys of the seals without a tombstone, in no order. Memory does not grow with their number."""
+    # "/" sorts before every digit, so this text sorts just before the first id of that time.
+    after = "" if since is None else catalog.first_id(since)[:-1] + "/"
+    for part in _ranges(store, site, now, None, after):
+        yield from (SealKey(site, backup_id, volume_id) for backup_id, volume_id, _ in part.backups())
+
 
 def of_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None = None) -> Shelves:
     """List the seals without a tombstone, of all volumes or of one. Raises TooManyError, and what the store raises."""
-    done = [_fill(store, site, volume_id, _Range("", _END), FEW_BACKUPS)]
-    waiting = _rest(done[0], now)
+    done, count = [], 0
+    with closing(_ranges(store, site, now, volume_id)) as ranges:
+        for part in ranges:
+            done.append(part)
+            if (count := count + len(part.seconds)) > MOST_BACKUPS:
+                raise TooManyError(f"site {site} has more than {MOST_BACKUPS} backups")
+    return _shelved(site, done)
+
+
+def of_small_site(store: ObjectStore, site: str) -> Shelves | None:
+    """As `of_site`; None if the site has more than FEW_BACKUPS."""
+    part = _fill(store, site, None, _Range("", END), FEW_BACKUPS)
+    return None if part.stopped_at else _shelved(site, [part])
+
+
+def _ranges(
+    store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None, after: str = ""
+) -> Generator[_Range]:
+    yield (first := _fill(store, site, volume_id, _Range(after, END), FEW_BACKUPS))
+    waiting = deque(_rest(first, now))
     while waiting:
-        calls = [partial(_fill, store, site, volume_id, each, RANGE_BACKUPS) for each in waiting]
-        waiting = []
+        calls = (partial(_fill, store, site, volume_id, waiting.popleft(), RANGE_BACKUPS) for _ in range(len(waiting)))
         with closing(side_by_side(calls, RANGES)) as filling:
             for filled in map(Future.result, filling):
-                done.append(filled)
                 waiting += _rest(filled, now)
-                if sum(len(each.seconds) for each in done) > MOST_BACKUPS:
-                    raise TooManyError(f"site {site} has more than {MOST_BACKUPS} backups")
-    found = Shelves(site, is_long=len(done) > 1)
-    done.sort(key=lambda each: each.after, reverse=True)
-    while done:
-        _shelve(done.pop(), found)
-    return found
+                yield filled
 
 
 def _fill(store: ObjectStore, site: str, volume_id: VolumeId | None, part: _Range, most: int) -> _Range:
@@ -169,29 +206,27 @@ def _rest(part: _Range, now: datetime) -> list[_Range]:
     if not part.stopped_at:
         return []
     low = catalog.begun_at(part.stopped_at)
-    high = now if part.last == _END else catalog.begun_at(part.last)
+    high = now if part.last == END else catalog.begun_at(part.last)
     cuts = {catalog.first_id(low + (high - low) / RANGES * number) for number in range(1, RANGES)}
     inside = sorted(each for each in cuts if part.stopped_at < each < part.last)
     return [_Range(*ends) for ends in pairwise([part.stopped_at, *inside, part.last])]
 
 
-def _shelve(part: _Range, into: Shelves) -> None:
-    into.deleted.packed += part.deleted.packed
-    size, deleted = ID_BYTES + UUID_BYTES, iter(part.deleted)
-    tomb: str = ""
-    for place, seconds in enumerate(part.seconds):
-        name = part.names[place * size : (place + 1) * size].decode()
-        backup_id, volume_id = name[:ID_BYTES], VolumeId(name[ID_BYTES:])
-        while tomb < backup_id:
-            tomb = next(deleted, _END)
-        if tomb == backup_id:
-            continue
-        if (shelf := into.volumes.get(volume_id)) is None:
-            if len(into.volumes) >= MOST_VOLUMES:
-                raise TooManyError(f"site {into.site} has backups of more than {MOST_VOLUMES} volumes")
-            shelf = into.volumes[volume_id] = Shelf(into.site, volume_id)
-        shelf.ids.append(backup_id)
-        shelf.seconds.append(seconds)
+def _shelved(site: str, parts: list[_Range]) -> Shelves:
+    """Empties `parts`, to free their memory early."""
+    found = Shelves(site)
+    parts.sort(key=lambda each: each.after, reverse=True)
+    while parts:
+        part = parts.pop()
+        found.deleted.packed += part.deleted.packed
+        for backup_id, volume_id, seconds in part.backups():
+            if (shelf := found.volumes.get(volume_id)) is None:
+                if len(found.volumes) >= MOST_VOLUMES:
+                    raise TooManyError(f"site {site} has backups of more than {MOST_VOLUMES} volumes")
+                shelf = found.volumes[volume_id] = Shelf(site, volume_id)
+            shelf.ids.append(backup_id)
+            shelf.seconds.append(seconds)
+    return found
 
 
 def _seconds(moment: datetime | None) -> float:

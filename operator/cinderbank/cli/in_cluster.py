@@ -74,7 +74,8 @@ class InCluster:
         return points.made_elsewhere(self.cluster, self.bank_name, wanted)
 
     def gaps(self) -> list[Warned]:
-        return points.catalogue_gaps(self._bank)
+        asked = vars(self._arguments)
+        return points.catalogue_gaps(self._bank, newest_only=bool(asked.get("all")) and not asked.get("as_of"))
 
     def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
         return plan(self.cluster, {label: self._in_own_project(spec) for label, spec in specs.items()})

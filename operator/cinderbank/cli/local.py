@@ -15,10 +15,11 @@ import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
+from itertools import islice
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from cinderbank import moved
-from cinderbank.bank import catalog
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.choice import Point
 from cinderbank.bank.health import validate
@@ -34,7 +35,7 @@ from cinderbank.client.cluster import new, title
 from cinderbank.client.plan import Planned
 from cinderbank.client.servers import MOST_MANIFESTS
 from cinderbank.errors import InvalidSpec, SourceGone, StoreFull, Unsupported
-from cinderbank.facts import PointKey, Warned
+from cinderbank.facts import Warned
 from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.local.loop import Site, work
@@ -46,6 +47,8 @@ BANK = "file"
 CREDENTIALS = {"secretName": "file", "cloudName": "file"}
 
 AT_ONCE = 4
+PLANS_AT_ONCE = 100
+"""Each holds an open file."""
 EARLIER_CLEAN_UP_SECONDS = 60.0
 """A clean-up that an earlier command has not finished delays new work at most so long."""
 
@@ -62,6 +65,7 @@ class Local:
                 raise InvalidSpec(f"--{option.replace('_', '-')} needs a cluster, and cannot be used with a bank file")
         self._arguments, self._stack = arguments, ExitStack()
         self._opened: tuple[Site, RunFolder] | None = None
+        self._earlier: list[FileRecords] | None = None
 
     def close(self) -> None:
         self._stack.close()
@@ -82,22 +86,10 @@ class Local:
         raise InvalidSpec("backup --server needs a cluster, which takes the snapshots together; or name the volumes")
 
     def volumes(self, site: str | None) -> list[tuple[str, str]]:
-        found: dict[str, set[str]] = {}
-        for key in catalog.sealed_keys(self._bank.store):
-            if key.volume_id not in found.get(key.site, ()) and catalog.entry(self._bank.store, key):
-                found.setdefault(key.site, set()).add(key.volume_id)
-        site = site or (next(iter(found)) if len(found) == 1 else "")
-        if site not in found:
-            raise InvalidSpec(f"choose a site with --site; the bank has backups of: {', '.join(found) or 'none'}")
-        return [(site, each) for each in sorted(found[site])]
+        return points.volumes_in_bank(self._bank, site)
 
     def history(self) -> list[Point]:
-        """The oldest backup of each volume and its two newest, of which one may be unreadable or too late."""
-        keys: dict[tuple[str, str], list[PointKey]] = {}
-        for key in catalog.sealed_keys(self._bank.store, catalog.Filter(until=self._arguments.as_of)):
-            own = keys.setdefault((key.site, key.volume_id), [])
-            own[1:] = [*own[1:][-1:], key]
-        return [each.point for each in points.read(self._bank, [key for own in keys.values() for key in own])]
+        return points.history_in_bank(self._bank, self._arguments.as_of)
 
     def catalogue(self) -> Catalogue:
         return Catalogue(points.in_bank(self._bank, MOST_MANIFESTS))
@@ -107,13 +99,16 @@ class Local:
 
     def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
         site, _ = self._open()
-        with closing(RunFolder(site.temporary_folder / "plans")) as folder:
-            runs = folder.begin(
-                [(spec, new(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in specs.values()]
-            )
-            for _pause in work(site, runs, len(runs)):
-                pass
-            return [Planned(label, run.raw) for label, run in zip(specs, runs, strict=True)]
+        plans, left = list[Planned](), iter(specs.items())
+        while some := dict(islice(left, PLANS_AT_ONCE)):
+            with TemporaryDirectory(dir=site.temporary_folder) as path, closing(RunFolder(Path(path))) as folder:
+                runs = folder.begin(
+                    [(spec, new(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in some.values()]
+                )
+                for _pause in work(site, runs, len(runs)):
+                    pass
+                plans += (Planned(label, run.raw) for label, run in zip(some, runs, strict=True))
+        return plans
 
     def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
         """Adds nothing: only the bank tells of backups."""
@@ -132,8 +127,9 @@ class Local:
         _clean_up_earlier(site, folder)
 
     def unfinished(self, spec: Raw) -> Raw | None:
-        run = self._open()[1].find(spec)
-        return None if run is None else run.raw
+        if self._earlier is None:  # read once: it is asked for each of thousands of volumes
+            self._earlier = self._open()[1].all()
+        return next((run.raw for run in self._earlier if run.serves(spec)), None)
 
     def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
         """Calls `finish` only when all runs have completed: else the same command continues them."""

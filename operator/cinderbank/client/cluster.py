@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import re
 import time
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -13,7 +14,7 @@ from urllib.parse import unquote
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import AnyKind, BackupBank, Run, VolumeBackup, VolumeBackupPolicy, stored, typed
-from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
@@ -25,6 +26,8 @@ CLOUD_ANNOTATION = f"{GROUP}/cloud"
 
 NOT_INSTALLED = "cinderbank is not installed in this cluster; docs/tutorial.md says how to install it"
 POLL_SECONDS = 1.0
+MOST_GETS = 50
+"""More objects of one kind are followed with a list."""
 _NAME = re.compile("[a-z0-9][a-z0-9.-]*")
 
 WORDS = {each.kind: re.findall("[A-Z][a-z]+", each.kind)[-1].lower() for each in RESOURCES}
@@ -168,14 +171,29 @@ class Cluster:
         return JobCloud(credentials["cloudName"], data["clouds.yaml"], data.get("cacert"), where)
 
     def follow(self, objects: Sequence[Raw]) -> Iterator[list[Raw]]:
-        """Yields the current state of these objects once a second, without an end. It continues through an outage of
-        the API server. Raises SourceGone if an object is deleted before it has ended."""
-        current = list(objects)
+        """Yields the current state of these objects once a second, or less often if they are slow to read, without an
+        end. It continues through an outage of the API server. Raises SourceGone if an object is deleted before it has
+        ended."""
+        current, pause = list(objects), POLL_SECONDS
         while True:
             yield current
-            time.sleep(POLL_SECONDS)
+            time.sleep(pause)
             with suppress(Unavailable):
-                current = [raw if is_over(raw) else self._again(raw) for raw in current]
+                began = time.monotonic()
+                listed = self._listed([raw for raw in current if not is_over(raw)])
+                current = [
+                    raw if is_over(raw) else listed.get(raw["metadata"]["uid"]) or self._again(raw) for raw in current
+                ]
+                pause = max(POLL_SECONDS, min(time.monotonic() - began, POLL_SECONDS * 10))
+
+    def _listed(self, objects: Sequence[Raw]) -> dict[str, Raw]:
+        """The present state, by uid, of those that are so many of one kind that a list is cheaper."""
+        uids, found = {raw["metadata"]["uid"] for raw in objects}, dict[str, Raw]()
+        for kind, count in Counter(raw["kind"] for raw in objects).items():
+            if count > MOST_GETS:
+                with suppress(Forbidden):  # the user may have the right to get them, but not to list them
+                    found |= {raw["metadata"]["uid"]: raw for raw in self.all(kind) if raw["metadata"]["uid"] in uids}
+        return found
 
     def _again(self, raw: Raw) -> Raw:
         found = self.get(raw["kind"], raw["metadata"]["name"])

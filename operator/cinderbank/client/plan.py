@@ -19,7 +19,7 @@ from cinderbank.api.volume_restore import BankSource, Placement, Plan, Quota, Re
 from cinderbank.bank.choice import Point, bounded, has_tags, is_in_time, passed_over
 from cinderbank.client.advice import Problem, explained, is_ready, problems
 from cinderbank.client.cluster import Cluster, new, title
-from cinderbank.client.points import point_of
+from cinderbank.client.points import lacks_volumes, point_of
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import BackupSelector, Warned
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
@@ -171,15 +171,16 @@ def volumes_in(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str,
     Raises InvalidSpec if the catalogue is not complete, as volumes would be left out unnoticed.
     """
     name, catalog = bank["metadata"]["name"], or_empty(BackupBank(bank).status.catalog, CatalogStatus)
-    if catalog.left_out:
-        raise InvalidSpec(
-            f"the catalogue of {title(bank)} leaves out {catalog.left_out} backups, so it may lack volumes. Run"
-            f" `cinderbank init --bank {name} --set catalog.maxEntries=10000`, or name the volumes"
-        )
     if not catalog.last_sync_time or catalog.pending or catalog.reason:
         raise InvalidSpec(
             f"the catalogue of {title(bank)} is not complete yet; `cinderbank describe {title(bank)}` shows its state."
             " Try again later, or name the volumes"
+        )
+    if lacks_volumes(catalog):
+        raise InvalidSpec(
+            f"the catalogue of {title(bank)} leaves out {catalog.left_out} backups, so it may lack volumes. Run"
+            f" `cinderbank init --bank {name} --set catalog.everyVolume=true --set catalog.maxEntries=10000`, or name"
+            " the volumes"
         )
     points = (RecoveryPoint(raw).spec for raw in cluster.all(RECOVERY_POINT))
     found = {(each.site, each.volume_id) for each in points if each.bank_ref.name == name}

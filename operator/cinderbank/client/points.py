@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
+from datetime import datetime
 from functools import partial
 from typing import NamedTuple
 
@@ -15,11 +16,14 @@ from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, or_empty, stored
 from cinderbank.backup.server import Server
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
+from cinderbank.bank import shelves, state
 from cinderbank.bank.bank import StoredBank, StoredCatalog
-from cinderbank.bank.catalog import READERS, begun_at
+from cinderbank.bank.catalog import READERS, begun_at, entry, first_id
 from cinderbank.bank.choice import DAMAGED, NOT_ALL_SEARCHED, Point, by_volume, has_tags, is_in_time
+from cinderbank.bank.shelves import Shelf
 from cinderbank.bank.store import side_by_side
 from cinderbank.client.cluster import Cluster, title
+from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, BackupSelector, PointKey, VolumeId, Warned
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw
 from cinderbank.ports.bank import Choice, Described, Unreadable
@@ -126,8 +130,13 @@ def _validated(server: Server | None) -> Server | None:
     return Server.read(stored(server), "server") if stored(server) else None
 
 
-def catalogue_gaps(bank: Raw) -> list[Warned]:
-    """Warns if the RecoveryPoints of this BackupBank may lack newer backups."""
+def lacks_volumes(catalog: CatalogStatus) -> bool:
+    """True if the limit of the catalogue may hide a volume. An earlier operator does not count volumes."""
+    return bool(catalog.left_out) and catalog.volumes_left_out != 0
+
+
+def catalogue_gaps(bank: Raw, *, newest_only: bool = False) -> list[Warned]:
+    """Warns if the RecoveryPoints of this BackupBank may lack backups; with `newest_only`, the newest of a volume."""
     found = BackupBank(bank)
     spec, status = found.spec.catalog, or_empty(found.status.catalog, CatalogStatus)
     causes = {
@@ -135,7 +144,7 @@ def catalogue_gaps(bank: Raw) -> list[Warned]:
         f"its last sync failed ({status.reason})": status.reason,
         "it is suspended": spec.suspend,
         "it has a selector": any(stored(spec.selector).values()),
-        "it leaves out backups": status.left_out or status.names_taken,
+        "it leaves out backups": (lacks_volumes(status) if newest_only else status.left_out) or status.names_taken,
     }
     why = ", and ".join(text for text, holds in causes.items() if holds)
     return [Warned(NOT_ALL_SEARCHED, f"the catalogue of {title(bank)} may lack backups: {why}")] if why else []
@@ -144,6 +153,37 @@ def catalogue_gaps(bank: Raw) -> list[Warned]:
 def in_bank(bank: StoredBank, most: int) -> list[Listed]:
     """Reads the newest `most` backups."""
     return read(bank, StoredCatalog(bank).newest(Choice(most), frozenset(), bank.now()).keys)
+
+
+def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]:
+    """Site and id of each volume of one site that has a backup. Raises InvalidSpec if the site is not clear."""
+
+    def has_backup(shelf: Shelf) -> bool:
+        return any(entry(bank.store, key) for key in shelf.newest_first())
+
+    def volumes(of: str) -> list[tuple[str, str]]:
+        listed = shelves.of_site(bank.store, of, bank.now()).volumes
+        with closing(side_by_side((partial(has_backup, each) for each in listed.values()), READERS)) as reading:
+            return sorted((of, volume_id) for volume_id, has in zip(listed, reading, strict=True) if has.result())
+
+    sites = list(state.sites(bank.store))
+    if site in sites and (own := volumes(site)):
+        return own
+    found = {each: own for each in sites if (own := volumes(each))}
+    if site or len(found) != 1:
+        raise InvalidSpec(f"choose a site with --site; the bank has backups of: {', '.join(found) or 'none'}")
+    return found.popitem()[1]
+
+
+def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
+    """Of the backups begun before `until`: the oldest of each volume and its two newest, of which one may be unreadable
+    or too late."""
+    end, keys = shelves.END if until is None else first_id(until), list[PointKey]()
+    for site in state.sites(bank.store):
+        for shelf in shelves.of_site(bank.store, site, bank.now()).volumes.values():
+            count = shelf.ids.before(end)
+            keys += (shelf.key(place) for place in sorted({0, count - 2, count - 1}) if 0 <= place < count)
+    return [each.point for each in read(bank, keys)]
 
 
 def read(bank: StoredBank, keys: Sequence[PointKey]) -> list[Listed]:

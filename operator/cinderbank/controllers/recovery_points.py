@@ -11,7 +11,7 @@ from functools import partial
 from itertools import chain, islice
 from typing import Any
 
-from cinderbank.api.backup_bank import BackupBankSpec, BackupBankStatus, CatalogStatus
+from cinderbank.api.backup_bank import MAX_ENTRIES, BackupBankSpec, BackupBankStatus, CatalogStatus
 from cinderbank.api.recovery_point import (
     BANK_LABEL,
     DAMAGE_FOUND,
@@ -32,7 +32,7 @@ from cinderbank.kube.objects import RECOVERY_POINT, Key, Raw, time_of
 from cinderbank.kube.paths import collection_path, object_path
 from cinderbank.kube.records import apply_status
 from cinderbank.model import API_VERSION, clipped, parse_duration, seconds_left
-from cinderbank.ports.bank import Choice, Described, Unreadable
+from cinderbank.ports.bank import Choice, Described, Newest, Unreadable
 from cinderbank.ports.clock import Clock
 
 log = logging.getLogger(__name__)
@@ -112,7 +112,9 @@ class Catalogue:
             tags = shown_tags(spec.catalog.tags)
             bank = StoredCatalog(self._context.open_bank(key.namespace, key.name).bank)
             points = KubeRecoveryPoints(self._context.api, key.namespace, key.name, key.uid, self._context.clock.now)
-            one_slice = _Slice(bank, points, key.name, choice, tags, skipped, self._context.clock)
+            # With tags, all backups of each volume that lacks them would be read.
+            volumes = MAX_ENTRIES if spec.catalog.every_volume and choice.limit and not tags else 0
+            one_slice = _Slice(bank, points, key.name, choice, tags, skipped, self._context.clock, volumes)
             found = one_slice.run()
         except CinderbankError as error:
             failure: CinderbankError = error
@@ -170,9 +172,13 @@ class _Slice:
     _tags: Mapping[str, str]
     _skipped: _Skipped
     _clock: Clock
+    _most_volumes: int
+    """So many volumes get a RecoveryPoint whatever the limit of the choice."""
 
     def __post_init__(self) -> None:
         self._damaged: frozenset[PointKey] = frozenset()
+        self._shown: dict[PointKey, bool] = {}
+        """The backups that have a RecoveryPoint, and whether they may be readable."""
         self._ends_at = self._clock.now()
         self._created = self._taken = self._readable_again = 0
         self.newly_unreadable: list[str] = []
@@ -181,17 +187,19 @@ class _Slice:
     def run(self) -> CatalogStatus:
         newest = self._bank.newest(self._choice, self._skipped.keys, self._clock.now())
         self._skipped.keys &= newest.passed
-        self._damaged = self._bank.damaged(frozenset(newest.keys))
-        present = self._points.present(self._tags)
-        made = plan(self._bank_name, newest.keys, present, self._damaged)
+        present = list(self._points.present(self._tags))
+        self._shown = {it.key: it.state is not PointState.UNREADABLE for it in present if it.key and not it.deleting}
+        wanted = self._wanted(newest)
+        self._damaged = self._bank.damaged(frozenset(wanted))
+        made = plan(self._bank_name, wanted, present, self._damaged)
         skipped_before = len(self._skipped.keys)
         pending = self._carry_out(made)
         if not pending:
             self._try_unreadable(made)
         skipped = len(self._skipped.keys) - skipped_before
-        older = newest.backups - len(newest.keys)
-        # Each skipped backup makes room for an older one.
-        room = min(skipped, older)
+        older = newest.backups - len(wanted)
+        # Each skipped backup makes room for an older one, and so does an unreadable one that was to show its volume.
+        room = min(skipped + len(set(self._wanted(newest)).difference(wanted)), older)
         left_out = older - room
         if len(self._skipped.keys) >= MAX_SKIPPED and not self._created:
             # Otherwise the same backups would be read forever.
@@ -199,14 +207,28 @@ class _Slice:
         still_unreadable = len(made.unreadable) - self._readable_again
         again = still_unreadable if self._readable_again else 0
         mirrored = made.kept + len(made.outdated) + len(made.unreadable) + self._created
+        volumes = [own for own in newest.of_volumes if not self._skipped.keys.issuperset(own)]
+        shown = {(key.site, key.volume_id) for key in wanted if key in self._shown}
         return CatalogStatus(
             backups=newest.backups - skipped,
+            volumes=len(volumes),
+            volumes_left_out=sum((own[0].site, own[0].volume_id) not in shown for own in volumes),
             recovery_points=mirrored,
             left_out=left_out,
             pending=pending + room + again,
             unreadable=still_unreadable + len(self.newly_unreadable),
             names_taken=made.taken + self._taken,
         )
+
+    def _wanted(self, newest: Newest) -> list[PointKey]:
+        """The backups that should have a RecoveryPoint: those of each volume down to a readable one, and the newest."""
+        found = []
+        for own in newest.of_volumes[: self._most_volumes]:
+            for key in own:
+                found.append(key)
+                if self._shown.get(key, True):
+                    break
+        return list(dict.fromkeys([*found, *newest.keys]))
 
     def _carry_out(self, made: Plan) -> int:
         """Makes changes until the slice is over, at least one. Returns the number of changes that are left."""
@@ -232,6 +254,7 @@ class _Slice:
             self._skipped.add(key)  # otherwise the same names would be tried first forever
         else:
             self._created += 1
+            self._shown[key] = isinstance(found, Described)
             if isinstance(found, Unreadable):
                 self.newly_unreadable.append(found.reason)
 
@@ -242,6 +265,7 @@ class _Slice:
             self._points.delete(point)
         else:
             self._points.update(point, found, key in self._damaged)
+            self._shown[key] = isinstance(found, Described)
         return not isinstance(found, Unreadable)
 
     def _try_unreadable(self, made: Plan) -> None:

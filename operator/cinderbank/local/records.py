@@ -9,6 +9,7 @@ from __future__ import annotations
 import fcntl
 import json
 import os
+import resource
 import shutil
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -32,6 +33,8 @@ Raw = dict[str, Any]
 FILE = "run.json"
 NOT_WRITTEN = "RecordNotWritten"
 QUEUED = {"phase": Phase.QUEUED.value}
+OTHER_FILES = 256
+"""What a command opens beside the locks of its runs."""
 NAMESPACE = "shell"
 """Stands for the namespace in the descriptions of temporary resources."""
 
@@ -145,8 +148,12 @@ class RunFolder:
 
     def find(self, spec: Raw) -> FileRecords | None:
         """Returns the run that `begin` would continue. It is not taken."""
+        return next((run for run in self.all() if run.serves(spec)), None)
+
+    def all(self) -> list[FileRecords]:
+        """Returns all runs. They are not taken."""
         with self._all() as runs:
-            return next((run for run in runs if run.serves(spec)), None)
+            return runs
 
     def idle(self) -> list[FileRecords]:
         """Returns the runs that no process works on. They are not taken."""
@@ -200,6 +207,7 @@ class RunFolder:
 
     def _taken(self, run: FileRecords) -> FileRecords:
         if run.folder not in self._locks:
+            _allow_open_files(len(self._locks) + OTHER_FILES)
             self._locks[run.folder] = os.open(run.folder, os.O_RDONLY)
             fcntl.flock(self._locks[run.folder], fcntl.LOCK_EX)
         return run
@@ -211,6 +219,15 @@ class RunFolder:
         with _opened(self._path) as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             yield [_read(path) for path in sorted(self._path.glob(f"*/{FILE}"))]
+
+
+def _allow_open_files(count: int) -> None:
+    """Raises the soft limit of the process if need be. It is often 1024, and each taken run holds one."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft != resource.RLIM_INFINITY and soft < count:
+        resource.setrlimit(
+            resource.RLIMIT_NOFILE, (count if hard == resource.RLIM_INFINITY else min(count, hard), hard)
+        )
 
 
 def _read(path: Path) -> FileRecords:

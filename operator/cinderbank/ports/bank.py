@@ -205,6 +205,8 @@ class Newest:
     """Number of all backups, without those that the caller excluded."""
     passed: frozenset[PointKey]
     """Those of the excluded backups that still exist."""
+    of_volumes: tuple[tuple[PointKey, ...], ...] = ()
+    """The few newest backups of each volume, whatever the limit. Both in the order of `keys`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank import catalog, layout, selection, state
+from cinderbank.bank import catalog, layout, selection, shelves, state
 from cinderbank.bank import manifest as manifests
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.index import Geometry
@@ -168,10 +168,8 @@ def test_ids_of_the_future_displace_no_others(store: MemoryStore, monkeypatch: p
     for number in range(6):
         add(store, year + number, OTHER, site="site-b", volume_name="flood")
     monkeypatch.setattr(selection, "MAX_MANIFESTS", 5)
-    monkeypatch.setattr(selection, "MAX_KEYS", 5)
     assert chosen(store, replace(BY_ID, site="site-a")).backup_id == backup_id(5)
-    said = none(store, BackupSelector(volume_name="web")).message
-    assert f"backup {backup_id(4)}" in said, "the honest one is what was found"
+    assert chosen(store, BackupSelector(volume_name="web")).backup_id == backup_id(4)
     # Of one volume, too: the newest is the newest that can be believed.
     add(store, year)
     assert chosen(store, replace(BY_ID, site="site-a")).backup_id == backup_id(5)
@@ -394,8 +392,8 @@ def test_what_it_costs_in_a_bank_of_10000(selector: BackupSelector, manifests_re
     assert len(read) <= manifests_read
     others = [key for verb, key in big.requests if verb == "GET" and not key.endswith("/manifest")]
     assert len(others) <= 3, others  # both copies of bank.json and the seal of the one that was chosen
-    # sites, seals in both copies, tombs, reports
-    assert len([key for verb, key in big.requests if verb == "LIST"]) <= 6
+    # Sites, reports, intents twice; and seals in both copies and tombs: of a first look, and of each range.
+    assert len([key for verb, key in big.requests if verb == "LIST"]) <= 4 + 3 * (2 + shelves.RANGES)
 
 
 @pytest.fixture(scope="module")
@@ -404,12 +402,20 @@ def big() -> MemoryStore:
 
 
 def test_bounds_are_told_and_never_guessed_past(big: MemoryStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(selection, "MAX_MANIFESTS", 50)
-    found = none(big, BackupSelector(volume_name="vol-90"))  # the tenth volume from the newest on
+    monkeypatch.setattr(selection, "MAX_KEYS", 20)
+    found = none(big, BackupSelector(volume_name="vol-10"))
     assert found.reason == "SelectorTooWide"
-    assert f"add volumeID: {volume_of(90)}" in found.message
-    assert "50 of 10000 backups were read" in found.message
-    assert none(big, BackupSelector(volume_name="vol-1")).reason == "SelectorTooWide"
+    assert "20 of 10000 backups were read" in found.message
+    assert none(big, BackupSelector(volume_name="vol-90")).reason == "SelectorTooWide"
     assert chosen(big, BackupSelector(volume_id=volume_of(1))).backup_id == backup_id(9901)
-    monkeypatch.setattr(selection, "MAX_KEYS", 100)
-    assert none(big, BackupSelector(volume_name="vol-0")).reason == "SelectorTooWide"
+
+
+def test_a_match_does_not_count_while_another_volume_may_match(store: MemoryStore) -> None:
+    clock = FakeClock(LATER)
+    bank = bank_on(store, now=clock.now)
+    for number in range(6, 9):
+        add(store, number, OTHER, tags={})
+    store.after_request = lambda count, verb, key: clock.advance(70 if backup_id(7) in key else 0)
+    found = bank.select(BackupSelector(tags={"kind": "full"}))
+    assert isinstance(found, NoneChosen)
+    assert f"add volumeID: {VOLUME}" in found.message

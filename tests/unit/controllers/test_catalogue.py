@@ -11,7 +11,7 @@ import pytest
 
 from cinderbank.api.backup_bank import BackupBankSpec, BackupBankStatus
 from cinderbank.api.recovery_point import point_name
-from cinderbank.bank import layout
+from cinderbank.bank import layout, shelves
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.marks import BankHeader, Seal, Tomb
@@ -101,7 +101,7 @@ def test_the_newest_are_mirrored_and_a_second_sync_reads_nothing() -> None:
     house = House(maxEntries=3)
     for number in range(5):
         seal_one(house.store, numbered(number))
-    assert house.sync() == {"observedGeneration": 1, "backups": 5, "recoveryPoints": 3, "leftOut": 2}
+    assert house.sync() == {"observedGeneration": 1, "backups": 5, "volumes": 1, "recoveryPoints": 3, "leftOut": 2}
     assert house.names() == wanted(2, 3, 4)
     made = house.api.objects[point_name("main", numbered(4))]
     assert made["spec"] == {"bankRef": {"name": "main"}, "backupID": numbered_id(4), "site": SITE, "volumeID": VOLUME}
@@ -115,6 +115,40 @@ def test_the_newest_are_mirrored_and_a_second_sync_reads_nothing() -> None:
     assert {verb for verb, _ in house.store.requests} == {"LIST", "GET"}
     assert [key for verb, key in house.store.requests if verb == "GET"] == [layout.BANK]
     assert [verb for verb, _ in house.api.requests] == ["LIST"]
+
+
+def with_a_quiet_volume(**catalog: Any) -> House:
+    """The backups 1 to 3 are of a volume that has had none since."""
+    house = House(**catalog)
+    for number in range(1, 10):
+        seal_one(house.store, numbered(number, volume_id=OTHER_VOLUME if number <= 3 else VOLUME))
+    return house
+
+
+def of_quiet_volume(*numbers: int) -> set[str]:
+    return {point_name("main", numbered(n, volume_id=OTHER_VOLUME)) for n in numbers}
+
+
+def test_the_newest_readable_backup_of_every_volume_is_mirrored_beyond_the_limit() -> None:
+    house = with_a_quiet_volume(maxEntries=2)
+    told = house.sync()
+    assert house.names() == wanted(8, 9) | of_quiet_volume(3)
+    assert (told["volumes"], told["leftOut"], house.status["catalog"]["volumesLeftOut"]) == (2, 6, 0)
+    seal_body(house.store, numbered(4, volume_id=OTHER_VOLUME), b"{")
+    house.sync()
+    assert house.names() == wanted(8, 9) | of_quiet_volume(3, 4)
+    house.api.requests.clear()
+    house.sync()
+    assert not {"POST", "DELETE"} & {verb for verb, _ in house.api.requests}
+
+
+@pytest.mark.parametrize(
+    ("catalog", "left_out"), [({"maxEntries": 2, "everyVolume": False}, 1), ({"maxEntries": 0}, 2)]
+)
+def test_the_status_counts_the_volumes_that_are_not_shown(catalog: dict[str, Any], left_out: int) -> None:
+    house = with_a_quiet_volume(**catalog)
+    assert house.sync()["volumesLeftOut"] == left_out
+    assert len(house.names()) == catalog["maxEntries"]
 
 
 def test_gone_from_the_bank_is_gone_here_and_what_was_deleted_here_comes_back() -> None:
@@ -214,7 +248,8 @@ def test_ten_thousand_backups_cost_what_is_mirrored_of_them() -> None:
     assert (told["backups"], told["recoveryPoints"], told["leftOut"]) == (10_000, 250, 9_750)
     verbs = Counter(verb for verb, key in house.store.requests if key != layout.BANK)
     slices = 2
-    assert verbs == {"GET": 2 * 250, "LIST": slices * 5}  # sites, seals in both copies, tombs, reports
+    # Sites and reports; and in each range seals in both copies, and tombs.
+    assert verbs == {"GET": 2 * 250, "LIST": slices * (2 + 3 * (1 + shelves.RANGES))}
     assert Counter(verb for verb, _ in house.api.requests) == {"LIST": slices, "POST": 250, "PATCH": 250}
 
 
@@ -281,7 +316,7 @@ def test_a_void_seal_makes_room_for_an_older_backup() -> None:
     house.store.put(layout.seal(SITE, numbered_id(3), VOLUME), void)
     told = house.sync()
     assert house.names() == wanted(1, 2)
-    assert told == {"observedGeneration": 1, "backups": 2, "recoveryPoints": 2}
+    assert told == {"observedGeneration": 1, "backups": 2, "volumes": 1, "recoveryPoints": 2}
 
 
 def test_what_can_not_be_read_is_told_and_read_again_until_it_can() -> None:

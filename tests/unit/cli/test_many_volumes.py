@@ -1,0 +1,84 @@
+"""What `restore --all` needs to work with thousands of volumes."""
+
+from __future__ import annotations
+
+import resource
+from contextlib import closing
+from copy import deepcopy
+
+import pytest
+
+from cinderbank.client import cluster as module
+from cinderbank.client.cluster import Cluster, new
+from cinderbank.client.plan import volumes_in
+from cinderbank.client.points import catalogue_gaps
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE
+from cinderbank.kube.paths import object_path
+from cinderbank.local.records import RunFolder
+from tests.fakes.kube import FakeKube
+from tests.fakes.many_backups import numbered_id
+from tests.ui import samples
+
+
+def cluster_with(count):
+    kube, backups = FakeKube(), [samples.backup(f"db-{number}", 1) for number in range(count)]
+    for raw in backups:
+        kube.put(object_path(VOLUME_BACKUP, "team", raw["metadata"]["name"]), raw)
+    return Cluster(kube, "team")
+
+
+def bank(**catalog):
+    return samples.bank(catalog={"lastSyncTime": samples.ago(0), "leftOut": 97_000, **catalog})
+
+
+def test_older_backups_may_be_left_out_of_the_catalogue():
+    whole = bank(volumesLeftOut=0)
+    assert len(volumes_in(cluster_with(1), whole, None)) == 1
+    assert catalogue_gaps(whole, newest_only=True) == []
+    assert "it leaves out backups" in catalogue_gaps(whole)[0].message
+
+
+@pytest.mark.parametrize("catalog", [{}, {"volumesLeftOut": 1}], ids=["an earlier operator", "one volume"])
+def test_a_catalogue_that_may_lack_volumes_is_refused(catalog):
+    with pytest.raises(InvalidSpec, match="may lack volumes"):
+        volumes_in(cluster_with(1), bank(**catalog), None)
+    assert catalogue_gaps(bank(**catalog), newest_only=True)
+
+
+def test_many_objects_are_followed_with_one_list(monkeypatch):
+    monkeypatch.setattr(module, "POLL_SECONDS", 0)
+    cluster = cluster_with(0)
+    runs = []
+    for number in range(module.MOST_GETS + 2):
+        metadata = {"namespace": "team", "name": f"plan-{number}", "uid": f"uid-{number}"}
+        runs.append({"kind": VOLUME_RESTORE, "metadata": metadata, "spec": {}})
+        cluster.api.put(cluster.path(runs[-1]), deepcopy(runs[-1]))
+    states = cluster.follow(runs)
+    next(states)
+    cluster.api.merge_patch(cluster.path(runs[7]), {"spec": {"cancel": True}})
+    reads, get = [], cluster.api.get
+    cluster.api.get = lambda path: reads.append(path) or get(path)
+    assert [number for number, raw in enumerate(next(states)) if raw["spec"]] == [7]
+    assert (len(cluster.api.lists), reads) == (1, [])
+    cluster.api.delete(cluster.path(runs[3]), runs[3]["metadata"]["uid"])
+    with pytest.raises(SourceGone, match="plan-3"):
+        next(states)
+
+
+def test_a_command_takes_more_runs_than_it_may_open_files_at_first(tmp_path):
+    specs = [
+        {
+            "cloudCredentialsRef": {"secretName": "file", "cloudName": "file"},
+            "source": {"bank": {"bankRef": {"name": "file"}, "backupID": numbered_id(number)}},
+        }
+        for number in range(300)
+    ]
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (256, limits[1]))
+    try:
+        with closing(RunFolder(tmp_path)) as folder:
+            folder.begin([(spec, new(VOLUME_RESTORE, "all", spec)) for spec in specs])
+            assert [run.is_busy for run in folder.all()] == [True] * 300
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
