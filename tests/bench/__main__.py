@@ -13,7 +13,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from tests.bench import backups, growth, jobs, memory, path, peers, policies, report
+from tests.bench import backups, growth, jobs, memory, path, peers, policies, report, search
 from tests.bench.bench import Bench
 from tests.bench.ground import ground
 from tests.bench.measurement import PartResult
@@ -31,6 +31,7 @@ RUN: dict[str, Callable[[Bench, Any], None]] = {
     "policies": policies.run,
     "backups": backups.run,
     "jobs": jobs.run,
+    "search": search.run,
 }
 
 

@@ -23,6 +23,7 @@ GROUPS = {
     "memory": (),
     "policies": ("kubernetes",),
     "backups": (),
+    "search": (),
     "jobs": ("kubernetes",),
 }
 # Only `peers` measures there, and two cores are few.

@@ -87,6 +87,16 @@ then the bench itself writes that they are Completed.
 `in memory` is the policies' own code alone (seconds are CPU seconds, without the stand-ins for API server and
 cloud): it has the deletes of retention, each of which is proven in the bank before.
 """,
+    "search": """
+## Finding backups in a large bank
+
+The bank is a stand-in in memory with 3,000 volumes, all backed up equally often. It answers with pages of 1,000 keys, as S3
+does, and counts requests. Each row begins with a newly opened bank, except `further claims`, which follows `one claim`.
+`--all` is what the command asks of the bank without Kubernetes to choose the backups: the volumes, their history, and one search
+for each. The check of each chosen backup's chunks, and the requests to the cloud, come on top.
+Peak memory is what Python allocates during the row (`tracemalloc`), without the buffers of HTTP. The row with seconds is not
+traced; there a GET takes 30 ms and a LIST 150 ms. A search may take 60 s.
+""",
     "backups": """
 ## Many backups on one operator
 

@@ -244,6 +244,15 @@ def _counted(result: PartResult) -> str:
     return table(("how many", "what", "s", "CPU s", "peak MiB", "counted, or why it failed"), lines, right=(2, 3, 4))
 
 
+def _search(result: PartResult) -> str:
+    lines = [
+        (row.case, row.action, *(str(row.counts.get(verb, NONE)) for verb in ("LIST", "GET")),
+         _number(row.peak_mib), _number(row.seconds), _reason(row.error))
+        for row in result.measurements
+    ]  # fmt: skip
+    return table(("backups", "what", "LIST", "GET", "peak MiB", "s", ""), lines, right=(2, 3, 4, 5))
+
+
 def _writes(row: Measurement) -> str:
     told = ", ".join(f"{what} {count}" for what, count in sorted(row.api_writes.items()) if count)
     return _reason(row.error) if row.error else told
@@ -257,6 +266,7 @@ _PARTS: dict[str, Callable[[PartResult], str]] = {
     "policies": _policies,
     "backups": _backups,
     "jobs": _jobs,
+    "search": _search,
 }
 
 
