@@ -32,6 +32,7 @@ from cinderbank.policy.selection import trigger_digest
 from cinderbank.restore.swap_facts import ClaimMode
 from cinderbank.runs import intents
 from cinderbank.runs.claim import CSI_DRIVER, ReclaimPolicy
+from cinderbank.runs.delay import QUEUES
 from cinderbank.runs.record import Phase
 
 log = logging.getLogger(__name__)
@@ -264,8 +265,8 @@ def _filler(claim: Key, restore: VolumeRestore) -> Filler:
     problem = None
     if restore.holds("Stalled"):
         problem = Warned(stalled.reason, stalled.message)
-    elif outcome is None and status.failures and status.last_error is not None:
-        problem = Warned(status.last_error.reason, status.last_error.message)
+    elif outcome is None and status.failures and (error := status.last_error) and error.reason not in QUEUES:
+        problem = Warned(error.reason, error.message)
     resolved = status.resolved
     warnings = (each for part in (resolved, status.placement) if part is not None for each in part.warnings)
     content = "an empty volume, as the bank has no backup of it" if status.is_empty else "its volume"

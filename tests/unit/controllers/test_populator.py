@@ -245,6 +245,8 @@ def test_a_failure_is_told_and_tried_again_after_growing_delays(filling):
 
 
 def test_what_holds_the_restore_up_is_told(filling):
+    filling.change(filling.path, status={"failures": 1, "lastError": {"reason": "NoTransferSlot", "message": "3rd"}})
+    assert filling.react() == []
     filling.change(filling.path, status={"failures": 1, "lastError": {"reason": "StoreUnavailable", "message": "down"}})
     assert filling.react() == ["StoreUnavailable"]
     stalled = {"type": "Stalled", "status": "True", "reason": "BankKeyMissing", "message": "no key"}
