@@ -86,6 +86,19 @@ class _Survey:
         self.notes += [each.message for each in backend.gaps()]
         if sources:
             self.add_claims(backend, sources, lost_claims.last_backups(points, arguments.as_of))
+            left = lost_claims.only_left(points)
+            self._excuse(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in left})
+
+    def _excuse(self, part: _Part, labels: set[str]) -> None:
+        """A claim that was gone before the oldest backup of its volume is nothing that a sync misses."""
+        gone = [
+            it.label for it in part.plans if it.label in labels and it.problem and it.problem.reason == "NoBackupFits"
+        ]
+        part.plans = [each for each in part.plans if each.label not in gone]
+        if gone:
+            self.notes.append(
+                f"these claims are not restored, as their volumes were only backed up after them: {some(gone)}"
+            )
 
     def add_claims(
         self, backend: InCluster, sources: Mapping[str, tuple[str, str]], last_at: Mapping[str, datetime]

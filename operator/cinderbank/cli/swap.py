@@ -85,7 +85,8 @@ def swap(cluster: Cluster, arguments: argparse.Namespace, propose: Proposer) -> 
         if begun and begun.is_at_work:
             return _continue(cluster, arguments, begun, "has begun this already, and the operator is at work")
         if not begun and (done := history.unreported(order, volumes, datetime.now(UTC))):
-            return _continue(cluster, arguments, done, "has begun this, and the operator has completed it meanwhile")
+            state = "has begun this, and the operator has completed it meanwhile, so nothing is swapped a second time"
+            return _continue(cluster, arguments, done, state)
         if begun is None or not begun.is_failing or arguments.dry_run:
             proposal = propose(Now(history, volumes, begun.claims if begun else ()))
             if proposal is None:

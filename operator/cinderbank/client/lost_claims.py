@@ -51,6 +51,12 @@ def contents_of(points: Sequence[Point], namespaces: Mapping[str, str]) -> Conte
     return Contents(dict(found), without_claim, [*unreadable.values()])
 
 
+def only_left(points: Iterable[Point]) -> set[tuple[str, str]]:
+    """The claims of which the points only show that a volume has left them."""
+    readable = [each for each in points if not each.unreadable]
+    return {each.last_claim for each in readable if each.last_claim} - {each.claim for each in readable}
+
+
 def is_restored(history: History, claim: str, volume: str) -> bool:
     """True if this PersistentVolume of the claim has data from a backup, or is about to."""
     for each in reversed(history.into(claim)):

@@ -9,7 +9,7 @@ from cinderbank.bank.choice import Point
 from cinderbank.cli import main
 from cinderbank.client import one_run
 from cinderbank.client.live_claims import claims_of_stateful_set
-from cinderbank.client.lost_claims import contents_of, with_doubts
+from cinderbank.client.lost_claims import contents_of, only_left, with_doubts
 from cinderbank.client.plan import Planned
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import PointKey
@@ -140,6 +140,14 @@ def test_each_claim_of_a_bank_counts_once_under_its_new_namespace():
     found = contents_of(points, {"shop": "new", "blog": "web", "wiki": "web"})
     assert found.claims == {"new": {"data": ["shop"]}, "web": {"files": ["blog", "wiki"]}}
     assert {each.key.volume_id for each in found.without_claim} == {"5", "8"} and found.unreadable == [locked]
+
+
+def test_a_retained_volume_alone_does_not_prove_its_claim():
+    def retained(name):
+        metadata = {lineage.CSI_CLAIM_NAMESPACE: "shop", lineage.CSI_CLAIM_NAME: name}
+        return Point(PointKey("a", "1", name), START, tags={lineage.UNBOUND_TAG: "true"}, metadata=metadata)
+
+    assert only_left([retained("gone"), retained("data"), point("2", "shop/data"), point("3")]) == {("shop", "gone")}
 
 
 def test_old_claims_and_different_runs_of_one_policy_are_pointed_out():
