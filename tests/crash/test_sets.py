@@ -21,6 +21,7 @@ from cinderbank.facts import QuotaLeft
 from cinderbank.kube.objects import VOLUME_BACKUP, Key, Raw, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.queue import Turns, WorkQueue, reconcile
+from cinderbank.lineage import OBJECT_TAG
 from cinderbank.policy.selection import RUN_LABEL
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.faults import Crash
@@ -185,7 +186,8 @@ def test_all_snapshots_come_between_the_hooks_and_before_any_data_moves() -> Non
     shop = Shop(3, hook("db"), hook("fs")).work().check()
     assert shop.creates() == "sssvvv"
     assert (shop.reasons("Ready"), shop.reasons("Together")) == (["Committed"] * 3, ["TakenTogether"] * 3)
-    assert shop.jobs[shop.keys[2]].tags == {SET_TAG: "shop", TOGETHER_TAG: "true", CONSISTENT_TAG: "true"}
+    of_set = {SET_TAG: "shop", TOGETHER_TAG: "true", CONSISTENT_TAG: "true"}
+    assert shop.jobs[shop.keys[2]].tags == {OBJECT_TAG: "team/n0002", **of_set}
     db, fs = shop.pods.freezes.values()
     assert db.since < fs.since < fs.until < db.until
     volumes = [each[:6] for each in shop.faults.effects if "_volume" in each]
@@ -195,7 +197,7 @@ def test_all_snapshots_come_between_the_hooks_and_before_any_data_moves() -> Non
 def test_hooks_need_no_set() -> None:
     shop = Shop()
     shop.add("", 1, hook())
-    assert shop.work().check().jobs[shop.keys[0]].tags == {CONSISTENT_TAG: "true"}
+    assert shop.work().check().jobs[shop.keys[0]].tags == {OBJECT_TAG: "team/n0000", CONSISTENT_TAG: "true"}
 
 
 @pytest.mark.parametrize("when", ["before", "after"])
@@ -336,4 +338,5 @@ def test_a_partial_set_is_backed_up_and_claims_nothing() -> None:
         shop.raw(key)["spec"]["set"]["partial"] = True
     assert shop.work().check().reasons("Ready") == ["Committed"] * 2
     assert shop.reasons("Together") == shop.reasons("Consistent") == ["SetPartial"] * 2
-    assert shop.jobs[shop.keys[0]].tags == {SET_TAG: "shop", TOGETHER_TAG: "false", CONSISTENT_TAG: "false"}
+    of_set = {SET_TAG: "shop", TOGETHER_TAG: "false", CONSISTENT_TAG: "false"}
+    assert shop.jobs[shop.keys[0]].tags == {OBJECT_TAG: "team/n0000", **of_set}

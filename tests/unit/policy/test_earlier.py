@@ -9,7 +9,9 @@ from cinderbank import lineage
 from cinderbank.backup.steps import BackupRequest
 from cinderbank.bank import layout, makers
 from cinderbank.bank.bank import StoredBank
+from cinderbank.controllers.backup_origins import earlier_of
 from cinderbank.controllers.policy import PolicyReconciler
+from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, PointKey
 from cinderbank.kube.objects import Key
 from cinderbank.policy.earlier import Home, predecessor
@@ -214,6 +216,36 @@ def test_after_a_restart_backups_with_an_object_are_not_read():
     house.settle()
     assert len({key for _, key in house.store.requests if key.endswith("/manifest")}) == 1  # the proof of the RPO
     assert applied(house) == ("True", "Applied")
+
+
+def test_one_slice_lists_a_limited_number_of_backups(monkeypatch):
+    monkeypatch.setattr(makers, "SLICE_LISTED", 4)
+    house, survey = rebuilt(), makers.Survey(lambda name: "all")
+    ids = [stored(house, days) for days in range(-10, 0)]
+    for is_left in (True, True, False):
+        survey.advance(house.context.open_bank().bank, ids[:9].__contains__, START)
+        assert survey.is_reading is is_left
+    assert [each.backup_id for each in survey.group("all")] == ids[9:]
+
+
+def test_a_late_run_takes_its_snapshot_even_while_the_store_is_down():
+    house = rebuilt()
+    later(house, 30 * HOUR)
+    [raw] = house.children()
+
+    def asked(created_at):
+        raw["metadata"]["creationTimestamp"] = created_at.isoformat()
+        return earlier_of(house.context, house.context.open_bank().bank, raw, REQUEST, None)
+
+    created_at = house.clock.now()
+    house.store.fail_next("LIST")
+    assert asked(created_at) is None
+    later(house, 24 * HOUR)
+    assert asked(created_at) is None  # it has waited until after the next run
+    assert asked(house.clock.now()).refusal.reason == "RunIsOver"
+    house.store.fail_next("LIST")
+    with pytest.raises(Unavailable):
+        asked(house.clock.now())
 
 
 HOME = Home("team", "new", START)
