@@ -18,7 +18,7 @@ import yaml
 from tests.rig.helm import helm
 from tests.stage.cloud import until
 from tests.stage.docs import shell
-from tests.stage.namespace import Namespace
+from tests.stage.namespace import Namespace, Refused
 from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, ROOT, Site, backup
 
 FIRST, SECOND = "40f5e9e", "1ea27619"
@@ -72,11 +72,14 @@ class Cluster:
 
     def lacks(self, role: tuple[str, str], namespace: str) -> set[tuple[str, str]]:
         """The rights of that role of today's manifest that the operator does not have in a namespace."""
+        return rights(TODAY[role]["rules"]) - self.has(namespace)
+
+    def has(self, namespace: str) -> set[tuple[str, str]]:
         review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview"}
         account = f"--as=system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR_ACCOUNT}"
         body = json.dumps({**review, "spec": {"namespace": namespace}})
         said = self.home.run("create", account, "--validate=false", "-f", "-", "-o", "json", stdin=body)
-        return rights(TODAY[role]["rules"]) - rights(json.loads(said)["status"]["resourceRules"])
+        return rights(json.loads(said)["status"]["resourceRules"])
 
     def assert_is_today_s(self) -> None:
         for crd in json.loads(self.home.run("get", "crd", OURS, "-o", "json"))["items"]:
@@ -92,6 +95,20 @@ class Cluster:
         assert self.lacks(SERVING, self.team.name) == set()
         for role in ("cinderbank-jobs", "cinderbank-lease"):
             assert self.lacks(("Role", role), OPERATOR_NAMESPACE) == set()
+
+    def assert_limits_persistent_volumes(self) -> None:
+        """The operator has the right, and an admission policy refuses a volume of a node's files."""
+        spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/none"}}
+        body = json.dumps({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "none"}, "spec": spec})
+        account = f"--as=system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR_ACCOUNT}"
+
+        def refusal() -> str:
+            try:
+                return self.home.run("create", account, "--dry-run=server", "--validate=false", "-f", "-", stdin=body)
+            except Refused as error:
+                return str(error)
+
+        until(lambda: "only PersistentVolumes of the Cinder CSI driver" in refusal(), 240, "the admission policy")
 
     @contextmanager
     def keeping_a_backup(self) -> Iterator[None]:
@@ -145,6 +162,13 @@ def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Clus
     with cluster.keeping_a_backup():
         cluster.run(NAMESPACED)
     cluster.assert_is_today_s()
+    cluster.assert_limits_persistent_volumes()
+    cluster.run(
+        'for each in watch replace; do kubectl -n "$TEAM" apply -f deploy/overlays/namespaced/$each-claims.yaml; done'
+    )
+    for_claims = {("watch", "persistentvolumeclaims"), ("patch", "persistentvolumeclaims"), ("delete", "pods")}
+    until(lambda: for_claims <= cluster.has(cluster.team.name), 240, "the rights for claims")
+    assert not for_claims & cluster.has("default")
     assert cluster.lacks(SERVING, "default") == rights(TODAY[SERVING]["rules"])
     assert ("create", "jobs") in cluster.lacks(("Role", "cinderbank-jobs"), cluster.team.name)
     [container] = cluster.home.get("deployment", OPERATOR_ACCOUNT)["spec"]["template"]["spec"]["containers"]
@@ -163,6 +187,8 @@ def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, 
     with cluster.keeping_a_backup():
         cluster.run(now)
     cluster.assert_is_today_s()
+    if "persistent-volumes" in now:
+        cluster.assert_limits_persistent_volumes()
 
 
 @nightly
@@ -175,6 +201,7 @@ def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluste
         advised = [line for line in notes.splitlines() if "kubectl delete" in line]
         assert len(advised) == (2 if release == FIRST else 0)
         cluster.run("\n".join(advised))
+        cluster.assert_limits_persistent_volumes()
         # Both change what kubectl has set.
         values = f"--set replicas=2 --set 'namespaces={{{cluster.team.name}}}'"
         assert "WARNING" not in cluster.run(f"helm upgrade {RELEASE} {values}")

@@ -1,6 +1,6 @@
 """An operator process fills claims that name a policy, with the rights of the chart and with those of earlier releases.
 
-No cloud or bank is needed: each restore waits for its BackupBank.
+No cloud or bank is needed: each restore waits for its credentials.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ def test_claims_are_watched(site: Site, home: Namespace, tmp_path: Path) -> None
         told(home, "late", "WaitingForPolicy")
         home.apply(POLICY)
         home.run("annotate", "pvc", "late", f"{SELECTED_NODE}=node-1")
-        told(home, "late", "BankNotFound")
+        told(home, "late", "SecretNotFound")
         assert [each.rpartition("/")[2] for each in home.run("get", "vrs", "-o", "name").split()] == [uid]
 
         home.run("patch", "vbp", "nightly", "--type=merge", "-p", '{"spec": {"restore": {"bankRef": {"name": "far"}}}}')

@@ -22,7 +22,8 @@ AGAIN_SECONDS = 1.0
 FAILED_SECONDS = 10.0
 REFUSED_SECONDS = 120.0
 BEGINNING = "1"
-"""A watch from this resourceVersion is refused, or told that it is too old. So only who may watch lists all claims."""
+"""A watch from this resourceVersion is refused, told that it is too old, or gets all that ever happened. So only
+who may watch lists all claims."""
 
 
 class ClaimWatch:
@@ -47,7 +48,7 @@ class ClaimWatch:
             for change, raw in self._api.watch(self._path, self._version, WATCH_SECONDS):
                 if change != "BOOKMARK":
                     self._on_event(change == "DELETED", raw)
-                self._version = raw["metadata"]["resourceVersion"]
+                self._version, self.is_current = raw["metadata"]["resourceVersion"], True
         except SourceGone:
             self._version, self.is_current = None, False
         except Forbidden as error:
