@@ -314,7 +314,7 @@ def _reserve_again(o: RestoreObserved) -> Step | None:
         return CreatePersistentVolume(new_persistent_volume(o, known(o.memory.claim), volume))
     message = (
         f"PersistentVolume {o.new_volume_name} or its volume was deleted or changed during the swap. The old volume is"
-        " kept; docs/rollback.md says how to give it back to the claim"
+        " kept; docs/kubernetes-volumes.md says how to give it back to the claim"
     )
     return BackOff(Unavailable(message, reason="SwapBroken"))
 
