@@ -9,7 +9,7 @@
 
 So nothing is deleted before every new volume is whole, and no Pod starts on a new volume while another runs on an old
 one. Kubernetes binds a new claim to a reserved PersistentVolume before it asks a provisioner, whoever creates the claim.
-docs/adr/0030-swapping-the-volume-of-a-claim.md has the reasons.
+docs/adr/0032-swapping-the-volume-of-a-claim.md has the reasons.
 """
 
 from __future__ import annotations
