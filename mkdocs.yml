@@ -92,3 +92,4 @@ nav:
     - adr/0028-what-exists-and-what-can-be-read.md
     - adr/0029-check-before-the-freeze.md
     - adr/0030-the-bank-remembers-for-the-cluster.md
+    - adr/0032-swapping-the-volume-of-a-claim.md
