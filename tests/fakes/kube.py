@@ -12,7 +12,7 @@ from functools import cache
 from typing import Any
 from urllib.parse import unquote
 
-from cinderbank.errors import CinderbankError, Conflict, SourceGone, Unavailable
+from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
 
 Object = dict[str, Any]
 
@@ -50,6 +50,9 @@ class FakeKube:
             if where.rpartition("/")[0] == path and _selects(labels, found) and _has_fields(field_selector, found):
                 yield copy.deepcopy(found)
 
+    def has_any(self, path: str, labels: str) -> bool:
+        return any(self.list_all(path, labels))
+
     def create(self, path: str, body: Mapping[str, Any]) -> Object:
         where = f"{path}/{body['metadata']['name']}"
         if (refusal := self.refused.get(path.rpartition("/")[2])) is not None:
@@ -82,13 +85,22 @@ class FakeKube:
         return changed
 
     def merge_patch(self, path: str, body: Mapping[str, Any]) -> Object:
-        self._wrote("patch", path)
-        found = self._changeable(path, body.get("metadata", {}))
-        before = copy.deepcopy(found.get("spec"))
+        path, is_dry, _ = path.partition("?dryRun=All")
+        self._wrote("patch", path, is_dry=bool(is_dry))
+        found, before = self._changeable(path, body.get("metadata", {})), self.objects[path]
         _merge(found, body)
-        if found.get("spec") != before:
-            found["metadata"]["generation"] += 1
-        return self._changed(path, found)
+        metadata = found["metadata"]
+        is_deleting, finalizers = "deletionTimestamp" in metadata, set(metadata.get("finalizers", ()))
+        if is_deleting and not finalizers.issubset(before["metadata"].get("finalizers", ())):
+            raise InvalidSpec("no new finalizers can be added if the object is being deleted", status_code=422)
+        if found.get("spec") != before.get("spec"):
+            metadata["generation"] += 1
+        if is_dry:
+            return found
+        changed = self._changed(path, found)
+        if is_deleting and not finalizers and before["metadata"].get("finalizers"):
+            del self.objects[path]
+        return changed
 
     def log(self, pod: str, container: str, lines: int) -> bytes:
         raise Unavailable(f"{pod}: no kubelet answers")
@@ -108,10 +120,11 @@ class FakeKube:
     def names(self, collection: str) -> list[str]:
         return [each["metadata"]["name"] for each in self.list_all(collection)]
 
-    def _wrote(self, verb: str, path: str) -> None:
+    def _wrote(self, verb: str, path: str, *, is_dry: bool = False) -> None:
         if verb in self.failing:
             raise self.failing[verb]
-        self.writes.append((verb, unquote(path)))
+        if not is_dry:
+            self.writes.append((verb, unquote(path)))
 
     def _changeable(self, path: str, metadata: Mapping[str, Any]) -> Object:
         return copy.deepcopy(self._current(path, metadata))
@@ -132,29 +145,32 @@ class FakeKube:
         return copy.deepcopy(found)
 
 
-_TERM = re.compile(r"(?P<key>[^=, ]+)(?:=(?P<value>[^,]*)| in \((?P<values>[^)]*)\))(?:,|$)")
+_TERM = re.compile(r"(?P<key>[^=, ]+)(?:=(?P<value>[^,]*)| in \((?P<values>[^)]*)\))?(?:,|$)")
 
 
 def _selects(selector: str, found: Object) -> bool:
-    """Terms `key=value` and `key in (a,b)`."""
+    """Terms `key`, `key=value` and `key in (a,b)`."""
     labels = found["metadata"].get("labels") or {}
-    return all(labels.get(key) in values for key, values in _terms(selector))
+    return all(labels.get(key) in values if values else key in labels for key, values in _terms(selector))
 
 
 @cache
 def _terms(selector: str) -> list[tuple[str, list[str]]]:
     terms = list(_TERM.finditer(selector))
     assert "".join(term[0] for term in terms) == selector, selector
-    return [(term["key"], [term["value"]] if term["values"] is None else term["values"].split(",")) for term in terms]
+    texts = [(term["key"], term["value"] if term["values"] is None else term["values"]) for term in terms]
+    return [(key, [] if text is None else text.split(",")) for key, text in texts]
 
 
 def _merge(into: Object, patch: Mapping[str, Any]) -> None:
     for name, value in patch.items():
         if value is None:
             into.pop(name, None)
-        elif isinstance(value, Mapping) and isinstance(into.get(name), dict):
+        elif isinstance(value, Mapping):
+            if not isinstance(into.get(name), dict):
+                into[name] = {}
             _merge(into[name], value)
-        elif name not in ("uid", "resourceVersion"):
+        else:
             into[name] = copy.deepcopy(value)
 
 
