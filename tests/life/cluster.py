@@ -1,10 +1,11 @@
-"""FakeKube with what a long life needs: the defaults of the CRDs, times, watch events, bound claims, and HTTP.
+"""FakeKube with what a long life needs: the defaults of the CRDs, times, watch events, admission, and HTTP.
 
 A stored object is never changed, only replaced. So readers share it: copies took a third of a long life.
 """
 
 import io
 import json
+import math
 from collections import defaultdict, deque
 from urllib.parse import parse_qsl, urlsplit
 from uuid import UUID
@@ -13,14 +14,32 @@ import urllib3
 
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import RESOURCES
+from cinderbank.client.specs import merged
 from cinderbank.errors import CinderbankError, SourceGone
-from cinderbank.kube.paths import claim_path, persistent_volume_path
-from tests.fakes.kube import FakeKube, _selects
+from tests.fakes.kube import FakeKube, _has_fields, _selects
 from tests.fakes.kube_server import PLURALS
 
+CLAIM = "PersistentVolumeClaim"
+CLAIM_PROTECTION, VOLUME_PROTECTION = "kubernetes.io/pvc-protection", "kubernetes.io/pv-protection"
+PENDING = {"status": {"phase": "Pending"}}
+ADMITTED = {
+    "persistentvolumeclaims": {"kind": CLAIM, "metadata": {"finalizers": [CLAIM_PROTECTION]}, **PENDING},
+    "persistentvolumes": {"metadata": {"finalizers": [VOLUME_PROTECTION]}, **PENDING},
+    "pods": PENDING,
+    "statefulsets": {},
+}
+"""The kinds that the control plane acts on, and what the API server adds to a new object."""
 SPECS = {each.kind: structural_schema(each.spec) for each in RESOURCES}
-WATCHED = {each.kind for each in RESOURCES if each.watched}
+WATCHED = {each.kind for each in RESOURCES if each.watched} | {CLAIM}
 LISTS = {*PLURALS, "persistentvolumeclaims", "pods", "events"}
+
+
+class Killed(BaseException):
+    """The end of a command by kill -9: none of its further requests arrives."""
+
+
+def plural_of(path):
+    return path.split("/")[-2]
 
 
 def copied(value):
@@ -46,11 +65,11 @@ class Objects(dict):
 
     def __setitem__(self, path, found):
         super().__setitem__(path, found)
-        self.by_plural[path.split("/")[-2]][path] = None
+        self.by_plural[plural_of(path)][path] = None
 
     def __delitem__(self, path):
         super().__delitem__(path)
-        del self.by_plural[path.split("/")[-2]][path]
+        del self.by_plural[plural_of(path)][path]
 
     def pop(self, path, default=None):
         found = self.get(path, default)
@@ -64,7 +83,7 @@ class Objects(dict):
         return sorted(path for path in paths if "/namespaces/" not in collection or path.startswith(collection))
 
     def as_json(self, path):
-        texts = self.by_plural[path.split("/")[-2]]
+        texts = self.by_plural[plural_of(path)]
         texts[path] = texts[path] or json.dumps(self[path])
         return texts[path]
 
@@ -75,10 +94,14 @@ class Cluster(FakeKube):
         self.objects = Objects()
         self.clock, self.rng, self.execute = clock, rng, containers.execute
         self.changed = deque()
-        """Path and content of our objects, for the watch."""
+        """Path and content of our objects and of claims, for the watch."""
+        self.is_stirred = False
+        """True if the control plane has something to look at."""
+        self.requests_left = math.inf
+        """Then the command is killed."""
 
     def put(self, path, body):
-        body = copied(body)
+        body = copied(merged(body, ADMITTED[plural_of(path)]) if plural_of(path) in ADMITTED else body)
         uid = str(UUID(int=self.rng.getrandbits(128), version=4))
         body["metadata"] |= {"uid": uid, "creationTimestamp": f"{self.clock.now():%FT%TZ}", "generation": 1}
         if body.get("kind") in SPECS:
@@ -90,10 +113,7 @@ class Cluster(FakeKube):
         metadata.setdefault("name", f"{metadata.get('generateName')}{self.rng.getrandbits(32):08x}")
         if "/namespaces/" in path:
             metadata["namespace"] = path.split("/")[-2]
-        made = super().create(path, {**body, "metadata": metadata})
-        if "/persistentvolume" in path:
-            self._bind()
-        return made
+        return super().create(path, {**body, "metadata": metadata})
 
     def get(self, path):
         return self.objects.get(path)
@@ -101,8 +121,8 @@ class Cluster(FakeKube):
     def stored(self, collection):
         return [self.objects[path] for path in self.objects.paths(collection)]
 
-    def list_all(self, path, labels=""):
-        return (each for each in self.stored(path) if _selects(labels, each))
+    def list_all(self, path, labels="", fields=""):
+        return (each for each in self.stored(path) if _selects(labels, each) and _has_fields(fields, each))
 
     def apply(self, path, body, field_manager):
         where = path.removesuffix("/status")
@@ -110,16 +130,21 @@ class Cluster(FakeKube):
         found = self._current(where, body["metadata"])
         return self._changed(where, found | {"metadata": dict(found["metadata"]), "status": body["status"]})
 
-    def has_any(self, path, labels):
-        return any(self.list_all(path, labels))
-
     def delete(self, path, uid, resource_version=None, **options):
-        if before := self.objects.get(path):
-            super().delete(path, uid, resource_version)
-            since = before["metadata"].get("deletionTimestamp", f"{self.clock.now():%FT%TZ}")
-            if path in self.objects:
-                self.objects[path]["metadata"]["deletionTimestamp"] = since
-            self._tell(path, before)
+        if path not in self.objects:
+            return
+        found = self._changeable(
+            path, {"uid": uid} | ({"resourceVersion": resource_version} if resource_version else {})
+        )
+        if not found["metadata"].get("finalizers") and "nodeName" not in found.get("spec", {}):
+            self.drop(path)
+        elif "deletionTimestamp" not in found["metadata"]:
+            found["metadata"]["deletionTimestamp"] = f"{self.clock.now():%FT%TZ}"
+            self._changed(path, found)
+
+    def drop(self, path):
+        """Removes an object whatever holds it."""
+        self._tell(path, self.objects.pop(path))
 
     def remove(self, path):
         self.delete(path, self.objects[path]["metadata"]["uid"])
@@ -135,21 +160,15 @@ class Cluster(FakeKube):
         return copied(self._current(path, metadata))
 
     def _tell(self, path, found):
+        self.is_stirred |= plural_of(path) in ADMITTED
         if found.get("kind") in WATCHED:
             self.changed.append((path, found))
 
-    def _bind(self):
-        for volume in self.stored("/api/v1/persistentvolumes"):
-            wanted = volume["spec"]["claimRef"]
-            path = claim_path(wanted["namespace"], wanted["name"])
-            if "uid" not in wanted and (claim := self.objects.get(path)):
-                wanted["uid"], claim["spec"]["volumeName"] = claim["metadata"]["uid"], volume["metadata"]["name"]
-                volume["status"] = claim["status"] = {"phase": "Bound"}
-                self._changed(path, claim)
-                self._changed(persistent_volume_path(volume["metadata"]["name"]), volume)
-
     def answer(self, verb, path, query, body):
         """Returns JSON."""
+        self.requests_left -= 1
+        if self.requests_left < 0:
+            raise Killed
         if verb == "POST":
             return json.dumps(self.create(path, body))
         if verb == "PATCH":

@@ -7,15 +7,16 @@ from cinderbank.bank import layout
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.keyring import add_kek, remove_kek
 from cinderbank.client.cluster import new
+from cinderbank.client.specs import merged
 from cinderbank.errors import Conflict, Forbidden, OutcomeUnknown, Retryable, Unavailable
 from cinderbank.facts import JobFailed
-from cinderbank.kube.paths import claim_path, collection_path, object_path, persistent_volume_path, secret_path
+from cinderbank.kube.paths import claim_path, collection_path, object_path, secret_path
 from cinderbank.ports.jobs import BackupTransfer
 from tests.fakes.cinder import FakeCinder
-from tests.fakes.quota import CINDER_DEFAULTS
+from tests.life.claim_events import CLAIM_ACTS
 from tests.life.clock import HOUR, MINUTE
-from tests.life.promises import asking_for
-from tests.life.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, SITE
+from tests.life.promises import EXPIRY, asking_for
+from tests.life.team import DISKS, PODS, SITE
 
 # Acts. One that returns False is not possible now.
 
@@ -36,17 +37,26 @@ def trigger_a_run(life):
 
 
 def apply_a_policy_anew(life):
+    return _apply_anew(life, life.rng.choice([*DISKS]), {})
+
+
+def _apply_anew(life, app, changes):
     """As a GitOps tool does: it has another uid and no status."""
-    old = life.team.policy(app := life.rng.choice([*DISKS]))
+    old = merged(life.team.policy(app), {"spec": changes})
     life.kube.remove(path := object_path("VolumeBackupPolicy", "team", app))
     life.site.run(5)
     life.kube.put(path, old | {"metadata": {"namespace": "team", "name": app}})
 
 
-def _delete(life, volume, claim_name):
-    del life.cloud.volumes[volume.id]
-    if claim := life.kube.objects.pop(claim_path("team", claim_name), None):
-        del life.kube.objects[persistent_volume_path(claim["spec"]["volumeName"])]
+def apply_a_policy_that_adopts_and_expires(life):
+    """Its VolumeBackups are lost, too, as with a namespace that was deleted."""
+    if not life.is_calm():
+        return False
+    app = life.rng.choice([*DISKS])
+    for raw in life.kube.list_all(collection_path("VolumeBackup", "team"), f"cinderbank.io/policy={app}"):
+        life.kube.drop(object_path("VolumeBackup", "team", raw["metadata"]["name"]))
+    rules = {"adopt": life.rng.choice(("Keep", "Prune", "Prune")), "expireGoneAfter": life.rng.choice([*EXPIRY])}
+    return _apply_anew(life, app, {"retention": rules})
 
 
 def _restore(life, *words):
@@ -56,40 +66,42 @@ def _restore(life, *words):
 
 
 def _lose_and_restore(life, app):
+    """Returns the backups, each with its new volume."""
     if not life.is_calm() or not life.promises.is_green(app):
-        return False
+        return {}
     wanted = life.promises.newest(app)
+    if app == "db":
+        life.team.scale(0)
     for disk in life.team.of(app):
-        _delete(life, disk.volume, disk.name)
+        life.team.delete(disk.volume.id)
     if app == "web":
         life.cloud.servers.clear()
     restored = {each.content: each for each in _restore(life, *asking_for(app))}
     assert restored.keys() == {each.content for each in wanted}, f"green: the restore gave {[*restored]}"
-    for each in wanted:
-        life.team.use(each.disk, restored[each.content])
-    return True
+    return {each: restored[each.content] for each in wanted}
 
 
 def restore_the_claims(life):
-    if not _lose_and_restore(life, "db"):
+    if not (restored := _lose_and_restore(life, "db")):
         return False
-    for name, had in CLAIMS.items():
-        claim = life.kube.objects[claim_path("team", name)]
-        about, spec = claim["metadata"], claim["spec"]
-        csi = life.kube.objects[persistent_volume_path(spec["volumeName"])]["spec"]["csi"]
-        has = csi["volumeHandle"], spec["storageClassName"], spec["volumeMode"], csi.get("fsType")
-        assert has == (life.team.disks[name].volume.id, "fast", *had), f"identity: {name} came back as {has}"
-        is_labelled = LABELS.items() <= about["labels"].items() and about.get("annotations") == ANNOTATIONS
-        assert is_labelled, f"identity: {about}"
-    return True
+    life.team.scale(1)
+    life.team.way_back = None
+    return life.promises.claims_have(restored)
+
+
+def _restore_volumes(life, app):
+    restored = _lose_and_restore(life, app)
+    for backup, volume in restored.items():
+        life.team.take(backup, volume)
+    return bool(restored)
 
 
 def restore_the_server(life):
-    return _lose_and_restore(life, "web") and life.team.create_server()
+    return _restore_volumes(life, "web") and life.team.create_server()
 
 
 def restore_by_name(life):
-    return _lose_and_restore(life, "nightly")
+    return _restore_volumes(life, "nightly")
 
 
 def change_the_key(life):
@@ -215,16 +227,16 @@ def a_copy_lives_beside_its_original(life):
     if len(life.troubles) > 1 or life.promises.unfinished() or not life.promises.is_green(disk.app):
         yield
         return
-    life.cloud.quotas[""] = dict(CINDER_DEFAULTS)
+    life.team.reset_quota()
     words = (f"--claim={disk.name}", "--to-claim=copy") if disk.app == "db" else (disk.name, "--name=copy")
     [volume] = _restore(life, *words)
     life.team.owners[volume.id] = None
     yield
-    _delete(life, volume, "copy")
+    life.team.delete(volume.id)
 
 
 def a_replica_cannot_be_reached(life):
-    life.site.containers.unreachable.add("db-1")
+    life.site.containers.unreachable.add(PODS[-1])
     yield
     life.site.containers.unreachable.clear()
 
@@ -268,6 +280,8 @@ ACTS = (
     back_up_by_command,
     trigger_a_run,
     apply_a_policy_anew,
+    apply_a_policy_that_adopts_and_expires,
+    *CLAIM_ACTS,
     restore_the_claims,
     restore_the_server,
     restore_by_name,

@@ -38,19 +38,23 @@ class Life(logging.Handler):
 
     def live(self, days):
         while self.site.clock.seconds < days * DAY:
-            for _ in range(self.rng.randint(1, 3)):
-                self._day(acts=3)
+            self._some_days(days, acts=3)
             for _ in range(self.rng.choice((1, 1, 2))):
                 self._draw(TROUBLES, self._begin)
-            for _ in range(self.rng.randint(1, 3)):
-                self._day(acts=1)
+            self._some_days(days, acts=1)
             self._tell("all troubles end")
             while self.troubles:
                 next(self.troubles.popitem()[1], None)
-            self._day(acts=0)
+            self.day(acts=0)
             self.promises.all_is_well()
 
-    def _day(self, acts):
+    def _some_days(self, last, acts):
+        for _ in range(self.rng.randint(1, 3)):
+            self.day(acts)
+            if self.site.clock.seconds >= last * DAY:
+                return
+
+    def day(self, acts):
         """Lasts until the next morning."""
         for _ in range(acts):
             self._draw(ACTS, lambda act: act(self))
@@ -59,7 +63,7 @@ class Life(logging.Handler):
                 self.team.write(disk)
         morning = 18 * HOUR + self.rng.uniform(0, 3 * HOUR)  # a life begins at noon
         self.site.run((morning - self.site.clock.seconds - 8 * HOUR) % DAY + 8 * HOUR, may_doze=True)
-        self._check("a night")
+        self.check("a night")
 
     def _draw(self, events, do):
         """As from a deck of cards, so that even a short life has every event."""
@@ -67,12 +71,12 @@ class Life(logging.Handler):
         deck += self.rng.sample(events, len(events)) if len(deck) < len(events) else []
         event = next(each for each in deck if do(each) is not False)
         deck.remove(event)
-        self._check(event.__name__.replace("_", " "))
+        self.check(event.__name__.replace("_", " "))
 
     def _begin(self, trouble):
         return trouble not in self.troubles and next(self.troubles.setdefault(trouble, trouble(self)))
 
-    def _check(self, event):
+    def check(self, event):
         self._tell(event)
         self.site.run(NOTICE_SECONDS)
         assert not self.bugs, f"bug: {self.bugs[0]}"

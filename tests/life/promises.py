@@ -9,15 +9,19 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.client.cluster import condition, title
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BackupSelector
-from cinderbank.kube.paths import object_path
+from cinderbank.kube.paths import claim_path, collection_path, object_path, persistent_volume_path
+from tests.life.clock import HOUR
+from tests.life.cluster import CLAIM_PROTECTION
 from tests.life.jobs import read
 from tests.life.site import RUNS
-from tests.life.team import DISKS, SITE
+from tests.life.team import ANNOTATIONS, CLAIMS, DISKS, LABELS, PODS, SITE
 
 RPO = timedelta(hours=26)
 LONGEST_UNNAMED = timedelta(seconds=30)
 LONGEST_UNSTALLED = timedelta(hours=2)
 LONGEST_TEMPORARY = timedelta(hours=25)
+LONGEST_EXPIRED = timedelta(days=2)
+EXPIRY = {"12h": timedelta(hours=12), "3d": timedelta(days=3)}
 MOST_TICKS = 1000
 BEHIND_OTHERS = {"NoTransferSlot", "WaitingForQuota", "WaitingForSet"}
 
@@ -51,14 +55,27 @@ class Promises:
         self._temporaries_end()
         self._quota_is_not_raced_for()
         self._freezes_are_short()
+        self._old_volumes_are_kept()
         for app in DISKS:
-            self._newest_data_comes_back(app)
+            if self._is_lost(app):
+                self._empty_volumes_do_not_pass_for_the_lost_ones()
+            else:
+                self._newest_data_comes_back(app)
         if self.team.keys and not self.team.spare_has_keys:
             self._a_missing_key_stops_a_restore()
         self._copies_are_whole()
 
     def is_green(self, app):
         return is_true(self.team.policy(app), "Ready", "RPOMet")
+
+    def _is_lost(self, app):
+        """True from a rebuild with empty volumes until the restored ones have backups."""
+        if app == "db" and self.team.has_empty_claims:
+            disks = self.team.of(app)
+            self.team.has_empty_claims = not all(
+                it.volume.id in {each.volume_id for each in it.backups} for it in disks
+            )
+        return app == "db" and self.team.has_empty_claims
 
     def newest(self, app):
         """The backups that a restore must take; fewer than the application has disks if it is not possible."""
@@ -83,6 +100,9 @@ class Promises:
             for each in wanted:
                 assert now - each.at <= RPO, f"green: the newest backup of {each.disk.name} is of {each.at}"
                 assert read(self.team.bank(), SITE, each.id)[0] == each.content, f"green: {each.id} has other data"
+            for disk in self.team.of(app):
+                is_covered = any(now - each.at <= RPO for each in self.team.covering(disk))
+                assert is_covered, f"green: the volume of {disk.name} has data that no recent backup has"
         for disk in self.team.of(app):
             stored = [each for each in self.team.stored(disk) if each.run or app != "web"]
             if any(each.id in planned for each in stored[1:]):
@@ -91,6 +111,71 @@ class Promises:
                 assert is_set_named or stored[0].id in done.text, (
                     f"older in silence: {stored[0].id} is not named. {done.text}"
                 )
+
+    def claims_have(self, wanted):
+        """The Pods run on exactly the data of these backups, and the claims are as they were. The team uses them."""
+        plane, end = self.site.plane, self.site.clock.seconds + 2 * HOUR
+        while len(plane.mounted) < len(PODS) or self.unfinished():
+            assert self.site.clock.seconds < end, f"claims: only {[*plane.mounted]} run. {self.unfinished()}"
+            self.site.run(20)
+        for each in wanted:
+            name, volume = each.disk.name, self.team.volume_of(each.disk)
+            assert volume.content == each.content, f"claims: {name} has {volume.content!r}, not {each.content!r}"
+            assert any(volume in own for own in plane.mounted.values()), f"claims: no Pod has the volume of {name}"
+            claim = self.site.kube.objects[claim_path("team", name)]
+            about, spec = claim["metadata"], claim["spec"]
+            has = spec["storageClassName"], spec["volumeMode"], plane.volume_of(name)["spec"]["csi"].get("fsType")
+            assert has == ("fast", *CLAIMS[name]), f"identity: {name} came back as {has}"
+            is_labelled = (
+                LABELS.items() <= about["labels"].items() and ANNOTATIONS.items() <= about["annotations"].items()
+            )
+            assert is_labelled and about["finalizers"] == [CLAIM_PROTECTION], f"identity: {about}"
+            self.team.take(each, volume)
+
+    def _old_volumes_are_kept(self):
+        volumes = {raw["spec"]["csi"]["volumeHandle"]: raw for raw in self.site.kube.stored(persistent_volume_path())}
+        for volume_id, content in self.team.kept.items():
+            self.seen["kept"] += 1
+            volume = self.site.cloud.volumes.get(volume_id)
+            assert volume and volume.content == content, f"kept: the volume with {content!r} is lost"
+        for volume_id, raw in volumes.items():
+            is_kept = volume_id in self.team.kept and raw["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+            assert is_kept != (raw["status"]["phase"] == "Bound"), f"kept: {raw}"
+
+    def _empty_volumes_do_not_pass_for_the_lost_ones(self):
+        for disk in self.team.of("db") if self.is_green("db") else ():
+            is_protected = disk.volume.id in self.team.backed_up or self.team.covering(disk)
+            assert is_protected, f"green: the empty volume of {disk.name} has no backup"
+        done = self._plan("db", "-o", "json")
+        planned = {row["backupID"] for row in json.loads(done.out or "{}").get("plan", ())}
+        assert planned <= {each.id for each in self.newest("db")}, f"empty: its backup is taken. {done.text}"
+
+    def _earlier_backups_are_known(self, app):
+        """Each backup that a policy has made has an object, or the policy counts it."""
+        policy, objects = (
+            self.team.policy(app),
+            {raw["status"].get("backupID") for raw in self.site.all("VolumeBackup")},
+        )
+        left = {each.id for disk in self.team.of(app) for each in self.team.whole(disk) if each.run} - objects
+        if "adopt" in policy["spec"]["retention"]:
+            self.seen["adopts"] += 1
+            assert not left, f"memory: {app} has not adopted {left}. {policy['status']}"
+        elif left:
+            self.seen["counts"] += 1
+            counted = policy["status"].get("earlierBackups", {}).get("count", 0)
+            assert counted >= len(left), f"memory: {app} counts {counted} of {left}"
+
+    def _backups_of_gone_volumes_expire(self, app):
+        policy, now = self.team.policy(app), self.site.clock.now()
+        rules, listed = policy["spec"]["retention"], policy["status"].get("goneVolumes", ())
+        for volume_id, since in ((each["volumeID"], datetime.fromisoformat(each["sinceTime"])) for each in listed):
+            self.seen["gone"] += 1
+            assert volume_id not in self.site.cloud.volumes, f"expiry: volume {volume_id} is not gone"
+            if rules["adopt"] == "Prune" and now - since > EXPIRY[rules["expireGoneAfter"]] + LONGEST_EXPIRED:
+                labels = f"cinderbank.io/policy={app},cinderbank.io/volume-id={volume_id}"
+                found = self.site.kube.list_all(collection_path("VolumeBackup", "team"), labels)
+                left = [title(raw) for raw in found if is_true(raw, "Ready") and not raw["spec"].get("hold")]
+                assert not left, f"expiry: {left} of a volume that is gone since {since}. {policy['status']}"
 
     def _a_missing_key_stops_a_restore(self):
         for app in DISKS:
@@ -186,12 +271,18 @@ class Promises:
         for (pod, token), each in freezes.items():
             if each.since < each.until < self.site.clock.now():
                 assert each.problem != "expired", f"freeze: the operator did not thaw {pod}: {each}"
-                assert ("db-1", token) in freezes or hook["onError"] == "Continue", f"freeze: in vain: {each}"
+                assert (PODS[-1], token) in freezes or hook["onError"] == "Continue", f"freeze: in vain: {each}"
 
     def all_is_well(self):
         """After a night without trouble. Otherwise a status that is never green would keep every promise."""
         self.seen["well"] += 1
         for app in DISKS:
             assert self.is_green(app), f"recovery: {app} says {self.team.policy(app)['status']['conditions']}"
+            self._earlier_backups_are_known(app)
+            self._backups_of_gone_volumes_expire(app)
+            for disk in self.team.of(app):
+                newest = self.team.whole(disk)[0]
+                is_protected = (newest.volume_id, newest.content) == (disk.volume.id, disk.volume.content)
+                assert is_protected, f"recovery: the last run has not protected {disk.name}"
         assert not self.unfinished(), f"recovery: {[condition(raw, 'Ready') for raw in self.unfinished()]}"
         assert not self.temporaries(), f"recovery: {self.temporaries()}"

@@ -2,7 +2,9 @@
 
 import io
 import json
+import math
 import os
+import random
 import threading
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
@@ -30,7 +32,8 @@ from tests.fakes.nova import FakeNova
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.pods import FakeContainers
 from tests.life.clock import HOUR, MINUTE
-from tests.life.cluster import Cluster, serve
+from tests.life.cluster import CLAIM, Cluster, Killed, serve
+from tests.life.control_plane import ControlPlane
 from tests.life.jobs import Jobs
 
 KEYSTONE = "https://keystone.example.org/v3"
@@ -132,12 +135,41 @@ class FakeClouds:
         return {"project": (self.clients["cinder"], self.clients["glance"])}
 
 
+class Mortal:
+    """The API server for the operator, which is killed with `Site.kill_chance` before or after each step of a swap."""
+
+    def __init__(self, site):
+        self.site = site
+
+    def __getattr__(self, verb):
+        request = getattr(self.site.kube, verb)
+        if not self.site.kill_chance or verb not in ("create", "merge_patch", "delete", "apply"):
+            return request
+
+        def write(path, body, *more, **options):
+            is_step = path.startswith("/api/v1/") or (verb == "apply" and self._begins_a_stage(path, body["status"]))
+            self._may_die(is_step and "dryRun" not in path)
+            answer = request(path, body, *more, **options)
+            self._may_die(is_step and "dryRun" not in path)
+            return answer
+
+        return write
+
+    def _begins_a_stage(self, path, status):
+        before = (self.site.kube.get(path.removesuffix("/status")) or {}).get("status", {})
+        return status.get("swap") != before.get("swap")
+
+    def _may_die(self, is_step):
+        if is_step and self.site.fate.random() < self.site.kill_chance:
+            raise Crash("in a swap")
+
+
 class OnFakes(Operator):
     """Does what the operator's threads do, when it is called."""
 
     def __init__(self, site):
         self.site, self.dozing, self.stages = site, {}, {}
-        super().__init__(load_settings(SETTINGS), site.kube, site.folder, threading.Event())
+        super().__init__(load_settings(SETTINGS), Mortal(site), site.folder, threading.Event())
         site.kube.changed.clear()
         self._resync.run_once()
 
@@ -162,7 +194,8 @@ class OnFakes(Operator):
         for _ in range(10_000):
             while site.kube.changed:
                 path, raw = site.kube.changed.popleft()
-                self._on_event(path not in site.kube.objects, raw)
+                if raw["kind"] != CLAIM or site.may_watch_claims:
+                    self._on_event(path not in site.kube.objects, raw)
             if (key := self._queue.take_due()) is None:
                 ends = (at for jobs in site.jobs.values() for at in jobs.ends().values())
                 return min([self._queue._next_due_at(), *ends])
@@ -196,14 +229,27 @@ class Site:
         self.cloud.rng = rng
         self.containers = FakeContainers(clock, self.faults)
         self.kube = Cluster(clock, rng, self.containers)
-        for each in RESOURCES:
-            self.kube.put(crd_path(each.kind), {"metadata": {}})
+        self.fate = random.Random(rng.random())
+        self.plane = ControlPlane(self.kube, self.cloud, self.fate)
+        self.kill_chance = 0
         self.stores = defaultdict(lambda: Store(clock, self.faults))
         self.jobs = defaultdict(lambda: Jobs(self))
         self.ticks = defaultdict(int)
         self.on_backup = self.on_tick = lambda *_: None
         (folder / "kubeconfig").write_text(json.dumps(serve(self.kube)))
         os.environ["KUBECONFIG"] = str(folder / "kubeconfig")
+        self.new_cluster()
+
+    def new_cluster(self):
+        """Nothing is left of the old one. This has only the operator."""
+        self.plane.lose_nodes()
+        self.plane.history.clear()
+        self.jobs.clear()
+        for path in [*self.kube.objects]:
+            del self.kube.objects[path]
+        for each in RESOURCES:
+            self.kube.put(crd_path(each.kind), {"metadata": {}})
+        self.may_watch_claims = self.fate.random() < 0.7
         self.restart()
 
     def restart(self):
@@ -214,7 +260,8 @@ class Site:
         self.clock.on_sleep = self.clock.advance
         while self.clock.seconds < end:
             try:
-                next_at = self.operator.work(may_doze)
+                next_at = min(self.operator.work(may_doze), self.plane.work())
+                next_at = self.clock.seconds if self.kube.changed else next_at
             except Crash:
                 self.restart()
                 next_at = self.clock.seconds + 5
@@ -222,10 +269,14 @@ class Site:
         self.cloud.settle()
         self.clock.on_sleep = self.run  # the operator works while a command waits
 
-    def command(self, *words):
-        out, err = io.StringIO(), io.StringIO()
-        with redirect_stdout(out), redirect_stderr(err):
-            code = cli.main(words)
+    def command(self, *words, requests=math.inf):
+        """Returns None if it was killed, which it is after so many requests."""
+        out, err, self.kube.requests_left = io.StringIO(), io.StringIO(), requests
+        try:
+            with redirect_stdout(out), redirect_stderr(err):
+                code = cli.main(words)
+        except Killed:
+            return None
         text = f"`cinderbank {' '.join(words)}` ended with {code}:\n{err.getvalue()}{out.getvalue()}"
         return SimpleNamespace(code=code, out=out.getvalue(), text=text)
 

@@ -2,10 +2,11 @@
 
 | application | volumes | known by | policy |
 |---|---|---|---|
-| db | an xfs claim and a Block claim, behind a hook | claim | by label |
+| db | an xfs claim and a Block claim, each with a Pod that has a hook | claim | by label |
 | web | two volumes of a server | server | by server |
 | nightly | two plain volumes | name | deploy/samples/policy.yaml, with drills |
 
+A StatefulSet creates the first claim from its template. The second is a manifest of its own.
 The bank is deploy/samples/bank.yaml, with copies. The namespace `spare` reads it as another site.
 """
 
@@ -13,6 +14,7 @@ import base64
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
+from types import SimpleNamespace
 
 import yaml
 
@@ -20,13 +22,17 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.client.specs import merged
 from cinderbank.facts import ServerFacts
+from cinderbank.kube.claims import ZONE_LABEL
+from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import claim_path, namespace_path, object_path, persistent_volume_path, secret_path
-from tests.fakes.pods import add_pod
 from tests.fakes.quota import CINDER_DEFAULTS
+from tests.life.cluster import copied
+from tests.life.control_plane import CLASSES, DRIVER, NODE, STATEFUL_SETS
 
 SAMPLES = Path(__file__).parents[2] / "deploy/samples"
 SITE = "site-a"
-CLAIMS = {"data-db-0": ("Filesystem", "xfs"), "wal-db-0": ("Block", None)}
+CLAIMS = {"data-db-0": ("Filesystem", "xfs"), "wal": ("Block", None)}
+PODS = ("db-0", "wal-0")
 LABELS = {"app": "db", "app.kubernetes.io/managed-by": "Helm"}
 ANNOTATIONS = {"meta.helm.sh/release-name": "db"}
 DISKS = {"db": tuple(CLAIMS), "web": ("web-root", "web-data"), "nightly": ("files", "mail")}
@@ -39,7 +45,10 @@ class Disk:
     name: str
     app: str
     volume: object
+    size_gib: int
     backups: list = field(default_factory=list)
+    sources: dict = field(default_factory=dict)
+    """For the id of each restored volume: that of the volume whose backup it got."""
 
 
 @dataclass(eq=False)
@@ -62,19 +71,26 @@ class Team:
         self.keys, self.spare_has_keys, self.writes = [], False, 0
         self.disks, self.owners = {}, {}
         """By name; and by the id of each volume that they have had."""
+        self.kept, self.way_back = {}, None
+        """The content of the volumes that claims had, by id. And the last swap, with the volumes before it."""
+        self.has_empty_claims = False
+        self.backed_up = set()
+        """Ids of volumes, also of empty ones and of copies."""
+        self.policies = {}
         site.on_backup = self._note
-        self.cloud.quotas[""] = dict(CINDER_DEFAULTS)
-        for app, names in DISKS.items():
-            for name in names:
-                volume = self.cloud.add_volume(self.cloud.new_id("volume"), name=name, size_gib=rng.choice((1, 1, 2)))
-                volume.metadata = {"backup": "nightly"} if app == "nightly" else {}
-                self.disks[name] = Disk(name, app, None)
-                self.use(self.disks[name], volume)
-        for name in CLAIMS:
-            self._provision(self.disks[name])
+        site.plane.on_provision = lambda volume: self.owners.setdefault(volume.id)
+        self.disks = {name: Disk(name, app, None, rng.choice((1, 1, 2))) for app in DISKS for name in DISKS[app]}
+        for disk in (*self.of("web"), *self.of("nightly")):
+            volume = self.cloud.add_volume(self.cloud.new_id("volume"), name=disk.name, size_gib=disk.size_gib)
+            volume.metadata = {"backup": "nightly"} if disk.app == "nightly" else {}
+            self.use(disk, volume)
         self.create_server()
-        self.pods = [add_pod(self.kube, name, "db") for name in ("db-0", "db-1")]
+        self.reset_quota()
         self._install()
+        self.sync(fills=False)
+        site.run(30)
+        for disk in self.of("db"):
+            self.use(disk, self.volume_of(disk))
 
     def of(self, app):
         return [self.disks[name] for name in DISKS[app]]
@@ -83,6 +99,52 @@ class Team:
         disk.volume, self.owners[volume.id] = volume, disk
         volume.status = "in-use"
         self.write(disk)
+
+    def take(self, backup, volume):
+        """Uses a volume that has the data of this backup."""
+        if volume.id != backup.volume_id:
+            backup.disk.sources[volume.id] = backup.volume_id
+        self.use(backup.disk, volume)
+
+    def take_empty_volumes(self):
+        """Their backups are not noted."""
+        self.has_empty_claims = True
+        for disk in self.of("db"):
+            disk.volume = self.volume_of(disk)
+
+    def as_it_is(self, disk, volume):
+        return SimpleNamespace(disk=disk, volume_id=volume.id, content=self.kept[volume.id])
+
+    def volume_of(self, disk):
+        return self.cloud.volumes[self.site.plane.volume_of(disk.name)["spec"]["csi"]["volumeHandle"]]
+
+    def reclaim_policy(self, disk):
+        return self.site.plane.volume_of(disk.name)["spec"]["persistentVolumeReclaimPolicy"]
+
+    def delete(self, volume_id):
+        """With its PersistentVolume and its claim."""
+        del self.cloud.volumes[volume_id]
+        for raw in self.kube.stored(persistent_volume_path()):
+            if raw["spec"]["csi"]["volumeHandle"] == volume_id:
+                self.kube.drop(persistent_volume_path(raw["metadata"]["name"]))
+                if raw["status"]["phase"] == "Bound":
+                    self.kube.drop(claim_path("team", raw["spec"]["claimRef"]["name"]))
+
+    def tidy_up(self):
+        """Makes room for new volumes: deletes the kept ones, unless they have a snapshot."""
+        for each in self.kept.keys() - {each.volume_id for each in self.cloud.snapshots.values()}:
+            self.delete(each)
+            del self.kept[each]
+        self.way_back = None
+        self.reset_quota()
+
+    def reset_quota(self):
+        self.cloud.quotas[""] = CINDER_DEFAULTS | {"volumes": CINDER_DEFAULTS["volumes"] + len(self.kept)}
+
+    def scale(self, replicas):
+        for path in self.kube.objects.paths(STATEFUL_SETS):
+            self.kube.merge_patch(path, {"spec": {"replicas": replicas}})
+        self.site.run(60)
 
     def write(self, disk):
         self.writes += 1
@@ -115,6 +177,13 @@ class Team:
     def whole(self, disk):
         return [each for each in self.stored(disk) if not each.is_damaged]
 
+    def covering(self, disk):
+        """The whole backups of its present volume, and of those that it was restored from."""
+        line = [disk.volume.id]
+        while line[-1] in disk.sources:
+            line.append(disk.sources[line[-1]])
+        return [each for each in self.whole(disk) if each.volume_id in line]
+
     def complete_sets(self, app):
         """The runs that have a whole backup of every disk, newest first."""
         by_run = [{each.run: each for each in self.whole(disk) if each.run} for disk in self.of(app)]
@@ -122,6 +191,7 @@ class Team:
 
     def _note(self, transfer, is_encrypted):
         disk = self.owners.get(transfer.source.id)
+        self.backed_up.add(transfer.source.id)
         if disk is None or any(each.id == transfer.backup_id for each in disk.backups):
             return
         snapshot = next(each for each in self.cloud.snapshots.values() if transfer.backup_id in each.metadata.values())
@@ -129,28 +199,55 @@ class Team:
         run, at = made_by["metadata"].get("labels", {}).get("cinderbank.io/run", ""), snapshot.created_at
         frozen = {pod for (pod, _), each in self.site.containers.freezes.items() if each.since <= at <= each.until}
         is_frozen = transfer.tags.get("cinderbank.io/consistent") == "true"
-        assert not is_frozen or len(frozen) == len(self.pods), f"consistent: only {frozen} were frozen at {at}"
+        assert not is_frozen or len(frozen) == len(PODS), f"consistent: only {frozen} were frozen at {at}"
         about = transfer.source.id, at, snapshot.content, run, is_frozen, is_encrypted
         disk.backups.append(Backup(transfer.backup_id, disk, *about))
 
-    def _provision(self, disk):
-        """As the CSI driver does."""
-        volume, (mode, file_system) = disk.volume, CLAIMS[disk.name]
-        volume.name = f"pvc-{self.cloud.new_id('claim')}"
-        if self.rng.random() < 0.7:  # it needs --extra-create-metadata
-            named = {"pvc/name": disk.name, "pvc/namespace": "team", "pv/name": volume.name}
-            volume.metadata = {f"csi.storage.k8s.io/{key}": value for key, value in named.items()}
-        both = {"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "volumeMode": mode}
-        csi = {"driver": "cinder.csi.openstack.org", "volumeHandle": volume.id, "fsType": file_system}
-        spec = {**both, "csi": csi, "claimRef": {"namespace": "team", "name": disk.name}}
-        self.kube.create(persistent_volume_path(), {"metadata": {"name": volume.name}, "spec": spec})
-        annotations = ANNOTATIONS | {"pv.kubernetes.io/bind-completed": "yes"}
-        metadata = {"name": disk.name, "labels": LABELS, "annotations": annotations}
-        self.kube.create(claim_path("team"), {"metadata": metadata, "spec": both})
+    def lose_the_cluster(self):
+        """Git has the manifests. All but the policies and the application are applied again."""
+        git = {
+            path: {**raw, "metadata": {key: raw["metadata"].get(key) for key in ("namespace", "name")}}
+            for path, raw in copied(self.kube.objects).items()
+            if "/secrets/" in path or raw.get("kind") in ("BackupBank", "VolumeBackupPolicy")
+        }
+        self.policies = {app: git.pop(object_path("VolumeBackupPolicy", "team", app)) for app in DISKS}
+        self.site.new_cluster()
+        self._prepare_cluster()
+        for path, raw in git.items():
+            self.kube.put(path, raw)
+
+    def sync(self, *, fills):
+        """Applies the policies and the application. With `fills` its claims name the policy."""
+        for app, raw in self.policies.items():
+            self.kube.put(object_path("VolumeBackupPolicy", "team", app), raw)
+        source = {"dataSourceRef": {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "db"}}
+        data, wal = (self._claim(disk, source if fills else {}) for disk in self.of("db"))
+        self.kube.create(claim_path("team"), wal)
+        self._stateful_set("db", [merged(data, {"metadata": {"name": "data"}})], [])
+        self._stateful_set("wal", [], [{"persistentVolumeClaim": {"claimName": "wal"}}])
+
+    def _claim(self, disk, more):
+        spec = {"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "volumeMode": CLAIMS[disk.name][0]}
+        spec["resources"] = {"requests": {"storage": f"{disk.size_gib}Gi"}}
+        return {"metadata": {"name": disk.name, "labels": LABELS, "annotations": ANNOTATIONS}, "spec": spec | more}
+
+    def _stateful_set(self, name, templates, volumes):
+        metadata = {"labels": {"app": "db"}, "annotations": {ANNOTATION: "db"}}
+        pod = {"metadata": metadata, "spec": {"containers": [{"name": "proxy"}, {"name": "db"}], "volumes": volumes}}
+        spec = {"replicas": 1, "template": pod, "volumeClaimTemplates": templates}
+        self.kube.create(STATEFUL_SETS, {"metadata": {"name": name}, "spec": spec})
+
+    def _prepare_cluster(self):
+        for namespace in ("kube-system", "team", "spare"):
+            self.kube.put(namespace_path(namespace), {"metadata": {"name": namespace}})
+        self.kube.create("/api/v1/nodes", {"metadata": {"name": NODE, "labels": {ZONE_LABEL: "nova"}}})
+        fast = {"provisioner": DRIVER, "reclaimPolicy": "Delete", "parameters": {"csi.storage.k8s.io/fstype": "xfs"}}
+        fast["volumeBindingMode"] = self.rng.choice(("Immediate", "WaitForFirstConsumer"))
+        self.kube.create(CLASSES, {"metadata": {"name": "fast"}, **fast})
 
     def _install(self):
+        self._prepare_cluster()
         for namespace in ("team", "spare"):
-            self.kube.put(namespace_path(namespace), {"metadata": {"name": namespace}})
             self.secret(namespace, "openstack", {"clouds.yaml": b"{}"})
             self.secret(namespace, "bank", {"access-key-id": b"user", "secret-access-key": b"password"})
         self._apply("bank", "team", "offsite", {"s3": {"bucket": "offsite"}})

@@ -12,6 +12,8 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
+APPLIED = {"green", "not green", "well", "waits", "lost", "copied", "rolled back", "undone", "rebuilt", "kept"}
+"""What every life must have seen; see `Promises.seen`."""
 
 
 def live(seed, days, source=ROOT / "operator"):
@@ -23,7 +25,7 @@ def live(seed, days, source=ROOT / "operator"):
 def keeps_promises(seed, days):
     done = live(seed, days)
     assert done.returncode == 0, f"PYTHONHASHSEED=0 python -m tests.life {seed} {days}\n{done.stdout}{done.stderr}"
-    assert json.loads(done.stdout.splitlines()[-1]).keys() >= {"green", "not green", "well", "waits", "lost", "copied"}
+    assert not APPLIED - json.loads(done.stdout.splitlines()[-1]).keys(), done.stdout
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -43,6 +45,8 @@ MUTANTS = {
     "newer backups are not named": ("bank/choice.py", "passed_over", "[]", "older in silence"),
     "a missing key does not stop a restore": ("bank/choice.py", "is_locked", "False", "older in silence"),
     "retention judges each volume alone": ("policy/retention.py", "needed_together", "{}", "retention"),
+    "an old volume is not kept": ("restore/swap.py", "_keep_old", "None", "kept|swap"),
+    "a set does not wait for its members": ("restore/swap.py", "_wait_for_set", "None", "swap"),
     "quota is not reserved": ("runs/reservations.py", "ask", "None", "quota"),
 }
 """File, function, what it returns instead, and the promises of which one must break."""

@@ -1,0 +1,182 @@
+"""Acts that give the claims of `db` other volumes: rollbacks, their undo, and a cluster that is rebuilt from Git."""
+
+import json
+from datetime import timedelta
+from functools import partial
+
+from cinderbank.errors import Unavailable
+from cinderbank.facts import JobFailed
+from cinderbank.kube.paths import claim_path, object_path, persistent_volume_path, secret_path
+from cinderbank.ports.jobs import RestoreTransfer
+from tests.life.clock import HOUR, MINUTE
+from tests.life.team import CLAIMS
+
+BY_LABEL = ("--selector", "app=db")
+BY_NAME = tuple(f"--claim={name}" for name in CLAIMS)
+ONE_RESTART = ["stop", "stop", "start", "start"]
+
+
+def restore(life, *words):
+    """Often the command is killed and given again, and the operator is killed at work."""
+    words = "restore", *words, "--yes", "--timeout", "3h", "-o", "json"
+    life.site.kill_chance = life.rng.choice((0, 0.1, 0.3))
+    done = life.site.command(*words, requests=life.rng.choice((life.rng.randrange(60), 1_000_000)))
+    if done is None:
+        life.promises.seen["command killed"] += 1
+        life.site.run(life.rng.choice((1, 30, 10 * MINUTE)))
+        done = life.site.command(*words)
+    life.site.kill_chance = 0
+    return done
+
+
+def _swap(life, wanted, *words):
+    """Gives a command that must swap the volumes of both claims for the `wanted` data, and keep the old ones."""
+    team, history = life.team, life.site.plane.history
+    before = {disk: (disk.volume, team.reclaim_policy(disk)) for disk in team.of("db")}
+    team.kept |= {disk.volume.id: disk.volume.content for disk in before}
+    history.clear()
+    done = restore(life, *words)
+    assert done.code == 0, f"swap: {done.text}"
+    life.promises.claims_have(wanted)
+    assert history == ONE_RESTART, f"swap: {history}"
+    for disk, (_, policy) in before.items():
+        team.kept.pop(disk.volume.id, None)
+        assert team.reclaim_policy(disk) == policy, f"swap: {disk.name} had the reclaim policy {policy}"
+    team.way_back = json.loads(done.out)["items"][0]["metadata"]["name"], {it: before[it][0] for it in before}
+
+
+def _just_after(backups):
+    return f"--as-of={max(each.at for each in backups) + timedelta(seconds=1):%FT%TZ}"
+
+
+def roll_back(life):
+    runs = life.team.complete_sets("db")
+    if not life.is_calm() or not runs:
+        return False
+    life.team.tidy_up()
+    run = life.rng.choice(runs[:3])
+    words = *life.rng.choice((BY_LABEL, BY_NAME)), "--replace", *([] if run is runs[0] else [_just_after(run)])
+    if life.rng.random() < 0.3:
+        _fail_to_roll_back(life, life.rng.choice(run), words)
+    _swap(life, run, *words)
+    life.promises.seen["rolled back"] += 1
+    return True
+
+
+def _fail_to_roll_back(life, backup, words):
+    def state():
+        claims = [life.kube.get(claim_path("team", name))["metadata"] for name in CLAIMS]
+        volumes = [each["spec"] for each in life.kube.stored(persistent_volume_path())]
+        return claims, volumes, [*life.site.plane.history], {*life.cloud.volumes}
+
+    jobs, before = life.site.jobs["transfer"], state()
+    failure = JobFailed("DataCorrupt", "a chunk has another hash", retryable=False)
+    jobs.failure_of = lambda job: isinstance(job, RestoreTransfer) and job.backup_id == backup.id and failure
+    done = restore(life, *words)
+    life.site.run(HOUR)
+    jobs.failure_of = lambda job: None
+    assert done.code and state() == before, f"swap: a set that failed has changed {before} to {state()}. {done.text}"
+    life.promises.seen["set failed"] += 1
+
+
+def undo_a_rollback(life):
+    """Of one that may be days old. Sometimes it takes the undo back, too."""
+    team = life.team
+    if not life.is_calm() or not (team.way_back or roll_back(life)):
+        return False
+    for number in range(life.rng.choice((1, 1, 2))):
+        name, volumes = team.way_back
+        which = life.rng.choice([[f"restore/{name}"], *([] if number else [BY_LABEL, BY_NAME])])
+        _swap(life, [team.as_it_is(disk, volume) for disk, volume in volumes.items()], "--undo", *which)
+        assert all(disk.volume is volume for disk, volume in volumes.items()), "swap: the undo gave other volumes"
+    team.way_back = None
+    life.promises.seen["undone"] += 1
+    return True
+
+
+def _lose_the_cluster(life, *, with_volumes):
+    """Returns the newest backups of the claims, or nothing if they cannot come back. Only the banks are there again."""
+    wanted = life.promises.newest("db")
+    if not life.is_calm() or len(wanted) < len(CLAIMS):
+        return []
+    team = life.team
+    team.tidy_up()
+    for disk in team.of("db"):
+        if with_volumes:
+            del life.cloud.volumes[disk.volume.id]
+        else:
+            team.kept[disk.volume.id] = disk.volume.content
+    team.lose_the_cluster()
+    life.site.run(MINUTE)
+    life.promises.can_clean_since = life.site.clock.now()
+    return wanted
+
+
+def _come_back(life, wanted):
+    life.promises.claims_have(wanted)
+    assert life.site.plane.history == ["start", "start"], f"rebuild: {life.site.plane.history}"
+    life.promises.seen["rebuilt"] += 1
+    return True
+
+
+def rebuild_with_reserved_volumes(life):
+    if not (wanted := _lose_the_cluster(life, with_volumes=life.rng.random() < 0.5)):
+        return False
+    done = restore(life, "--all", "--claims")
+    assert done.code == 0, f"rebuild: {done.text}"
+    life.site.run(life.rng.choice((1, 20 * MINUTE)))
+    life.team.sync(fills=life.rng.random() < 0.3)
+    return _come_back(life, wanted)
+
+
+def rebuild_with_claims_that_name_the_policy(life):
+    """At first the bank cannot be read. That must not count as an empty bank."""
+    bank_id = life.kube.get(object_path("BackupBank", "team", "main"))["status"]["bankID"]
+    if not (wanted := _lose_the_cluster(life, with_volumes=life.rng.random() < 0.5)):
+        return False
+    team, lasting = life.team, life.site.faults.lasting
+    team.policies["db"]["spec"]["restore"] = life.rng.choice(({}, {"emptyIfNone": {"bankID": bank_id}}))
+    missing = life.rng.choice(("store", "keys" if team.keys else "bank"))
+    if missing == "store":
+        lasting["store"] = partial(Unavailable, "the store does not answer", reason="BankUnavailable")
+    secret = life.kube.objects.pop(secret_path("team", missing))
+    team.sync(fills=True)
+    life.site.run(life.rng.uniform(1, 30) * MINUTE)
+    assert not life.kube.stored(persistent_volume_path()), f"empty: a claim has a volume without the {missing}"
+    lasting.clear()
+    if secret:
+        life.kube.put(secret_path("team", missing), secret)
+    life.site.kill_chance = 0.1
+    life.promises.seen["filled"] += 1
+    _come_back(life, wanted)
+    life.site.kill_chance = 0
+    return True
+
+
+def rebuild_with_empty_volumes(life):
+    """Nobody notices for three nights, in which the policy backs up the empty volumes, with its sharpest retention."""
+    runs = life.team.complete_sets("db")
+    if not runs or not _lose_the_cluster(life, with_volumes=True):
+        return False
+    team = life.team
+    team.policies["db"]["spec"]["retention"] |= {"adopt": "Prune", "expireGoneAfter": "12h"}
+    team.sync(fills=False)
+    life.site.run(MINUTE)
+    team.take_empty_volumes()
+    life.check("the claims get empty volumes")
+    for _ in range(3):
+        life.day(acts=0)
+    life.promises.seen["empty"] += 1
+    _swap(life, runs[0], *BY_LABEL, "--replace", _just_after(runs[0]))
+    team.way_back = None
+    life.day(acts=0)
+    return True
+
+
+CLAIM_ACTS = (
+    roll_back,
+    undo_a_rollback,
+    rebuild_with_reserved_volumes,
+    rebuild_with_claims_that_name_the_policy,
+    rebuild_with_empty_volumes,
+)

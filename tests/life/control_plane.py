@@ -1,0 +1,268 @@
+"""The controllers of Kubernetes and of the CSI driver that act on claims, PersistentVolumes and Pods.
+
+Each method names the code whose rules it follows. They run in any order, up to two seconds after a change, so the
+operator sees the states in between. All is in the namespace `team`, on one node.
+"""
+
+import math
+
+from cinderbank.kube.paths import claim_path, collection_path, object_path, persistent_volume_path
+from tests.life.cluster import CLAIM_PROTECTION, VOLUME_PROTECTION
+
+DRIVER = "cinder.csi.openstack.org"
+PODS = "/api/v1/namespaces/team/pods"
+STATEFUL_SETS = "/apis/apps/v1/namespaces/team/statefulsets"
+CLASSES = "/apis/storage.k8s.io/v1/storageclasses"
+NODE = "node-1"
+SELECTED_NODE = "volume.kubernetes.io/selected-node"
+PROVISIONER = "volume.kubernetes.io/storage-provisioner"
+PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
+RETRY_SECONDS = 300
+
+
+def name_of(raw):
+    return raw["metadata"]["name"]
+
+
+def is_deleting(raw):
+    return "deletionTimestamp" in raw["metadata"]
+
+
+def claims_of(pod):
+    return [each["persistentVolumeClaim"]["claimName"] for each in pod["spec"]["volumes"]]
+
+
+def _noted(raw):
+    return raw["metadata"].get("annotations", {})
+
+
+def _gib(claim):
+    return int(claim["spec"]["resources"]["requests"]["storage"].removesuffix("Gi"))
+
+
+def _is_for(volume, claim):
+    """IsVolumeBoundToClaim."""
+    wanted, about = volume["spec"].get("claimRef", {}), claim["metadata"]
+    is_named = (wanted.get("namespace"), wanted.get("name")) == (about["namespace"], about["name"])
+    return is_named and wanted.get("uid", about["uid"]) == about["uid"]
+
+
+def _fits(volume, claim):
+    """What FindMatchingVolume asks even of a reserved volume. Class and zone do not count."""
+    has, asked = volume["spec"], claim["spec"]
+    is_enough = int(has["capacity"]["storage"].removesuffix("Gi")) >= _gib(claim)
+    has_modes = has["volumeMode"] == asked["volumeMode"] and {*has["accessModes"]} >= {*asked["accessModes"]}
+    return is_enough and has_modes and not is_deleting(volume)
+
+
+class ControlPlane:
+    def __init__(self, kube, cloud, rng):
+        self.kube, self.cloud, self.rng, self.clock = kube, cloud, rng, kube.clock
+        self.due = math.inf
+        self.on_provision = lambda volume: None
+        self.history = []
+        """What has happened to Pods and claims: "start", "stop" or "provision"."""
+        self.mounted = {}
+        """The volumes of each running Pod, by its name."""
+        self._ends = {}
+
+    def work(self):
+        """Does what is due. Returns when the next thing is."""
+        if self.due <= self.clock.seconds:
+            self.due = math.inf
+            controllers = [
+                *((self._keep_replicas, each) for each in self.kube.objects.paths(STATEFUL_SETS)),
+                *((do, each) for each in self.kube.objects.paths(PODS) for do in (self._schedule, self._run)),
+                *((do, each) for each in self.kube.objects.paths(claim_path("team")) for do in self._of_claims),
+                *((do, each) for each in self.kube.objects.paths(persistent_volume_path()) for do in self._of_volumes),
+            ]
+            for do, path in self.rng.sample(controllers, len(controllers)):
+                if raw := self.kube.get(path):
+                    do(path, raw)
+            self._collect_garbage()
+        if self.kube.is_stirred:
+            self.kube.is_stirred = False
+            self._again(self.rng.uniform(0.05, 2))
+        return self.due
+
+    @property
+    def _of_claims(self):
+        return self._bind, self._provision, self._protect_claim
+
+    @property
+    def _of_volumes(self):
+        return self._release, self._reclaim, self._protect_volume
+
+    def volume_of(self, claim_name):
+        """The PersistentVolume of a claim that is bound."""
+        claim = self.kube.get(claim_path("team", claim_name))
+        if claim is None or claim["status"]["phase"] != "Bound":
+            return None
+        return self.kube.get(persistent_volume_path(claim["spec"]["volumeName"]))
+
+    def _again(self, seconds):
+        self.due = min(self.due, self.clock.seconds + seconds)
+
+    def _annotate(self, path, claim, name, value):
+        if _noted(claim).get(name) != value:
+            self.kube.merge_patch(path, {"metadata": {"annotations": {name: value}}})
+
+    def _let_go(self, path, raw, finalizer):
+        if is_deleting(raw) and finalizer in (found := raw["metadata"]["finalizers"]):
+            self.kube.merge_patch(path, {"metadata": {"finalizers": [each for each in found if each != finalizer]}})
+
+    def _class_of(self, claim):
+        return self.kube.objects[f"{CLASSES}/{claim['spec']['storageClassName']}"]
+
+    def _waits_for_node(self, claim):
+        is_late = self._class_of(claim)["volumeBindingMode"] == "WaitForFirstConsumer"
+        return is_late and SELECTED_NODE not in _noted(claim)
+
+    def _reserved_for(self, claim):
+        volumes = self.kube.stored(persistent_volume_path())
+        return next((each for each in volumes if _is_for(each, claim) and _fits(each, claim)), None)
+
+    # Pods.
+
+    def _keep_replicas(self, path, found):
+        """pkg/controller/statefulset. It creates no Pod while one of its claims is being deleted."""
+        name, spec = f"{name_of(found)}-0", found["spec"]
+        pod, own = self.kube.get(f"{PODS}/{name}"), {}
+        if pod and not spec["replicas"] and not is_deleting(pod):
+            self.kube.remove(f"{PODS}/{name}")
+        if not spec["replicas"] or (pod and pod["status"]["phase"] != "Pending"):
+            return
+        for template in spec["volumeClaimTemplates"]:
+            claim = f"{name_of(template)}-{name}"
+            body = template | {"metadata": template["metadata"] | {"name": claim}}
+            own[claim] = self.kube.get(claim_path("team", claim)) or self.kube.create(claim_path("team"), body)
+        if pod is None and not any(map(is_deleting, own.values())):
+            owner = {"kind": "StatefulSet", "name": name_of(found), "uid": found["metadata"]["uid"], "controller": True}
+            template = spec["template"]
+            volumes = [*template["spec"]["volumes"], *({"persistentVolumeClaim": {"claimName": it}} for it in own)]
+            metadata = template["metadata"] | {"name": name, "ownerReferences": [owner]}
+            self.kube.create(PODS, {"metadata": metadata, "spec": template["spec"] | {"volumes": volumes}})
+
+    def _schedule(self, path, pod):
+        """The plugin volumebinding of the scheduler."""
+        claims = {each: self.kube.get(each) for each in (claim_path("team", name) for name in claims_of(pod))}
+        if "nodeName" in pod["spec"] or not all(claims.values()) or any(map(is_deleting, claims.values())):
+            return
+        for where, claim in claims.items():
+            if not claim["spec"].get("volumeName") and self._waits_for_node(claim) and not self._reserved_for(claim):
+                self._annotate(where, claim, SELECTED_NODE, NODE)
+        if all(each["status"]["phase"] == "Bound" for each in claims.values()):
+            self.kube.merge_patch(path, {"spec": {"nodeName": NODE}})
+
+    def _run(self, path, pod):
+        """The kubelet. It mounts no claim that is being deleted."""
+        name = name_of(pod)
+        if is_deleting(pod):
+            end = self._ends.setdefault(pod["metadata"]["uid"], self.clock.seconds + self.rng.uniform(1, 30))
+            if end > self.clock.seconds:
+                self._again(end - self.clock.seconds)
+                return
+            self.kube.drop(path)
+            self._unmount(name)
+        elif "nodeName" in pod["spec"] and pod["status"]["phase"] == "Pending":
+            if any(is_deleting(self.kube.objects[claim_path("team", each)]) for each in claims_of(pod)):
+                return
+            handles = (self.volume_of(each)["spec"]["csi"]["volumeHandle"] for each in claims_of(pod))
+            self.mounted[name] = [self.cloud.volumes[each] for each in handles]
+            for volume in self.mounted[name]:
+                volume.status = "in-use"
+            self.history.append("start")
+            self.kube.merge_patch(path, {"status": {"phase": "Running"}})
+
+    def _unmount(self, name):
+        self.history.append("stop")
+        for volume in self.mounted.pop(name, ()):
+            volume.status = "available"
+
+    def lose_nodes(self):
+        for name in [*self.mounted]:
+            self._unmount(name)
+
+    # Claims.
+
+    def _bind(self, path, claim):
+        """syncUnboundClaim of pkg/controller/volume/persistentvolume: a reserved volume comes before the provisioner."""
+        if claim["status"]["phase"] == "Bound":
+            return
+        named = claim["spec"].get("volumeName")
+        volume = self.kube.get(persistent_volume_path(named)) if named else self._reserved_for(claim)
+        if volume and _is_for(volume, claim):
+            bound, about = {"status": {"phase": "Bound"}}, claim["metadata"]
+            reference = {"claimRef": {"uid": about["uid"], "resourceVersion": about["resourceVersion"]}}
+            self.kube.merge_patch(persistent_volume_path(name_of(volume)), {"spec": reference, **bound})
+            noted = {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
+            self.kube.merge_patch(path, {"metadata": noted, "spec": {"volumeName": name_of(volume)}, **bound})
+        elif not named and not self._waits_for_node(claim):
+            self._annotate(path, claim, PROVISIONER, DRIVER)
+
+    def _provision(self, path, claim):
+        """external-provisioner. It leaves a claim with a dataSourceRef of a foreign kind to a populator."""
+        spec, name = claim["spec"], f"pvc-{claim['metadata']['uid']}"
+        is_asked = PROVISIONER in _noted(claim) and not spec.get("volumeName") and "dataSourceRef" not in spec
+        if not is_asked or self.kube.get(persistent_volume_path(name)):
+            return
+        volume = self.cloud.add_volume(self.cloud.new_id("volume"), name=name, size_gib=_gib(claim), content="empty")
+        if self.rng.random() < 0.7:  # it needs --extra-create-metadata
+            named = {"pvc/name": name_of(claim), "pvc/namespace": "team", "pv/name": name}
+            volume.metadata = {f"csi.storage.k8s.io/{key}": value for key, value in named.items()}
+        of_class, csi = self._class_of(claim), {"driver": DRIVER, "volumeHandle": volume.id}
+        if spec["volumeMode"] != "Block":
+            csi["fsType"] = of_class["parameters"]["csi.storage.k8s.io/fstype"]
+        made = {field: spec[field] for field in ("storageClassName", "accessModes", "volumeMode")} | {
+            "csi": csi,
+            "capacity": spec["resources"]["requests"],
+            "persistentVolumeReclaimPolicy": of_class["reclaimPolicy"],
+            "claimRef": {field: claim["metadata"][field] for field in ("namespace", "name", "uid")},
+        }
+        metadata = {"name": name, "annotations": {PROVISIONED_BY: DRIVER}}
+        self.kube.create(persistent_volume_path(), {"metadata": metadata, "spec": made})
+        self.history.append("provision")
+        self.on_provision(volume)
+
+    def _protect_claim(self, path, claim):
+        """pkg/controller/volume/pvcprotection: only a scheduled Pod holds a claim."""
+        if not any("nodeName" in pod["spec"] and name_of(claim) in claims_of(pod) for pod in self.kube.stored(PODS)):
+            self._let_go(path, claim, CLAIM_PROTECTION)
+
+    def _collect_garbage(self):
+        claims = {each["metadata"]["uid"] for each in self.kube.stored(claim_path("team"))}
+        for raw in self.kube.stored(collection_path("VolumeRestore", "team")):
+            owners = {each["uid"] for each in raw["metadata"].get("ownerReferences", ()) if each["apiVersion"] == "v1"}
+            if owners and not owners & claims and not is_deleting(raw):
+                self.kube.remove(object_path("VolumeRestore", "team", name_of(raw)))
+
+    # PersistentVolumes.
+
+    def _release(self, path, volume):
+        """syncVolume of pkg/controller/volume/persistentvolume."""
+        wanted, phase = volume["spec"].get("claimRef", {}), volume["status"]["phase"]
+        if "uid" not in wanted:
+            phase = "Available"
+        else:
+            claim = self.kube.get(claim_path(wanted["namespace"], wanted["name"]))
+            if not (claim and _is_for(volume, claim) and claim["spec"].get("volumeName") in (None, name_of(volume))):
+                phase = "Released"
+        if phase != volume["status"]["phase"]:
+            self.kube.merge_patch(path, {"status": {"phase": phase}})
+
+    def _reclaim(self, path, volume):
+        """shouldDelete of external-provisioner. It looks at the phase, and not at the claim."""
+        is_free = volume["status"]["phase"] == "Released" and not is_deleting(volume)
+        is_ours = _noted(volume).get(PROVISIONED_BY) == DRIVER
+        if is_free and is_ours and volume["spec"]["persistentVolumeReclaimPolicy"] == "Delete":
+            handle = volume["spec"]["csi"]["volumeHandle"]
+            if any(each.volume_id == handle for each in self.cloud.snapshots.values()):
+                self._again(RETRY_SECONDS)
+                return
+            self.cloud.volumes.pop(handle, None)
+            self.kube.remove(path)
+
+    def _protect_volume(self, path, volume):
+        """pkg/controller/volume/pvprotection."""
+        if volume["status"]["phase"] != "Bound":
+            self._let_go(path, volume, VOLUME_PROTECTION)
