@@ -94,8 +94,8 @@ The bank is a stand-in in memory with 3,000 volumes, all backed up equally often
 does, and counts requests. Each row begins with a newly opened bank, except `further claims`, which follows `one claim`.
 `--all` is what the command asks of the bank without Kubernetes to choose the backups: the volumes, their history, and one search
 for each. The check of each chosen backup's chunks, and the requests to the cloud, come on top.
-Peak memory is what Python allocates during the row (`tracemalloc`), without the buffers of HTTP. The row with seconds is not
-traced; there a GET takes 30 ms and a LIST 150 ms. A search may take 60 s.
+Peak memory is by how much the process grows (VmHWM), without the buffers of HTTP. In the row with seconds a GET takes 30 ms
+and a LIST 150 ms; it includes the work of the stand-in, and the wait for a core at the load shown above. A search may take 60 s.
 """,
     "backups": """
 ## Many backups on one operator

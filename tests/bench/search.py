@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import gc
+import multiprocessing
 import time
-import tracemalloc
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.client import points
@@ -28,9 +30,6 @@ def run(bench: Bench, stage: None) -> None:
 
 
 def _measure(bench: Bench, store: LargeBank) -> None:
-    def opened() -> StoredBank:
-        return StoredBank(store, SITE, read_only=True, now=lambda: store.now)
-
     def find(bank: StoredBank, volume: int, selector: BackupSelector) -> None:
         found = bank.select(selector)
         if not isinstance(found, Chosen) or found.backup_id != store.newest(volume).backup_id or found.warnings:
@@ -46,26 +45,47 @@ def _measure(bench: Bench, store: LargeBank) -> None:
             find(bank, numbers[VolumeId(each)], BackupSelector(site=site, volume_id=VolumeId(each)))
         points.history_in_bank(bank, None)
 
-    def note(action: str, **measured: float) -> None:
-        case, counts = f"{store.backups:,}", dict(store.requests)
-        seconds, peak_mib = measured.get("seconds"), measured.get("peak_mib")
-        bench.note(Measurement(action, OWN, case, seconds=seconds, peak_mib=peak_mib, counts=counts))
+    def note(action: str, act: Callable[[], None], before: Callable[[], None] = lambda: None) -> None:
+        counts, peak_mib, seconds = _in_a_child(store, before, act)
+        timed = round(seconds, 1) if store.latency_seconds else None
+        bench.note(Measurement(action, OWN, f"{store.backups:,}", seconds=timed, peak_mib=peak_mib, counts=counts))
+
+    bank = StoredBank(store, SITE, read_only=True, now=lambda: store.now)  # each child gets it unused
+    name, claim = partial(find, bank, 7, BackupSelector(volume_name="vol-7")), partial(claims, bank, range(1))
+    note("one name", name)
+    note("one claim", claim)
+    note(f"{FURTHER} further claims", partial(claims, bank, range(1, FURTHER + 1)), before=claim)
+    note("`--all`", partial(everything, bank))
+    store.latency_seconds = LATENCY_SECONDS
+    note("one name, with latency", name)
+
+
+def _in_a_child(
+    store: LargeBank, before: Callable[[], None], act: Callable[[], None]
+) -> tuple[dict[str, int], float, float]:
+    """Requests and seconds of `act`, and by how many MiB it and `before` made the process grow. A process of its own has
+    no memory that an earlier row has freed."""
+    context = multiprocessing.get_context("fork")
+    results, sender = context.Pipe(duplex=False)
+
+    def work() -> None:
+        gc.freeze()
+        Path("/proc/self/clear_refs").write_text("5")  # resets VmHWM
+        at_first = _peak_kib()
+        before()
         store.requests.clear()
-
-    name, bank = BackupSelector(volume_name="vol-7"), opened()
-    note("one name", peak_mib=_peak_mib(partial(find, opened(), 7, name)))
-    note("one claim", peak_mib=_peak_mib(partial(claims, bank, range(1))))
-    note(f"{FURTHER} further claims", peak_mib=_peak_mib(partial(claims, bank, range(1, FURTHER + 1))))
-    note("`--all`", peak_mib=_peak_mib(partial(everything, opened())))
-    store.latency_seconds, began = LATENCY_SECONDS, time.monotonic()
-    find(opened(), 7, name)
-    note("one name, with latency", seconds=round(time.monotonic() - began, 1))
-
-
-def _peak_mib(act: Callable[[], None]) -> float:
-    tracemalloc.start()
-    try:
+        began = time.monotonic()
         act()
-        return round(tracemalloc.get_traced_memory()[1] / 2**20, 1)
+        sender.send((dict(store.requests), round((_peak_kib() - at_first) / 1024, 1), time.monotonic() - began))
+
+    child = context.Process(target=work, daemon=True)
+    child.start()
+    sender.close()
+    try:
+        return results.recv()
     finally:
-        tracemalloc.stop()
+        child.join()
+
+
+def _peak_kib() -> int:
+    return int(Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0])

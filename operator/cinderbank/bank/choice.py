@@ -57,6 +57,15 @@ class Point:
     """Why it must not be restored, although it can be read."""
     is_future: bool = False
     """True if its time is not believed. It then counts as the oldest."""
+    # A search asks for these several times of each of thousands of backups.
+    claims: tuple[tuple[str, str] | None, ...] = field(init=False, compare=False, repr=False)
+    """Its claim, and the one that its volume was created for."""
+    origin: str = field(init=False, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        claims = lineage.claim_of(self.tags, self.metadata), lineage.claim_of({}, self.metadata)
+        object.__setattr__(self, "claims", claims)
+        object.__setattr__(self, "origin", lineage.origin_of(self.key.volume_id, self.metadata))
 
     @classmethod
     def of(cls, about: BackupDescription, fault: str = "") -> Point:
@@ -73,21 +82,12 @@ class Point:
 
     @property
     def claim(self) -> tuple[str, str] | None:
-        return lineage.claim_of(self.tags, self.metadata)
+        return self.claims[0]
 
     @property
     def last_claim(self) -> tuple[str, str] | None:
         """Its claim, or else the one that its volume was created for."""
-        return self.claim or lineage.claim_of({}, self.metadata)
-
-    @property
-    def claims(self) -> tuple[tuple[str, str] | None, ...]:
-        """Its claim, and the one that its volume was created for."""
-        return self.claim, lineage.claim_of({}, self.metadata)
-
-    @property
-    def origin(self) -> str:
-        return lineage.origin_of(self.key.volume_id, self.metadata)
+        return self.claims[0] or self.claims[1]
 
     @property
     def is_locked(self) -> bool:

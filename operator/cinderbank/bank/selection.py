@@ -41,7 +41,7 @@ A = TypeVar("A")
 B = TypeVar("B")
 
 MAX_KEYS = 40_000
-"""The maximum number of backups that are read in all. Each takes some 700 bytes of memory."""
+"""The maximum number of backups that are read in all. Each takes some 1 kB of memory."""
 MAX_MANIFESTS = 2_000
 """The maximum number of backups that are read beside the newest and the oldest of each volume."""
 READERS = 16
