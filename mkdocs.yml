@@ -93,4 +93,4 @@ nav:
     - adr/0029-check-before-the-freeze.md
     - adr/0030-the-bank-remembers-for-the-cluster.md
     - adr/0032-swapping-the-volume-of-a-claim.md
-    - adr/0032-searching-a-large-bank.md
+    - adr/0033-searching-a-large-bank.md

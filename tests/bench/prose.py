@@ -91,7 +91,7 @@ cloud): it has the deletes of retention, each of which is proven in the bank bef
 ## Finding backups in a large bank
 
 The bank is a stand-in in memory with 3,000 volumes, all backed up equally often. It answers with pages of 1,000 keys, as S3
-does, and counts requests. Each row begins with a newly opened bank, except `further claims`, which follows `one claim`.
+does, and counts requests. Each row is run once, and begins with a newly opened bank, except `further claims`, which follows `one claim`.
 `--all` is what the command asks of the bank without Kubernetes to choose the backups: the volumes, their history, and one search
 for each. The check of each chosen backup's chunks, and the requests to the cloud, come on top.
 Peak memory is by how much the process grows (VmHWM), without the buffers of HTTP. In the row with seconds a GET takes 30 ms

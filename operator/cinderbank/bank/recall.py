@@ -115,12 +115,15 @@ class Recall:
         """What the manifest said, with no tags but those of the claim."""
         return self._points.get(key)
 
-    def keep(self, point: Point) -> None:
+    def keep(self, point: Point) -> bool:
+        """Returns False if it is not kept."""
         if point.key.site in self._large and len(self._points) < MOST_POINTS:
             point = choice.lean(point)
             texts = (point.name, point.backup_name, *point.tags.values(), *point.metadata.values())
             if sum(map(len, texts)) <= MOST_CHARACTERS:
                 self._points[point.key] = point
+                return True
+        return False
 
     def drop_old(self) -> None:
         """Called before each search. A manifest never changes, but it can be damaged or lost."""

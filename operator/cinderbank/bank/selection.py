@@ -10,7 +10,8 @@ listed (`bank.shelves`; `bank.recall` keeps them for the next search), and these
    with the same claim in its oldest and its newest backup counts as having had no other.
 
 A limit that is reached in the first two steps leaves open which volume is meant, so no backup is selected. In the third
-it is a warning.
+it is a warning. But if the time ends in the first step, and what was read is kept, OutOfTime is raised: the next try
+goes on from there.
 """
 
 from __future__ import annotations
@@ -91,6 +92,9 @@ class Search:
     """Volumes that count as never having had the claim."""
     _fetched: int = 0
     """Roughly how many manifests were asked of the store."""
+    _is_first_step: bool = False
+    _has_gained: bool = False
+    """True while the first step reads what the next search can go on with."""
     _allowed: int = 0
     """How many backups may be in `_read`."""
     _read: dict[PointKey, Point | None] = field(default_factory=dict)
@@ -157,6 +161,8 @@ class Search:
         except _LimitReachedError:
             self._is_cut = True
         except OutOfTime as error:
+            if self._has_gained:
+                raise
             self._is_cut, self._late = True, f"The time limit was reached: {error.message}. "
         except TooManyError as error:
             self._is_cut, self._late = True, f"The bank is too large: {error.message}. "
@@ -207,7 +213,9 @@ class Search:
 
     def _read_volumes(self) -> None:
         """The first two steps."""
+        self._is_first_step = self.selector.volume_id is None
         heads = self._in_question(self._of_every(self._newest, list(self._volumes)))
+        self._is_first_step = self._has_gained = False
         if self._kept and self.selector.volume_id is None:
             volumes = [each.volume for each in heads]
             _each(self._refresh, volumes)
@@ -361,7 +369,8 @@ class Search:
                 if point is None:
                     self._fetched += 1
                     point, digest = read_point(self.store, self.keyring, key)
-                    self._recall.keep(point)
+                    if self._recall.keep(point) and self._is_first_step and not self._needs_tags:
+                        self._has_gained = True
                     point = choice.lean(point, self.selector.tags)
                 self._read[key], self._unconfirmed[key] = self._judged(point), digest
             except CinderbankError as error:

@@ -14,6 +14,7 @@ from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.marks import Intent
 from cinderbank.bank.scrub import Damage, Report
 from cinderbank.client import points
+from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, PointKey
 from cinderbank.ports.bank import Choice
 from tests.fakes.backups import NOW, SITE
@@ -156,6 +157,16 @@ def test_manifests_of_many_volumes_are_kept_even_if_the_listing_is_short() -> No
     world.chosen(BY_NAME)
     assert "as listed at" not in world.chosen(BY_CLAIM).message
     assert world.store.requests["GET"] == 2
+
+
+def test_a_search_that_runs_out_of_time_goes_on_at_the_next_try() -> None:
+    store = LargeBank(200, 200)
+    bank = StoredBank(store, SITE, read_only=True, now=lambda: store.now + timedelta(seconds=store.requests["GET"] / 2))
+    with pytest.raises(Unavailable) as late:
+        bank.select(BY_NAME)
+    assert late.value.reason == "BankTooSlow"
+    found = bank.select(BY_NAME)
+    assert isinstance(found, Chosen) and found.backup_id == store.newest(7).backup_id
 
 
 def test_a_volume_that_has_lost_its_name_is_noticed(world: World) -> None:

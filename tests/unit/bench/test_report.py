@@ -229,7 +229,7 @@ def test_the_report(tmp_path: Path) -> None:
 
 def test_a_report_of_one_part_says_what_it_lacks(tmp_path: Path) -> None:
     report.write(tmp_path, {"memory": MEMORY})
-    assert (tmp_path / "benchmarks.md").read_text().count("This part has not been run.") == 6
+    assert (tmp_path / "benchmarks.md").read_text().count("This part has not been run.") == 7
 
 
 @pytest.mark.parametrize("name", sorted(PROMISED))
