@@ -108,6 +108,11 @@ def with_claim(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     return replace(seen, claim=claims.find_claim(asked.name), persistent_volume=persistent, old_volume=old)
 
 
+def with_pods(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """MUST come before the claim is read: if the old claim then still exists, no listed Pod has the new one."""
+    return replace(seen, pods=context.claims.pods_using(known(seen.request.claim).name))
+
+
 def with_planned_class(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     """Adds the StorageClass that the claim will have. The claim and the backup MUST have been observed."""
     asked = seen.request.claim

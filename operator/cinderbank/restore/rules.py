@@ -90,6 +90,7 @@ from cinderbank.restore.fidelity import differences, put_back
 from cinderbank.restore.flattening import flattening
 from cinderbank.restore.handover import give_image_back, restored_outcome
 from cinderbank.restore.placement import Offered, damage_of, make_plan, place, summary
+from cinderbank.restore.reservation import refuse_changed, refuse_taken, reserve_stage, swap_warnings
 from cinderbank.restore.steps import (
     BEING_MADE,
     CreateImage,
@@ -106,17 +107,9 @@ from cinderbank.restore.steps import (
     source_of,
     target_gib,
 )
-from cinderbank.restore.swap import (
-    leaves_volume,
-    refuse_changed,
-    refuse_taken,
-    reserve_stage,
-    set_failed,
-    swap_cleanup,
-    swap_warnings,
-    swapping,
-)
+from cinderbank.restore.swap import leaves_volume, swap_cleanup, swapping
 from cinderbank.restore.swap_facts import ClaimMode
+from cinderbank.restore.swap_set import set_failed
 from cinderbank.restore.usable import for_claim
 from cinderbank.restore.without_backup import empty, if_none, undo
 from cinderbank.runs import intents

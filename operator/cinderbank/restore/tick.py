@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded
-from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind, with_planned_class
+from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind, with_planned_class, with_pods
 from cinderbank.restore.device import with_own_volumes
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import mark_of, with_secrets
@@ -16,8 +16,9 @@ from cinderbank.restore.placement import Offered, Survey
 from cinderbank.restore.room import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
-from cinderbank.restore.swap import leaves_volume, with_peers, with_pods
+from cinderbank.restore.swap import leaves_volume
 from cinderbank.restore.swap_facts import ClaimMode, SwapStage
+from cinderbank.restore.swap_set import with_peers
 from cinderbank.restore.usable import with_nodes
 from cinderbank.restore.without_backup import observe_empty, observe_undo, with_doubt, with_kept
 from cinderbank.runs import intents

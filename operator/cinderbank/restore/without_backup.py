@@ -7,10 +7,10 @@ from dataclasses import dataclass, replace
 from cinderbank import lineage
 from cinderbank.errors import InvalidSpec, ResourceFailed, SourceGone
 from cinderbank.facts import NoneChosen, VolumeFacts, VolumeId, size_gib
-from cinderbank.restore.claim import claim_names, planned_claim, with_claim, with_claim_to_bind
+from cinderbank.restore.claim import claim_names, planned_claim, with_claim, with_claim_to_bind, with_pods
 from cinderbank.restore.placement import Offered, Placement, place
+from cinderbank.restore.reservation import refuse_changed, refuse_taken, reserve_stage, swap_warnings
 from cinderbank.restore.steps import BEING_MADE, CreateVolume, RestoreMemory, RestoreObserved, SwapContext
-from cinderbank.restore.swap import refuse_changed, refuse_taken, reserve_stage, swap_warnings, with_pods
 from cinderbank.restore.swap_facts import ClaimMode
 from cinderbank.restore.usable import for_claim, with_class, with_nodes
 from cinderbank.runs import intents
