@@ -163,6 +163,20 @@ def test_a_reserved_volume_that_is_deleted_during_the_swap_is_reserved_again():
     assert_swapped(site, back)
 
 
+@pytest.mark.parametrize("is_taken_by_another", [False, True])
+def test_a_late_cancel_ends_a_swap_only_if_the_claim_cannot_get_its_volume(is_taken_by_another):
+    site = installed(makes_claims=False)
+    [back] = site.swap("back", "data-1")
+    site.run(until=lambda: "ReleaseClaim" in site.steps)
+    site.faults.fail_next("create_claim", Unavailable("away"))
+    if is_taken_by_another:
+        site.claims.add_bound_claim("data-1", "other")
+    site.edit(back, cancel=True)
+    assert site.run() and outcomes([back]) == ["Canceled" if is_taken_by_another else "Replaced"]
+    assert site.claims.volume_of("data-1") == ("other" if is_taken_by_another else back.record.memory.created_volume_id)
+    assert f"kept as PersistentVolume {site.first[2]}" in back.record.memory.outcome.message
+
+
 def test_a_restore_that_is_applied_again_replaces_nothing():
     site = installed()
     [first] = site.swap("back", "data-1")

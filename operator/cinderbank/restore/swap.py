@@ -117,7 +117,7 @@ def _closed(o: RestoreObserved, swap: Swap) -> Step:
     return wait_for_set(o, swap) or _stop_pods(o, swap) or Advance(replace(swap, stage=SwapStage.STOPPED, at=o.now))
 
 
-def _stopped(o: RestoreObserved, swap: Swap) -> Step | None:
+def _stopped(o: RestoreObserved, swap: Swap) -> Step:
     if step := wait_for_set(o, swap) or _stop_pods(o, swap):
         return step
     if old := _old_claim(o, swap):
@@ -134,9 +134,13 @@ def _stopped(o: RestoreObserved, swap: Swap) -> Step | None:
     if is_taken(o):
         return _complete(o)
     problem = _problem_of_claim(o)
-    if _is_canceled(o) and (problem or o.memory.failures):
-        return None
-    if step := _reserve_again(o) or _reopen(o) or (BackOff(problem) if problem else None):
+    step = _reserve_again(o) or _reopen(o) or (BackOff(problem) if problem else None)
+    if isinstance(step, BackOff) and _is_canceled(o):
+        # Not after a failed request: without the reserved volume the next claim would get an empty one.
+        kept = f"; its old volume is kept as PersistentVolume {swap.old_volume}" if swap.old_volume else ""
+        message = f'canceled, as the claim "{known(o.memory.claim).name}" could not get the new volume{kept}'
+        return Conclude(Outcome(Phase.CANCELED, "Canceled", message, o.now))
+    if step:
         return step
     plan = known(o.memory.claim)
     if o.claim is None:
