@@ -228,6 +228,15 @@ def test_a_claim_that_has_grown_gets_a_volume_of_its_size():
     assert (site.claims.made[0].size_gib, site.claims.made[0].grows) == (3, True)
 
 
+def test_a_claim_that_grows_during_the_transfer_is_left_alone():
+    site = installed()
+    [back] = site.swap("back", "data-1")
+    site.run(until=lambda: "StartTransfer" in site.steps)
+    site.claims.claims["data-1"] = replace(site.claims.claims["data-1"], requested_bytes=3 * GIB)
+    assert site.run() and outcomes([back]) == ["ClaimIncompatible"]
+    assert_untouched(site)
+
+
 # Reserve.
 
 

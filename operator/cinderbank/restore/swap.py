@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cinderbank.errors import CinderbankError, ResourceFailed, Unavailable
+from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unavailable
 from cinderbank.facts import VolumeFacts
 from cinderbank.restore.claim import CreatePersistentVolume, mismatches, name_taken
 from cinderbank.restore.handover import give_all_back, restored_outcome
@@ -79,6 +79,7 @@ def _reserved(o: RestoreObserved, swap: Swap) -> Step | None:
     _require_reserved(o)
     _require_whole(o)
     refuse_changed(o)
+    _require_fitting(o)
     if step := keep_old(o):
         return step
     if waiting := wait_for_set(o, swap):
@@ -195,6 +196,18 @@ def _require_reserved(o: RestoreObserved) -> None:
 def _require_whole(o: RestoreObserved) -> None:
     if _new_volume(o) is None:
         raise ResourceFailed("the volume was deleted before the claim got it", reason="VolumeFailed")
+
+
+def _require_fitting(o: RestoreObserved) -> None:
+    """The claim may have grown since the plan. Created again, it would then get no volume, or an empty one."""
+    if o.claim is None or is_taken(o):
+        return
+    if wrong := mismatches(o.claim, known(o.memory.claim), known(o.persistent_volume).size_gib):
+        raise InvalidSpec(
+            f'nothing was replaced, as PersistentVolumeClaim "{o.claim.name}" does not fit the new volume:'
+            f" {'; '.join(wrong)}. Begin a new restore",
+            reason="ClaimIncompatible",
+        )
 
 
 def _new_volume(o: RestoreObserved) -> VolumeFacts | None:
