@@ -9,7 +9,7 @@ from itertools import count
 import pytest
 
 from cinderbank import lineage
-from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import GIB, BackupSelector, NoneChosen
 from cinderbank.restore.steps import ClaimRequest, OnDelete
 from cinderbank.restore.swap_facts import ClaimMode, SwapStage, Undone
@@ -159,6 +159,8 @@ def test_a_reserved_volume_that_is_deleted_during_the_swap_is_reserved_again():
     back = site.swap("back", *CLAIMS)
     site.run(until=lambda: "StopPods" in site.steps)
     del site.claims.volumes["restored-uid-back-data-1"]
+    site.faults.fail_next("create_persistent_volume", InvalidSpec("a webhook says no"))
+    site.faults.fail_next("volumes_tagged", SourceGone("a proxy answers 404"))
     assert site.run()
     assert_swapped(site, back)
 

@@ -18,7 +18,7 @@ from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unavailable
 from cinderbank.facts import VolumeFacts
-from cinderbank.restore.claim import CreatePersistentVolume, mismatches, name_taken
+from cinderbank.restore.claim import mismatches, name_taken
 from cinderbank.restore.handover import give_all_back, restored_outcome
 from cinderbank.restore.reservation import first_stage, has_other_volume, keep_old, refuse_changed
 from cinderbank.restore.steps import RestoreObserved
@@ -31,6 +31,7 @@ from cinderbank.restore.swap_steps import (
     RecreateClaim,
     ReleaseClaim,
     ReopenVolume,
+    ReserveAgain,
     StopPods,
     UnkeepVolume,
 )
@@ -222,7 +223,7 @@ def _reserve_again(o: RestoreObserved) -> Step | None:
     if is_taken(o) or (volume and persistent and not persistent.deleting and _is_reserved_for_us(o, persistent)):
         return None
     if persistent is None and volume is not None and o.request.undoes is None:
-        return CreatePersistentVolume(new_persistent_volume(o, known(o.memory.claim), volume))
+        return ReserveAgain(new_persistent_volume(o, known(o.memory.claim), volume))
     message = (
         f"PersistentVolume {o.new_volume_name} or its volume was deleted or changed during the swap. The old volume is"
         " kept; docs/kubernetes-volumes.md says how to give it back to the claim"

@@ -14,6 +14,7 @@ from cinderbank.runs.claim import (
     ClaimFacts,
     Claims,
     NewClaim,
+    NewPersistentVolume,
     PersistentVolumeFacts,
     PodFacts,
 )
@@ -73,6 +74,14 @@ class ReopenVolume(Change):
 
     def change(self, claims: Claims) -> None:
         claims.reopen_volume(self.volume)
+
+
+@dataclass(frozen=True, slots=True)
+class ReserveAgain(Change):
+    wanted: NewPersistentVolume
+
+    def change(self, claims: Claims) -> None:
+        claims.create_persistent_volume(self.wanted)
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cinderbank.errors import CinderbankError
+from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded
 from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind, with_planned_class, with_pods
 from cinderbank.restore.device import with_own_volumes
@@ -25,7 +25,7 @@ from cinderbank.runs import intents
 from cinderbank.runs.clean_up import if_readable
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
 from cinderbank.runs.device import device_temporaries, with_check, with_device
-from cinderbank.runs.failure import messages_about
+from cinderbank.runs.failure import PERMANENT_FAILURES, messages_about
 from cinderbank.runs.record import Phase, Temporary, Transport
 from cinderbank.runs.room import with_turn
 from cinderbank.runs.rules import still_there
@@ -52,7 +52,10 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     cleaning = memory.outcome is not None or request.cancel or identity.deleting
     seen = with_peers(seen, context)
     if memory.swap is not None and memory.outcome is None:
-        return _observe_swap(seen, context, memory.swap.stage)
+        try:
+            return _observe_swap(seen, context, memory.swap.stage)
+        except PERMANENT_FAILURES as error:  # such as the 404 of a proxy: half a swap must go on
+            raise Unavailable(error.message, reason=error.reason, request_id=error.request_id) from error
     if cleaning and memory.source is None:
         return seen if memory.claim is None else with_claim(_with_new_volume(seen, context), context)
     if request.undoes is not None:
