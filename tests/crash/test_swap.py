@@ -13,8 +13,11 @@ from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import GIB, BackupSelector, NoneChosen
 from cinderbank.restore.steps import ClaimRequest, OnDelete
 from cinderbank.restore.swap_facts import ClaimMode, SwapStage, Undone
+from cinderbank.restore.tick import RESTORE
 from cinderbank.runs.claim import ReclaimPolicy
+from cinderbank.runs.steps import Offline
 from cinderbank.runs.storage_class import ClassFacts
+from cinderbank.runs.tick import tick_blocked
 from tests.crash.swaps import Swaps, condition, outcomes
 
 CLAIMS = ("data-0", "wal-0", "data-1")
@@ -177,6 +180,20 @@ def test_a_late_cancel_ends_a_swap_only_if_the_claim_cannot_get_its_volume(is_ta
     assert site.run() and outcomes([back]) == ["Canceled" if is_taken_by_another else "Replaced"]
     assert site.claims.volume_of("data-1") == ("other" if is_taken_by_another else back.record.memory.created_volume_id)
     assert f"kept as PersistentVolume {site.first[2]}" in back.record.memory.outcome.message
+
+
+def test_an_undo_that_is_canceled_while_its_secret_is_missing_goes_on_later():
+    site = installed()
+    site.swap("back", *CLAIMS)
+    site.run()
+    site.steps.clear()
+    undone = site.swap("undo", *CLAIMS, undoes="back")
+    site.run(until=lambda: "HoldClaim" in site.steps)
+    for each in undone * 3:
+        site.edit(each, cancel=True)
+        tick_blocked(RESTORE, each.record, Offline(each, site.clock), InvalidSpec("no Secret"))
+    assert site.run() and outcomes(undone) == ["Undone"] * 3
+    assert_whole(site, restarts=2)
 
 
 def test_a_restore_that_is_applied_again_replaces_nothing():

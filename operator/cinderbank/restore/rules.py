@@ -10,6 +10,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 |---|---|---|
 | ended | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
 | untouched | the object was deleted before it got our finalizer | Idle |
+| unseen_undo | an undo has begun, and its cloud cannot be opened | BackOff |
 | flattening | the first release has begun to flatten the volume | see restore.flattening |
 | restored | the volume is ready and its claim bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
 | ending | the restore has failed or was canceled | clean-up: transfer, device, claim, volume, image, secret; UnpinReader, Finish |
@@ -111,7 +112,7 @@ from cinderbank.restore.swap import leaves_volume, swap_cleanup, swapping
 from cinderbank.restore.swap_facts import ClaimMode
 from cinderbank.restore.swap_set import set_failed
 from cinderbank.restore.usable import for_claim
-from cinderbank.restore.without_backup import empty, if_none, undo
+from cinderbank.restore.without_backup import empty, if_none, undo, unseen_undo
 from cinderbank.runs import intents
 from cinderbank.runs.clean_up import each_of
 from cinderbank.runs.device import clean_device, device_choice, device_kept
@@ -643,6 +644,7 @@ def _first_image(o: RestoreObserved) -> ImageFacts | None:
 RULES = (
     ended,
     untouched,
+    unseen_undo,
     flattening,
     restored,
     ending,

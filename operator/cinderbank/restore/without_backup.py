@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from cinderbank import lineage
-from cinderbank.errors import InvalidSpec, ResourceFailed, SourceGone
+from cinderbank.errors import InvalidSpec, ResourceFailed, SourceGone, Unavailable
 from cinderbank.facts import NoneChosen, VolumeFacts, VolumeId, size_gib
 from cinderbank.restore.claim import claim_names, planned_claim, with_claim, with_claim_to_bind, with_pods
 from cinderbank.restore.placement import Offered, Placement, place
@@ -68,6 +68,13 @@ def observe_undo(seen: RestoreObserved, context: TickContext) -> RestoreObserved
     seen = with_kept(with_claim(with_pods(seen, context), context), context)
     context.claims.check_replacing(seen.claim, seen.old_volume)
     return seen
+
+
+def unseen_undo(o: RestoreObserved) -> Step | None:
+    """A rule. An undo has no intents, so a tick without a cloud would take it for one that has never begun."""
+    if o.is_offline and o.request.undoes is not None and o.memory.claim is not None:
+        return BackOff(Unavailable("it is not known how far the swap has come"))
+    return None
 
 
 def undo(o: RestoreObserved) -> Step | None:
