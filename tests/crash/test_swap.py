@@ -271,6 +271,15 @@ def test_a_reserved_volume_waits_for_days_without_image_or_pin_and_the_first_syn
     assert site.claims.starts == [("db0", (held.record.memory.created_volume_id,))]
 
 
+def test_a_claim_that_is_bound_to_a_deleted_volume_is_not_restored():
+    site = Swaps()
+    held = site.add("all", RESERVE)
+    site.run(seconds=600)
+    site.cloud.volumes.clear()
+    site.claims.install(db0=("data-0",))
+    assert site.run() and outcomes([held]) == ["VolumeFailed"]
+
+
 def test_a_claim_that_gets_an_empty_volume_all_the_same_is_reported():
     site = Swaps()
     held = site.add("all", RESERVE)

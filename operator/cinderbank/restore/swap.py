@@ -196,7 +196,7 @@ def _require_reserved(o: RestoreObserved) -> None:
 
 def _require_whole(o: RestoreObserved) -> None:
     if _new_volume(o) is None:
-        raise ResourceFailed("the volume was deleted before the claim got it", reason="VolumeFailed")
+        raise ResourceFailed("the volume for the claim was deleted in Cinder, or has failed", reason="VolumeFailed")
 
 
 def _require_fitting(o: RestoreObserved) -> None:
@@ -212,7 +212,9 @@ def _require_fitting(o: RestoreObserved) -> None:
 
 
 def _new_volume(o: RestoreObserved) -> VolumeFacts | None:
-    ours = [each for each in o.volumes if each.id == o.memory.created_volume_id]
+    """The one that the PersistentVolume names. A copy may have our tag, too."""
+    named = o.persistent_volume.volume_handle if o.persistent_volume else o.memory.created_volume_id
+    ours = [each for each in o.volumes if each.id == named]
     found = first_usable([o.kept_volume] if o.kept_volume else ours, USELESS_VOLUME)
     return None if found is None or found.status in USELESS_VOLUME else found
 
@@ -269,6 +271,7 @@ def _problem_of_claim(o: RestoreObserved) -> CinderbankError | None:
 
 
 def _complete(o: RestoreObserved) -> Step:
+    _require_whole(o)
     volume, swap, name = known(o.persistent_volume), known(o.memory.swap), known(o.memory.claim).name
     if o.request.undoes is not None and volume.kept_by:
         return UnkeepVolume(volume)

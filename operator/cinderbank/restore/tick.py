@@ -16,7 +16,7 @@ from cinderbank.restore.placement import Offered, Survey
 from cinderbank.restore.room import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
-from cinderbank.restore.swap import leaves_volume
+from cinderbank.restore.swap import is_taken, leaves_volume
 from cinderbank.restore.swap_facts import ClaimMode, SwapStage
 from cinderbank.restore.swap_set import with_peers
 from cinderbank.restore.usable import with_nodes
@@ -86,7 +86,8 @@ def _observe_swap(seen: RestoreObserved, context: TickContext, stage: SwapStage)
         if memory.transport is not Transport.DEVICE:
             seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(seen.identity.uid)))
     if seen.request.mode is ClaimMode.RESERVE:
-        return with_claim(seen, context)
+        seen = with_claim(seen, context)
+        return _with_new_volume(seen, context) if is_taken(seen) else seen
     seen = _with_new_volume(with_pods(seen, context) if stage.has_reached(SwapStage.CLOSED) else seen, context)
     seen = with_claim_to_bind(seen, context) if seen.volumes else with_claim(seen, context)
     return seen if seen.request.undoes is None else with_kept(seen, context)
