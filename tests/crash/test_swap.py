@@ -196,6 +196,21 @@ def test_an_undo_that_is_canceled_while_its_secret_is_missing_goes_on_later():
     assert_whole(site, restarts=2)
 
 
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_on_delete_takes_neither_the_claim_of_the_application_nor_a_kept_volume(is_replaced):
+    site = installed(makes_claims=False)
+    [back] = site.swap("back", "data-1")
+    site.edit(back, on_delete=OnDelete.DELETE)
+    site.run()
+    if is_replaced:
+        site.swap("next", "data-1")
+        site.run()
+    back.delete()
+    site.edit(back)
+    assert not site.run(seconds=60) and condition(back, "Stalled").reason == "Held"
+    assert back.record.memory.created_volume_id in site.cloud.volumes and not site.claims.claims["data-1"].deleting
+
+
 def test_a_restore_that_is_applied_again_replaces_nothing():
     site = installed()
     [first] = site.swap("back", "data-1")

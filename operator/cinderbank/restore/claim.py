@@ -133,8 +133,9 @@ def with_claim_to_bind(seen: RestoreObserved, context: TickContext) -> RestoreOb
 
 
 def _ours(o: RestoreObserved) -> tuple[ClaimFacts | None, PersistentVolumeFacts | None]:
-    """The claim and the PersistentVolume, as far as this restore created them."""
-    claim, persistent = o.claim, o.persistent_volume
+    """The claim and the PersistentVolume, as far as this restore created them. The claim that a swap creates again is
+    the user's, like the one before it."""
+    claim, persistent = o.claim if o.request.mode is ClaimMode.CREATE else None, o.persistent_volume
     return (
         claim if claim is not None and claim.restore_uid == o.identity.uid else None,
         persistent if persistent is not None and persistent.restore_uid == o.identity.uid else None,
@@ -392,13 +393,19 @@ def _delete(o: RestoreObserved, delete: DeleteClaim | DeletePersistentVolume, is
 
 
 def claim_kept(o: RestoreObserved) -> Wait | None:
-    """The restored volume is not deleted while a claim has it that this restore did not create."""
+    """The restored volume is not deleted while a swap keeps it, or a claim has it that this restore did not create."""
     asked, claim, persistent = o.request.claim, o.claim, o.persistent_volume
     if asked is None or persistent is None:
         return None
     our_claim, our_volume = _ours(o)
     if our_volume is None and persistent.volume_handle != o.memory.created_volume_id:
         return None
+    if persistent.kept_by:
+        message = (
+            f"another VolumeRestore keeps PersistentVolume {persistent.name} as the way back of a swap, so the volume is"
+            " not deleted. Delete that PersistentVolume, or set spec.onDelete to Detach to delete only the VolumeRestore"
+        )
+        return Wait(HELD_BEAT_SECONDS, HELD, message)
     who = ""
     if persistent.claim_name and (persistent.claim_namespace, persistent.claim_name) != (
         o.identity.namespace,
