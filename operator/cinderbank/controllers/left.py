@@ -14,9 +14,11 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from functools import partial
 
+from cinderbank.api.view import VolumeRestore
 from cinderbank.errors import CinderbankError, Conflict, Permanent
 from cinderbank.facts import BackupId
-from cinderbank.kube.client import KubeApi
+from cinderbank.kube.claims import KubeClaims
+from cinderbank.kube.client import KubeApi, is_leaving
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.kube.paths import namespace_path
 from cinderbank.kube.records import KubeEvents
@@ -24,6 +26,7 @@ from cinderbank.lineage import CREATED_EMPTY
 from cinderbank.model import GROUP
 from cinderbank.ports.clock import Clock
 from cinderbank.ports.cloud import Cinder, Glance
+from cinderbank.restore.swap_facts import ClaimMode, SwapStage
 from cinderbank.runs import intents
 from cinderbank.runs.device import OFFERED
 from cinderbank.runs.rules import still_there
@@ -60,6 +63,7 @@ class LeftInCloud:
         """Keeps and reports what a VolumeBackup or VolumeRestore may have left. Idempotent. Raises Unavailable."""
         metadata, status = raw["metadata"], raw.get("status") or {}
         outcome = status.get("outcome") or {}
+        is_claimed = raw["kind"] != VOLUME_BACKUP and not outcome.get("final") and self._leave_claim(VolumeRestore(raw))
         steps = {str(each.get("step")) for each in status.get("intents") or ()}
         if outcome.get("final"):  # it is cleaned up, but an unanswered request may still create something
             steps = {each for each in steps if each.startswith(intents.LOST)}
@@ -74,7 +78,7 @@ class LeftInCloud:
             if raw["spec"].get("drill"):
                 images += f" {intents.drill_image_name(uid)}"
                 volume = intents.drill_volume_name(uid)
-            elif outcome.get("phase") == "Completed":
+            elif outcome.get("phase") == "Completed" or is_claimed:
                 tag = ""  # the restored volume is the user's
         seen = [" ".join((each["kind"], each["id"], each.get("name", ""))) for each in status.get("temporaries") or ()]
         data = {
@@ -89,6 +93,29 @@ class LeftInCloud:
         self._keep(f"left-{uid}", data)
         if nodes_project := status.get("nodesProject"):  # its volume may have been moved there
             self._keep(f"left-{uid}-nodes", {**data, "project": nodes_project})
+
+    def _leave_claim(self, restore: VolumeRestore) -> bool:
+        """Releases the claim of a swap, and takes a reservation back: a later namespace of this name would get the
+        volume. Returns True if the volume must stay, because a claim has it or may need it."""
+        asked, swap, about = restore.spec.target.persistent_volume_claim, restore.status.swap, restore.metadata
+        if asked is None or asked.mode in (None, ClaimMode.CREATE):
+            return False
+        claims = KubeClaims(self._api, about.namespace, None)
+        try:
+            claim = claims.find_claim(asked.name)
+            if claim and swap and claim.is_held and claim.uid == swap.claim_uid:
+                claims.hold_claim(claim, is_held=False)
+            volume = claims.find_persistent_volume(intents.persistent_volume_name(about.uid))
+            if volume is None or volume.restore_uid != about.uid:
+                return False
+            is_swapping = swap is not None and swap.stage != SwapStage.RESERVED
+            if volume.claim_uid or (is_swapping and not is_leaving(self._api.get(namespace_path(about.namespace)))):
+                return True
+            claims.delete_persistent_volume(volume.name, volume.uid)
+        except Permanent as error:  # the namespace must end all the same
+            log.warning("the claim %s and its reserved volume stay as they are: %s", asked.name, error.message)
+            return True
+        return False
 
     def _keep(self, name: str, data: Mapping[str, str]) -> None:
         tag, images = data["tag"], data["images"]

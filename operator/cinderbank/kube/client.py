@@ -428,10 +428,10 @@ def is_torn_down(api: KubeApi, kind: str, namespace: str, deleting_for: timedelt
     Never guesses: raises what `KubeApi.get` raises, Forbidden if the namespace may not be read, and Conflict with
     `retry_after_seconds` while it is too early to know.
     """
-    if _is_leaving(api.get(namespace_path(namespace))):
+    if is_leaving(api.get(namespace_path(namespace))):
         return True
     try:
-        return _is_leaving(api.get(crd_path(kind)))
+        return is_leaving(api.get(crd_path(kind)))
     except Forbidden:  # an operator that serves single namespaces cannot get this right
         left_seconds = SETTLED_SECONDS - deleting_for.total_seconds()
         if left_seconds > 0:
@@ -442,7 +442,8 @@ def is_torn_down(api: KubeApi, kind: str, namespace: str, deleting_for: timedelt
         return not _can_be_created(api, kind)
 
 
-def _is_leaving(raw: dict[str, Any] | None) -> bool:
+def is_leaving(raw: dict[str, Any] | None) -> bool:
+    """True for an object that is gone or is being deleted."""
     return raw is None or "deletionTimestamp" in raw["metadata"]
 
 

@@ -13,7 +13,7 @@ from cinderbank.controllers.left import PATIENCE, LeftInCloud
 from cinderbank.controllers.runs import BackupReconciler
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw, key_of
-from cinderbank.kube.paths import namespace_path, object_path
+from cinderbank.kube.paths import claim_path, namespace_path, object_path, persistent_volume_path
 from cinderbank.kube.records import KubeEvents, StatusWriter
 from cinderbank.metrics import Metrics
 from cinderbank.runs.intents import BACKUP_TAG
@@ -180,6 +180,37 @@ def test_a_restored_volume_is_the_user_s(phase: str, drill: bool, is_kept: bool)
     house.left.clean()
     house.clock.advance(60)
     assert ("restored" in house.temporaries()) is is_kept
+
+
+@pytest.mark.parametrize(
+    ("bound_to", "is_namespace_deleted", "stays"), [("", True, False), ("c-2", True, True), ("", False, True)]
+)
+def test_half_a_swap_holds_no_claim_and_reserves_nothing_for_a_later_namespace(
+    bound_to: str, is_namespace_deleted: bool, stays: bool
+) -> None:
+    house, tag = House(), {"cinderbank.io/restore-uid": "u-1"}
+    house.cloud.add_volume("restored", metadata=tag)
+    claim, volume = claim_path("team", "data"), persistent_volume_path("restored-u-1")
+    about = {"namespace": "team", "name": "data", "uid": "c-1", "finalizers": ["cinderbank.io/swap"]}
+    house.kube.put(claim, {"metadata": about})
+    reserved = {"claimRef": {"namespace": "team", "name": "data", "uid": bound_to}}
+    house.kube.put(volume, {"metadata": {"name": "restored-u-1", "labels": tag}, "spec": reserved})
+    if is_namespace_deleted:
+        house.delete_namespace()
+        house.has_secrets = True
+    swap = {"stage": "Closed", "time": "2026-11-22T20:00:00Z", "claimUID": "c-1"}
+    house.left.keep(
+        {
+            "kind": "VolumeRestore",
+            "metadata": {"namespace": "team", "name": "back", "uid": "u-1"},
+            "spec": {"target": {"persistentVolumeClaim": {"name": "data", "mode": "Replace", "oldVolume": "old"}}},
+            "status": {"project": "p-1", "intents": [{"step": "volume"}], "swap": swap},
+        }
+    )
+    house.left.clean()
+    house.clock.advance(60)
+    assert house.kube.objects[claim]["metadata"]["finalizers"] == []
+    assert (volume in house.kube.objects, "restored" in house.temporaries()) == (stays, stays)
 
 
 @pytest.mark.parametrize(("drill", "seconds"), [(True, 0), (False, 3601)])
