@@ -228,6 +228,13 @@ def test_a_second_restore_into_the_claim_fails_and_its_plan_warns():
     assert "one-data-1 already restores" in plan.record.memory.outcome.message
 
 
+def test_the_plan_warns_of_a_manifest_that_names_the_old_volume():
+    site = installed()
+    site.claims.claims["data-1"] = replace(site.claims.claims["data-1"], names_volume=True)
+    plan = site.add("plan", ClaimRequest("data-1", mode=ClaimMode.REPLACE, old_volume=site.first[2]), dry_run=True)
+    assert site.run() and "ClaimNamesVolume" in [each.reason for each in plan.record.memory.plan.warnings]
+
+
 def test_without_the_rights_nothing_is_created():
     site = installed()
     site.claims.may_replace = False

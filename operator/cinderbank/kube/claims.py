@@ -47,12 +47,14 @@ from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.storage_class import ClassFacts
 
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
+BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
+BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 RESIZE_REQUIRED = "cinder.csi.openstack.org/resizeRequired"
 """A volume attribute. Without it the driver does not compare the size of the file system with that of the device."""
 KEPT_BY = "cinderbank.io/kept-by"
 EARLIER_POLICY = "cinderbank.io/reclaim-policy"
-CARRIED_OVER = ("resources", "dataSource", "dataSourceRef")
+CARRIED_OVER = ("resources", "selector", "dataSource", "dataSourceRef")
 """Fields of the spec that a claim keeps in a swap. They cannot be set later, and its manifest must still apply."""
 
 OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
@@ -215,20 +217,20 @@ def _pod_facts(found: Mapping[str, Any]) -> PodFacts:
 def _fields(claim: Mapping[str, Any]) -> str:
     spec = claim.get("spec") or {}
     found = {name: spec[name] for name in CARRIED_OVER if spec.get(name)}
-    text = json.dumps({**found, "ownerReferences": claim["metadata"].get("ownerReferences") or []})
-    return text if len(text) <= MOST_FIELDS_CHARACTERS else json.dumps(found)
+    owned = {**found, "ownerReferences": claim["metadata"].get("ownerReferences") or []}
+    return next(text for text in map(json.dumps, (owned, found, {})) if len(text) <= MOST_FIELDS_CHARACTERS)
 
 
 def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
     metadata, spec = found["metadata"], found.get("spec") or {}
-    requests = (spec.get("resources") or {}).get("requests") or {}
+    requests, noted = (spec.get("resources") or {}).get("requests") or {}, metadata.get("annotations") or {}
     return ClaimFacts(
         namespace=metadata["namespace"],
         name=metadata["name"],
         uid=metadata["uid"],
         phase=(found.get("status") or {}).get("phase") or "Pending",
         volume_name=spec.get("volumeName") or "",
-        storage_class=(metadata.get("annotations") or {}).get(OLD_STORAGE_CLASS) or spec.get("storageClassName") or "",
+        storage_class=noted.get(OLD_STORAGE_CLASS) or spec.get("storageClassName") or "",
         access_modes=tuple(spec.get("accessModes") or ()),
         volume_mode=volume_mode_of(spec.get("volumeMode")),
         requested_bytes=quantity_bytes(str(requests.get("storage", "0"))),
@@ -236,12 +238,13 @@ def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
         wants_other_data=any(spec.get(field) for field in ("selector", "dataSource", "dataSourceRef")),
         deleting="deletionTimestamp" in metadata,
         labels=metadata.get("labels") or {},
-        annotations=metadata.get("annotations") or {},
+        annotations=noted,
         version=metadata.get("resourceVersion", ""),
         finalizers=tuple(metadata.get("finalizers") or ()),
-        selected_node=(metadata.get("annotations") or {}).get(SELECTED_NODE, ""),
+        selected_node=noted.get(SELECTED_NODE, ""),
         is_ephemeral=any(each.get("kind") == "Pod" for each in metadata.get("ownerReferences") or ()),
         fields=_fields(found),
+        names_volume=BIND_COMPLETED in noted and BOUND_BY_CONTROLLER not in noted,
     )
 
 

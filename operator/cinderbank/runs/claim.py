@@ -83,7 +83,9 @@ class ClaimFacts:
     is_ephemeral: bool = False
     """True if a Pod owns it."""
     fields: str = ""
-    """What else a claim that takes its place needs, as JSON: owners, size and data source."""
+    """What else a claim that takes its place needs, as JSON: owners, size, selector and data source."""
+    names_volume: bool = False
+    """True if its creator has set spec.volumeName, and not Kubernetes."""
 
     @property
     def is_held(self) -> bool:

@@ -52,6 +52,7 @@ def test_the_class_of_another_driver_is_not_used():
 def test_a_claim_that_is_created_again_still_matches_its_manifest():
     source = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "nightly"}
     spec = {"resources": {"requests": {"storage": "500Mi"}}, "dataSourceRef": source, "volumeName": "pvc-old"}
+    spec["selector"] = {"matchLabels": {"disk": "db"}}
     owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "s", "controller": True}
     old = claim_facts(
         {"metadata": {"namespace": "shop", "name": "data", "uid": "u", "ownerReferences": [owner]}, "spec": spec}
@@ -59,3 +60,12 @@ def test_a_claim_that_is_created_again_still_matches_its_manifest():
     body = claim_body(NewClaim(CLAIM, 1, "1", old.fields))
     assert {name: body["spec"][name] for name in spec} == {**spec, "volumeName": "restored-1"}
     assert body["metadata"]["ownerReferences"] == [{**owner, "blockOwnerDeletion": False}]
+
+
+def test_a_claim_names_its_volume_unless_kubernetes_has_chosen_it():
+    def names_volume(*keys):
+        noted = {f"pv.kubernetes.io/{each}": "yes" for each in keys}
+        return claim_facts({"metadata": {"namespace": "a", "name": "b", "uid": "u", "annotations": noted}}).names_volume
+
+    assert names_volume("bind-completed")
+    assert not names_volume("bind-completed", "bound-by-controller") and not names_volume()
