@@ -10,7 +10,7 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable
-from cinderbank.facts import GIB, BackupSelector, NoneChosen
+from cinderbank.facts import GIB, BackupSelector, NoneChosen, Warned
 from cinderbank.restore.steps import ClaimRequest, OnDelete
 from cinderbank.restore.swap_facts import ClaimMode, SwapStage, Undone
 from cinderbank.restore.tick import RESTORE
@@ -231,8 +231,11 @@ def test_a_second_restore_into_the_claim_fails_and_its_plan_warns():
 def test_the_plan_warns_of_a_manifest_that_names_the_old_volume():
     site = installed()
     site.claims.claims["data-1"] = replace(site.claims.claims["data-1"], names_volume=True)
-    plan = site.add("plan", ClaimRequest("data-1", mode=ClaimMode.REPLACE, old_volume=site.first[2]), dry_run=True)
-    assert site.run() and "ClaimNamesVolume" in [each.reason for each in plan.record.memory.plan.warnings]
+    asked = ClaimRequest("data-1", mode=ClaimMode.REPLACE, old_volume=site.first[2])
+    plan = site.add("plan", asked, dry_run=True, warnings=(Warned("NewerBackupPassedOver", "damaged"),) * 16)
+    assert site.run()
+    reasons = [each.reason for each in plan.record.memory.plan.warnings]
+    assert "ClaimNamesVolume" in reasons and len(reasons) == 16, "as many as a status has room for"
 
 
 def test_without_the_rights_nothing_is_created():

@@ -157,6 +157,10 @@ class Plan:
     """See `lineage.run_of`."""
 
 
+MOST_WARNINGS = 16
+"""A status has room for no more."""
+
+
 def make_plan(
     *,
     size_gib: int,
@@ -169,13 +173,14 @@ def make_plan(
 ) -> Plan:
     """`of_choice` are the warnings about the choice of the backup."""
     quota, chunks = survey.quota_left, survey.chunks
-    warnings = [*of_choice, *placement.warnings]
+    warnings = list(placement.warnings)
     if error := over_quota(quota, size_gib, placement.volume_type or ""):
         warnings.append(Warned(error.reason, error.message))
     warnings += damage_of(chunks, salvage=salvage)
     if chunks.looked < chunks.total and not chunks.problem:
         warnings.append(Warned("NotAllLookedAt", f"only {chunks.looked} of {chunks.total} chunks were checked"))
-    return Plan(size_gib, bytes_to_move, quota, chunks, tuple(warnings), run)
+    first = of_choice[: max(MOST_WARNINGS - len(warnings), 0)]  # status.resolved has all of these
+    return Plan(size_gib, bytes_to_move, quota, chunks, (*first, *warnings)[:MOST_WARNINGS], run)
 
 
 def summary(plan: Plan) -> str:
