@@ -191,7 +191,7 @@ def test_an_undo_that_is_canceled_while_its_secret_is_missing_goes_on_later():
     site.run(until=lambda: "HoldClaim" in site.steps)
     for each in undone * 3:
         site.edit(each, cancel=True)
-        tick_blocked(RESTORE, each.record, Offline(each, site.clock), InvalidSpec("no Secret"))
+        tick_blocked(RESTORE, each.record, Offline(each.open(), site.clock), InvalidSpec("no Secret"))
     assert site.run() and outcomes(undone) == ["Undone"] * 3
     assert_whole(site, restarts=2)
 

@@ -413,7 +413,7 @@ def claim_kept(o: RestoreObserved) -> Wait | None:
     ):  # the name of a claim in another namespace must not be shown
         who = f"a claim other than {asked.name} has, or had, PersistentVolume {persistent.name}"
     elif claim is not None and our_claim is None and _wants(claim, persistent):
-        who = f"PersistentVolumeClaim {claim.name} has the restored volume and was not created by this restore"
+        who = f"PersistentVolumeClaim {claim.name} has the restored volume and does not belong to this restore"
     if not who:
         return None
     return Wait(

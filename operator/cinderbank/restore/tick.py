@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, Unavailable
@@ -52,10 +54,8 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     cleaning = memory.outcome is not None or request.cancel or identity.deleting
     seen = with_peers(seen, context)
     if memory.swap is not None and memory.outcome is None:
-        try:
+        with _never_for_good():
             return _observe_swap(seen, context, memory.swap.stage)
-        except PERMANENT_FAILURES as error:  # such as the 404 of a proxy: half a swap must go on
-            raise Unavailable(error.message, reason=error.reason, request_id=error.request_id) from error
     if cleaning and memory.source is None:
         return seen if memory.claim is None else with_claim(_with_new_volume(seen, context), context)
     if request.undoes is not None:
@@ -70,6 +70,15 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
             context.bank.heartbeat(uid)
             return seen
     return _observe_work(seen, context, cleaning=cleaning)
+
+
+@contextmanager
+def _never_for_good() -> Iterator[None]:
+    """Half a swap must go on, even after the 404 of a proxy."""
+    try:
+        yield
+    except PERMANENT_FAILURES as error:
+        raise Unavailable(error.message, reason=error.reason, request_id=error.request_id) from error
 
 
 def _with_new_volume(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
