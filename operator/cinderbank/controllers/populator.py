@@ -137,7 +137,9 @@ class Populator:
         api = self._context.api
         # The restores are read before the claim: if one has completed, the claim is seen with its volume.
         peers = self._context.claim_restores.of_claim(key.namespace, key.name).values()
-        others = sorted(each.name for each in peers if not each.is_final and each.name != key.uid)
+        # One that has completed may clean up for years: Glance keeps an image that has a clone.
+        going = (each for each in peers if not each.is_final and each.outcome != Phase.COMPLETED)
+        others = sorted(each.name for each in going if each.name != key.uid)
         restore = api.get(object_path(VOLUME_RESTORE, key.namespace, key.uid))
         raw = api.get(claim_path(key.namespace, key.name))
         claim = claim_of(raw) if raw is not None and raw["metadata"]["uid"] == key.uid else None

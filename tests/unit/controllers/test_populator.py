@@ -229,6 +229,15 @@ def test_another_restore_of_the_claim_comes_first(team, phase):
     assert team.tick() == (["Filling"] if phase == "Failed" else [])
 
 
+def test_a_restore_of_an_earlier_claim_that_only_keeps_its_image_holds_nothing_up(team):
+    team.policy()
+    earlier = team.put(f"{RESTORES}/earlier", VOLUME_RESTORE, {"target": {"persistentVolumeClaim": {"name": "data"}}})
+    outcome = {"phase": "Completed", "reason": "Restored", "message": "", "time": "2026-11-22T20:00:00Z"}
+    team.see({**earlier, "status": {"outcome": outcome}})
+    team.claim()
+    assert team.react() == ["Filling"]
+
+
 def test_a_failure_is_told_and_tried_again_after_growing_delays(filling):
     for seconds in (30, 60, 120, 240, 480, 960, 1920, 3600, 3600):
         filling.end("Failed", "NoBackupFits")
