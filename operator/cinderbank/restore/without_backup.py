@@ -178,7 +178,10 @@ def _plan_empty(o: RestoreObserved) -> Step:
             reason="ClaimIncompatible",
         )
     gib = max(o.request.size_gib or 1, size_gib(o.claim.requested_bytes))
-    claim: ClaimedVolume | BackOff = refuse_taken(o) or known(planned_claim(o, gib))
+    if waiting := refuse_taken(o):
+        return waiting
+    claim = planned_claim(o, gib)
+    assert claim is not None  # the mode is Reserve
     if isinstance(claim, BackOff):
         return claim
     if o.request.dry_run:
