@@ -281,6 +281,13 @@ def test_a_claim_that_grows_during_the_transfer_is_left_alone():
     assert_untouched(site)
 
 
+def test_a_backup_that_records_no_file_system_is_mounted_like_the_volume_that_it_replaces():
+    site = installed()
+    site.claims.volumes[site.first[2]] = replace(site.claims.volumes[site.first[2]], fs_type="xfs")
+    site.swap("back", "data-1")
+    assert site.run() and site.claims.made[0].claim.fs_type == "xfs"
+
+
 # Reserve.
 
 

@@ -39,6 +39,7 @@ from cinderbank.runs.claim import (
     from_tags,
     is_bound,
     is_object_name,
+    known_file_system,
 )
 from cinderbank.runs.claim_metadata import MOST_NAMED, ClaimMetadata, portable, without_owner
 from cinderbank.runs.failure import poll_seconds
@@ -196,6 +197,8 @@ def _plan(o: RestoreObserved, asked: ClaimRequest) -> ClaimedVolume:
     fs_type = asked.fs_type
     if fs_type is None:
         fs_type = "" if recorded is None else recorded.fs_type
+        if o.old_volume is not None and o.found is not None and not _records_file_system(o.found.tags):
+            fs_type = known_file_system(o.old_volume.fs_type)
     volume_mode = asked.volume_mode or before.volume_mode
     mapped = before.storage_class if o.claim else asked.storage_classes.get(before.storage_class, before.storage_class)
     return ClaimedVolume(
@@ -207,6 +210,12 @@ def _plan(o: RestoreObserved, asked: ClaimRequest) -> ClaimedVolume:
         fs_type=fs_type if volume_mode is VolumeMode.FILESYSTEM else "",
         metadata=_metadata(o, asked, recorded),
     )
+
+
+def _records_file_system(tags: Mapping[str, str]) -> bool:
+    recorded = from_tags(tags)
+    was_mounted = recorded is not None and recorded.volume_mode is VolumeMode.FILESYSTEM
+    return was_mounted and tags.get(TAG + "fs-type") != UNKNOWN_FILE_SYSTEM
 
 
 def _metadata(o: RestoreObserved, asked: ClaimRequest, recorded: ClaimedVolume | None) -> ClaimMetadata | None:
@@ -229,8 +238,7 @@ def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[W
     if is_mounted and asked.fs_type is None:
         if recorded is None and asked.volume_mode is None:
             defaults.append("volumeMode (it becomes Filesystem, and the first mount FORMATS a volume with raw data)")
-        was_mounted = recorded is not None and recorded.volume_mode is VolumeMode.FILESYSTEM
-        if not was_mounted or found.tags.get(TAG + "fs-type") == UNKNOWN_FILE_SYSTEM:
+        if not plan.fs_type and not _records_file_system(found.tags):
             defaults.append("fsType (it becomes ext4, and a volume with xfs cannot be mounted)")
     was_claimed = lineage.claim_of({}, found.volume_metadata) is not None
     if is_undescribed and was_claimed and asked.storage_class is None:
