@@ -75,7 +75,8 @@ class InCluster:
 
     def gaps(self) -> list[Warned]:
         asked = vars(self._arguments)
-        return points.catalogue_gaps(self._bank, newest_only=bool(asked.get("all")) and not asked.get("as_of"))
+        needs_only_volumes = asked.get("claims") or (asked.get("all") and not asked.get("as_of"))
+        return points.catalogue_gaps(self._bank, newest_only=bool(needs_only_volumes))
 
     def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
         return plan(self.cluster, {label: self._in_own_project(spec) for label, spec in specs.items()})

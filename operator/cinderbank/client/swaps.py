@@ -32,7 +32,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.model import API_VERSION, GROUP
 from cinderbank.restore.swap_facts import ClaimMode, SwapStage
-from cinderbank.runs.record import TERMINAL_PHASES, Phase
+from cinderbank.runs.record import TERMINAL_PHASES
 
 ORDER_LABEL = f"{GROUP}/order"
 REPORTED_ANNOTATION = f"{GROUP}/reported"
@@ -80,7 +80,7 @@ class ClaimRestore:
         """True if it has failed, or is going to."""
         outcome = self.view.status.outcome
         if outcome and outcome.phase:
-            return outcome.phase != Phase.COMPLETED
+            return outcome.phase != "Completed"
         return (self.view.spec.cancel or self.view.is_deleting) and not self.is_committed
 
     @property

@@ -1,0 +1,438 @@
+"""The commands that swap and reserve the volumes of claims, with the real operator: `python -m tests.life.claim_commands`.
+
+Each scene runs in a fork of one prepared site. The last line has the result of each as JSON.
+"""
+
+import gc
+import io
+import json
+import os
+import random
+import sys
+import tempfile
+import traceback
+from functools import partial
+from itertools import count
+from pathlib import Path
+from unittest.mock import patch
+
+import urllib3
+
+from tests.life.clock import DAY, HOUR, MINUTE, ProcessClock
+
+clock = ProcessClock(1)
+
+from cinderbank.client import cluster  # noqa: E402
+from cinderbank.client.doctor import examine_objects  # noqa: E402
+from cinderbank.client.specs import merged  # noqa: E402
+from cinderbank.facts import JobFailed  # noqa: E402
+from cinderbank.kube.paths import claim_path, collection_path, object_path  # noqa: E402
+from cinderbank.ports.jobs import BackupTransfer  # noqa: E402
+from cinderbank.ui.lists import lists_of  # noqa: E402
+from cinderbank.ui.mirror import item_of  # noqa: E402
+from tests.life.control_plane import STATEFUL_SETS  # noqa: E402
+from tests.life.memo import remember_results  # noqa: E402
+from tests.life.site import Site  # noqa: E402
+from tests.life.team import Team  # noqa: E402
+
+REPLACE = "restore -l app=db --replace --yes"
+UNDO = "restore -l app=db --undo --yes"
+RESERVE = "restore --all --claims -A --yes --wait"
+SCENES = {}
+
+
+def scene(function):
+    SCENES[function.__name__] = function
+    return function
+
+
+class Shop:
+    """Two claims under one policy. They had the data `first` and `second` in its runs, and have `live` now."""
+
+    def __init__(self, folder):
+        self.site = Site(clock, random.Random(1), folder)
+        self.team, self.kube = Team(self.site, random.Random(1)), self.site.kube
+        self.disks = self.team.of("db")
+        self.site.cloud.quotas[""]["volumes"] = 100
+        for app in ("db", "web", "nightly"):
+            rules = {"retention": {"keepLast": 9}, "drill": None}
+            self.kube.merge_patch(object_path("VolumeBackupPolicy", "team", app), {"spec": rules})
+        for text in ("first", "second"):
+            self.write(text)
+            self.site.run(DAY, may_doze=True)
+        self.write("live")
+        self.site.run(16 * MINUTE)
+
+    def write(self, text):
+        for disk in self.disks:
+            self.team.volume_of(disk).content = f"{disk.name} {text}"
+
+    def has(self, *texts):
+        self.site.run(MINUTE)
+        expected = [f"{disk.name} {text}" for disk, text in zip(self.disks, texts * 2, strict=False)]
+        assert (found := [self.team.volume_of(each).content for each in self.disks]) == expected, found
+
+    def runs(self, words, code=0):
+        done = self.site.command(*words.split())
+        assert done.code == code, done.text
+        print(done.text)
+        return done.text
+
+    def restores(self):
+        return [each for each in self.site.all("VolumeRestore") if not each["spec"].get("dryRun")]
+
+    def names(self):
+        return [f"restore/{each['metadata']['name']}" for each in self.restores()]
+
+    def phases(self):
+        return sorted(each["status"]["phase"] for each in self.restores())
+
+    def shown(self):
+        """The volumes of the restores on the page, the reasons of their problems there, and what `doctor` finds."""
+        restores = json.loads(json.dumps(self.restores()))
+        rows = lists_of(map(item_of, restores), clock.now().timestamp()).rows
+        found = [each.level for each in examine_objects(restores)]
+        return sorted(it["volume"] for it in rows["activity"]), [it["reason"] for it in rows["problems"]], found
+
+    def restarts(self):
+        return self.site.plane.history.count("stop") / 2
+
+    def fail_jobs(self, which):
+        for jobs in self.site.jobs.values():
+            jobs.failure_of = lambda request: JobFailed("DataCorrupt", "no", False) if which(request) else None
+
+    def lose_the_cluster(self):
+        self.team.lose_the_cluster()
+        for disk in self.disks:
+            del self.site.cloud.volumes[disk.volume.id]
+        self.site.run(5 * MINUTE)
+
+    def sync(self):
+        self.team.sync(fills=False)
+        self.site.run(6 * MINUTE)
+
+    def kill_with_one_member(self, words):
+        """Each try begins anew until one has created a member."""
+        before = len(self.restores())
+        for requests in count():
+            assert self.site.command(*words.split(), requests=requests) is None
+            if len(self.restores()) > before:
+                assert len(self.restores()) == before + 1
+                return
+
+
+def in_fork(work):
+    """Returns what `work` returns, and leaves this process as it was."""
+    sys.stdout.flush()
+    reading, writing = os.pipe()
+    if not (child := os.fork()):
+        try:
+            answer = {"result": work()}
+        except BaseException:
+            answer = {"error": traceback.format_exc()}
+        with open(writing, "w") as pipe:
+            json.dump(answer, pipe)
+        sys.stdout.flush()
+        os._exit(0)
+    os.close(writing)
+    with open(reading) as pipe:
+        answer = json.load(pipe)
+    os.waitpid(child, 0)
+    assert "error" not in answer, answer["error"]
+    return answer["result"]
+
+
+def kill_at_every_request(shop, words, check):
+    """The command is repeated at once, and after the operator has done all that it can."""
+
+    def life(requests, pause):
+        if shop.site.command(*words.split(), requests=requests):
+            return True
+        shop.site.run(pause)
+        done = shop.site.command(*words.split())
+        assert done.code == 0, f"killed after {requests} requests: {done.text}"
+        check(done.text)
+        return False
+
+    cluster.POLL_SECONDS = 20  # fewer requests that only look
+    for requests in count():
+        if all([in_fork(partial(life, requests, pause)) for pause in (0, 5 * MINUTE)]):  # noqa: C419 - both run
+            print(f"killed at each of {requests} requests")
+            assert requests > 5
+            return
+
+
+@scene
+def a_rollback_shows_its_plan_asks_and_restarts_once(shop):
+    old = [shop.team.volume_of(each) for each in shop.disks]
+    plan = json.loads(shop.site.command(*"restore -l app=db --replace --dry-run -o json".split()).out)  # noqa: SIM905
+    assert [(row["claim"], row["oldVolume"]) for row in plan["plan"]] == [
+        ("data-db-0", old[0].name),
+        ("wal", old[1].name),
+    ]
+    assert (plan["pods"], plan["warnings"]) == (["db-0", "wal-0"], [])
+    with patch("sys.stdin", io.StringIO()):
+        assert "restart 2 Pods?" in shop.runs("restore -l app=db --replace", 1)
+    assert not shop.site.all("VolumeRestore")
+    said = shop.runs(REPLACE)
+    shop.has("second")
+    assert shop.restarts() == 1 and all(each.name in said and each.id in said for each in old) and "Closed" in said
+    assert shop.team.reclaim_policy(shop.disks[0]) == "Delete"
+    assert old[0].name in shop.runs(f"describe {shop.names()[0]}")
+    shop.runs(said.split("To go back: `cinderbank ")[1].split("`")[0] + " --yes")
+    shop.has("live")
+    assert "problem" not in shop.runs("get restores")
+    assert shop.shown() == (["data-db-0", "data-db-0", "wal", "wal"], [], [])
+
+
+@scene
+def a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
+    assert "NothingToUndo" in shop.runs(UNDO, 64)
+    shop.runs(REPLACE)
+    first = shop.names()[0]
+    shop.write("again")
+    shop.runs(REPLACE)
+    shop.has("second")
+    assert "would leave out wal" in shop.runs("restore --statefulset db --undo --yes", 64)
+    shop.runs(UNDO)
+    said = shop.runs(UNDO)
+    shop.has("again")
+    assert "undone already" in said and shop.restarts() == 3
+    shop.runs(redo := said.split("`cinderbank ")[-1].split("`")[0] + " --yes")
+    assert "undone already" in shop.runs(redo)
+    shop.has("second")
+    shop.runs(UNDO)
+    shop.has("again")
+    shop.runs(f"restore --undo {first} --yes")
+    shop.has("live")
+
+
+@scene
+def a_run_that_lacks_a_claim_is_passed_over_also_without_objects(shop):
+    wal = shop.disks[1].volume.id
+    shop.write("third")
+    shop.fail_jobs(lambda request: isinstance(request, BackupTransfer) and request.source.id == wal)
+    shop.site.run(DAY, may_doze=True)
+    shop.kube.merge_patch(object_path("BackupBank", "team", "main"), {"spec": {"catalog": {"maxEntries": 0}}})
+    for raw in shop.site.all("VolumeBackup", "VolumeBackupPolicy"):
+        shop.kube.drop(object_path(raw["kind"], "team", raw["metadata"]["name"]))
+    shop.site.run(16 * MINUTE)
+    assert "is passed over" in shop.runs(REPLACE)
+    shop.has("second")
+    assert "different runs" in shop.runs(f"{REPLACE} --mixed-runs")
+    shop.has("third", "second")
+    shop.runs(f"{REPLACE} --as-of 2d")
+    shop.has("first")
+
+
+@scene
+def backups_of_one_command_are_one_run(shop):
+    shop.runs("backup --claim data-db-0 --tag why=alone --wait")
+    shop.runs("backup --claim wal --tag why=alone --wait")
+    assert "NoCommonRun" in shop.runs(f"{REPLACE} --tag why=alone", 64)
+    shop.write("by hand")
+    shop.runs("backup --claim data-db-0 --claim wal --wait")
+    shop.write("later")
+    shop.runs("restore --claim wal --claim data-db-0 --replace --yes")
+    shop.has("by hand")
+
+
+@scene
+def a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
+    claim = shop.kube.get(claim_path("team", "data-db-0"))
+    for name in ("data-db-1", "data-db-extra-0"):
+        shop.kube.create(
+            claim_path("team"), {"metadata": {"name": name}, "spec": merged(claim["spec"], {"volumeName": None})}
+        )
+    said = shop.runs("restore --statefulset db --replace --yes")
+    assert "scaled-down replicas have no such backup, and stay: data-db-1" in said and "extra" not in said
+    shop.has("second", "live")
+    shop.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"replicas": 2}})
+    assert "Not possible: data-db-1" in shop.runs("restore --statefulset db --replace --yes", 1)
+    assert "has no StatefulSet 'bd'" in shop.runs("restore --statefulset bd --replace --yes", 65)
+    assert len(shop.restores()) == 1
+
+
+@scene
+def a_failed_set_changes_nothing_and_is_retried_as_a_whole(shop):
+    shop.fail_jobs(lambda request: request.backup_id == shop.disks[1].backups[-1].id)
+    shop.runs(REPLACE, 1)
+    shop.has("live")
+    assert shop.phases() == ["Failed"] * 2 and not shop.restarts()
+    shop.fail_jobs(lambda request: False)
+    shop.runs(f"retry {' '.join(shop.names())} --wait")
+    shop.has("second")
+    assert shop.phases() == ["Completed"] * 2 + ["Failed"] * 2
+    shop.runs(UNDO)
+    shop.has("live")
+
+
+@scene
+def an_incomplete_set_blocks_others_and_gives_way_to_a_newer_run(shop):
+    shop.kill_with_one_member(REPLACE)
+    assert "cinderbank cancel" in shop.runs(f"{REPLACE} --as-of 1d", 64)
+    shop.write("third")
+    shop.kube.merge_patch(object_path("VolumeBackupPolicy", "team", "db"), {"spec": {"trigger": "now"}})
+    shop.site.run(5 * MINUTE)
+    shop.write("live")
+    shop.runs(REPLACE.replace("--yes", "--dry-run"))
+    assert len(shop.restores()) == 1 and not shop.restores()[0]["spec"].get("cancel")
+    assert "canceled first" in shop.runs(REPLACE)
+    shop.has("third")
+    assert shop.phases() == ["Canceled", "Completed", "Completed"] and shop.restarts() == 1
+
+
+@scene
+def a_result_that_nobody_saw_is_news_for_an_hour(shop):
+    def after(seconds):
+        shop.site.run(seconds, may_doze=True)
+        shop.runs(REPLACE)
+        return len(shop.restores())
+
+    shop.runs(f"{REPLACE} --timeout 1s", 75)
+    assert [in_fork(partial(after, each)) for each in (HOUR / 2, 2 * HOUR)] == [2, 4]
+
+
+@scene
+def a_missing_right_is_named(shop):
+    answer = urllib3.PoolManager.urlopen
+
+    def refusing(pool, verb, address, *more, **options):
+        if f"/{plural}?" in address:
+            return urllib3.HTTPResponse(io.BytesIO(b'{"message": "forbidden"}'), status=403, preload_content=False)
+        return answer(pool, verb, address, *more, **options)
+
+    urllib3.PoolManager.urlopen = refusing
+    for plural in ("pods", "persistentvolumeclaims"):
+        assert f"the right to list {plural} in namespace team" in shop.runs(REPLACE, 66)
+    assert not shop.restores()
+
+
+@scene
+def a_rollback_is_killed_at_every_request(shop):
+    def check(said):
+        shop.has("second")
+        assert shop.phases() == ["Completed"] * 2 and shop.restarts() == 1 and "To go back" in said
+
+    kill_at_every_request(shop, f"{REPLACE} --as-of 1h", check)
+
+
+@scene
+def an_undo_is_killed_at_every_request(shop):
+    def check(said):
+        shop.has("live")
+        assert shop.phases() == ["Completed"] * 4 and shop.restarts() == 2 and "To go back" in said
+
+    shop.runs(REPLACE)
+    shop.has("second")
+    kill_at_every_request(shop, UNDO, check)
+
+
+@scene
+def a_reservation_is_killed_at_every_request(shop):
+    def check(said):
+        assert [each["status"]["swap"]["stage"] for each in shop.restores()] == ["Reserved"] * 2
+        assert "The sync may begin" in said
+
+    shop.lose_the_cluster()
+    kill_at_every_request(shop, RESERVE, check)
+
+
+@scene
+def a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
+    shop.runs(f"{REPLACE} --as-of 1d")
+    shop.write("third")
+    shop.site.run(DAY, may_doze=True)
+    shop.lose_the_cluster()
+    assert "Do not sync yet" in shop.runs("restore --all --claims --yes")
+    said = shop.runs(RESERVE)
+    assert "(web-root)" in said and "may begin" in said and not shop.kube.stored(claim_path("team"))
+    assert "Create the claim wal" in shop.runs(f"wait {' '.join(shop.names())}")
+    assert "Reserved" in shop.runs(f"describe {shop.names()[0]}") and "Nothing was found" in shop.runs(
+        "get restores --problems"
+    )
+    assert shop.shown() == (["data-db-0", "wal"], [], ["note"])
+    shop.sync()
+    shop.has("third")
+    assert "is skipped" in shop.runs(RESERVE) and shop.phases() == ["Completed"] * 2
+
+
+@scene
+def a_claim_that_came_too_early_is_told_the_way_out(shop):
+    shop.lose_the_cluster()
+    shop.runs("restore --claim wal --reserve --yes --wait")
+    shop.sync()
+    said = shop.runs(RESERVE, 1)
+    assert "may begin" not in said and len(shop.restores()) == 1
+    shop.runs(said.split("What to do:   `cinderbank ")[1].split("`")[0] + " --yes")
+    shop.has("second")
+    shop.runs(RESERVE)
+
+
+@scene
+def an_empty_volume_does_not_count_as_restored(shop):
+    shop.lose_the_cluster()
+    claim = {"accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem", "storageClassName": "fast"}
+    claim["resources"] = {"requests": {"storage": "1Gi"}}
+    shop.runs("restore --claim wal --reserve --yes --wait")
+    shop.runs(f"cancel {shop.names()[0]}")
+    spec = shop.restores()[0]["spec"]
+    claim["dataSourceRef"] = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "none"}
+    shop.kube.create(claim_path("team"), {"metadata": {"name": "new"}, "spec": claim})
+    tags = {"cinderbank.io/pvc-namespace": "team", "cinderbank.io/pvc-name": "new"}
+    bank_id = shop.kube.get(object_path("BackupBank", "team", "main"))["status"]["bankID"]
+    bank = {"bankRef": {"name": "main"}, "selector": {"tags": tags}, "emptyIfNone": {"bankID": bank_id}}
+    spec = merged(spec, {"cancel": None, "target": {"persistentVolumeClaim": {"name": "new"}}}) | {
+        "source": {"bank": bank}
+    }
+    body = {
+        "apiVersion": "cinderbank.io/v1alpha1",
+        "kind": "VolumeRestore",
+        "metadata": {"name": "empty"},
+        "spec": spec,
+    }
+    shop.kube.create(collection_path("VolumeRestore", "team"), body)
+    shop.runs("wait restore/empty")
+    shop.site.run(6 * MINUTE)
+    assert "so the volume is empty" in shop.runs("describe restore/empty") and "CreatedEmpty" in shop.runs(
+        "get restores"
+    )
+    assert shop.shown() == (["new", "wal"], [], [])
+    assert "ClaimHasOtherVolume" in shop.runs("restore --claim wal --to-claim new --reserve --yes", 1)
+
+
+@scene
+def each_namespace_restores_with_its_own_bank(shop):
+    shop.lose_the_cluster()
+    assert "but of: team" in shop.runs("restore --all --claims -n spare --yes", 64)
+    said = shop.runs(f"{RESERVE} --map-namespace team=nowhere", 1)
+    assert "cinderbank init -n nowhere" in said and not shop.restores()
+    shop.runs(f"{RESERVE} --map-namespace team=spare --map-class old=fast --map-zone a=nova --map-type b=ssd")
+    mappings = {"storageClass": {"old": "fast"}, "availabilityZone": {"a": "nova"}, "volumeType": {"b": "ssd"}}
+    assert [(it["metadata"]["namespace"], it["spec"]["mappings"]) for it in shop.restores()] == [
+        ("spare", mappings)
+    ] * 2
+    bank = shop.kube.get(path := object_path("BackupBank", "spare", "main"))
+    shop.kube.drop(path)
+    for name in ("one", "other"):
+        shop.kube.put(
+            object_path("BackupBank", "spare", name), bank | {"metadata": {"namespace": "spare", "name": name}}
+        )
+    assert "Not possible: namespace spare" in shop.runs(RESERVE, 1)
+    assert [each["metadata"]["namespace"] for each in shop.restores()] == ["spare"] * 2 + ["team"] * 2
+
+
+def result_of(name, shop):
+    try:
+        in_fork(partial(SCENES[name], shop))
+    except AssertionError as error:
+        print(name, error, file=sys.stderr)
+        return str(error)
+    return "ok"
+
+
+gc.disable()  # each fork is short-lived
+remember_results()
+with tempfile.TemporaryDirectory() as folder:
+    prepared = Shop(Path(folder))
+    print(json.dumps({name: result_of(name, prepared) for name in sys.argv[1:] or SCENES}))
