@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 1e5946452dbfcce1
+    cinderbank.io/schema-hash: 6bc7be03b0baec77
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -334,7 +334,6 @@ spec:
                 default:
                   interval: 10m
                   maxEntries: 1000
-                  everyVolume: true
                   suspend: false
                 properties:
                   interval:
@@ -358,10 +357,9 @@ spec:
                     minimum: 0
                   everyVolume:
                     description: The newest readable backup of each volume, for up to 10000 volumes, gets
-                      a RecoveryPoint even beyond maxEntries. `cinderbank restore --all` needs that. It
-                      has no effect with selector.tags.
+                      a RecoveryPoint even beyond maxEntries. `cinderbank restore --all` needs that. Defaults
+                      to true, unless maxEntries was changed. It has no effect with selector.tags.
                     type: boolean
-                    default: true
                   selector:
                     description: 'Selects the backups that get a RecoveryPoint. Unset: all backups.'
                     type: object

@@ -59,22 +59,31 @@ class CatalogSelector(ApiModel):
     sync of a large bank cheap."""
 
 
+DEFAULT_ENTRIES = 1000
+
+
 class Catalog(ApiModel):
     """RecoveryPoints: objects that mirror the newest backups of the bank, of all sites."""
 
     interval: Duration = "10m"
     """Time between two syncs with the bank, for example 10m. Completed VolumeBackups are compared with the bank as
     often, whatever the other fields here say."""
-    max_entries: Annotated[int, Field(ge=0, le=MAX_ENTRIES)] = 1000
+    max_entries: Annotated[int, Field(ge=0, le=MAX_ENTRIES)] = DEFAULT_ENTRIES
     """Maximum number of RecoveryPoints, apart from those of everyVolume. The newest backups that match the selector get
     one. With 0 there are none at all."""
-    every_volume: bool = True
+    every_volume: bool | None = None
     """The newest readable backup of each volume, for up to 10000 volumes, gets a RecoveryPoint even beyond maxEntries.
-    `cinderbank restore --all` needs that. It has no effect with selector.tags."""
+    `cinderbank restore --all` needs that. Defaults to true, unless maxEntries was changed. It has no effect with
+    selector.tags."""
     selector: CatalogSelector | None = None
     """Selects the backups that get a RecoveryPoint. Unset: all backups."""
     suspend: bool = False
     """Stops the sync; existing RecoveryPoints stay as they are. To remove them, set maxEntries to 0."""
+
+    @property
+    def shows_every_volume(self) -> bool:
+        """A limit that somebody has chosen stays a limit."""
+        return self.max_entries == DEFAULT_ENTRIES if self.every_volume is None else self.every_volume
 
     @property
     def tags(self) -> dict[str, str]:

@@ -113,7 +113,7 @@ class Catalogue:
             bank = StoredCatalog(self._context.open_bank(key.namespace, key.name).bank)
             points = KubeRecoveryPoints(self._context.api, key.namespace, key.name, key.uid, self._context.clock.now)
             # With tags, all backups of each volume that lacks them would be read.
-            volumes = MAX_ENTRIES if spec.catalog.every_volume and choice.limit and not tags else 0
+            volumes = MAX_ENTRIES if spec.catalog.shows_every_volume and choice.limit and not tags else 0
             one_slice = _Slice(bank, points, key.name, choice, tags, skipped, self._context.clock, volumes)
             found = one_slice.run()
         except CinderbankError as error:

@@ -130,7 +130,7 @@ def of_quiet_volume(*numbers: int) -> set[str]:
 
 
 def test_the_newest_readable_backup_of_every_volume_is_mirrored_beyond_the_limit() -> None:
-    house = with_a_quiet_volume(maxEntries=2)
+    house = with_a_quiet_volume(maxEntries=2, everyVolume=True)
     told = house.sync()
     assert house.names() == wanted(8, 9) | of_quiet_volume(3)
     assert (told["volumes"], told["leftOut"], house.status["catalog"]["volumesLeftOut"]) == (2, 6, 0)
@@ -143,7 +143,7 @@ def test_the_newest_readable_backup_of_every_volume_is_mirrored_beyond_the_limit
 
 
 @pytest.mark.parametrize(
-    ("catalog", "left_out"), [({"maxEntries": 2, "everyVolume": False}, 1), ({"maxEntries": 0}, 2)]
+    ("catalog", "left_out"), [({"maxEntries": 2}, 1), ({"maxEntries": 0}, 2)]
 )
 def test_the_status_counts_the_volumes_that_are_not_shown(catalog: dict[str, Any], left_out: int) -> None:
     house = with_a_quiet_volume(**catalog)

@@ -86,7 +86,8 @@ def test_the_index_of_4_tib_streams() -> None:
 @pytest.mark.nightly
 @pytest.mark.timeout(5 * 3600)
 def test_1_tib_of_zeros_takes_constant_memory() -> None:
-    found = measured(PROGRAM, str(1 << 20), "zero", seconds=5 * 3600)
+    """The hash of the image would take half an hour; the smaller volumes are measured with it."""
+    found = measured(PROGRAM, str(1 << 20), "zero", "unhashed", seconds=5 * 3600)
     assert found["rss_mib"] < 120
     assert found["stored_bytes"] == 0
-    assert found["requests"] == 4  # its index parts
+    assert found["requests"] == 8  # its four index parts, and their second copies

@@ -1,9 +1,10 @@
 """Backs up a generated volume in its own process, and prints its time and memory.
 
-    python virtual_backup.py MIB zero|pattern|mixed [discard|s3|restore|slow-sink|slow-source|incremental]
+    python virtual_backup.py MIB zero|pattern|mixed [discard|s3|restore|slow-sink|slow-source|incremental|unhashed]
 
 `discard` stores no chunks, so that only the memory of the transfer grows. `slow-sink` sends to a slow bank as much in
-parallel as is allowed. `incremental` has an earlier backup with all chunks. Prints one JSON object.
+parallel as is allowed. `incremental` has an earlier backup with all chunks. With `unhashed` Glance states no hash.
+Prints one JSON object.
 """
 
 from __future__ import annotations
@@ -106,7 +107,9 @@ def main() -> None:
     meter = ProgressMeter(mib * MIB, lambda progress: None)
     size = mib * MIB
     # Glance tells a hash, so that it is computed; it is not compared.
-    hashes = ImageHash(ImageFacts(ImageId("x"), "x", "active", hash_algo="sha512", hash_value="x"))
+    hashes = ImageHash(
+        ImageFacts(ImageId("x"), "x", "active", hash_algo="sha512", hash_value=None if how == "unhashed" else "x")
+    )
     known = lent(mib) if how == "incremental" else (lambda index: ())
     pipeline = Pipeline(writer, meter.add, limits, uploads, known)
     idle = peak_rss_mib()
