@@ -28,6 +28,7 @@ def test_rollbacks_undos_and_reservations():
     assert not (found := failures([each for each in SCENES if each not in SLOW])), found
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("name", SLOW)
 def test_the_same_command_continues(name):
     assert not (found := failures([name])), found
