@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 
+from cinderbank.api.view import VolumeBackup
 from cinderbank.cli.cluster import OBJECTS, SET, cluster_of, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.in_cluster import named_runs, start
@@ -15,7 +16,8 @@ from cinderbank.client.one_run import some
 from cinderbank.client.specs import merged, with_fields
 from cinderbank.client.swaps import ClaimRestore, History, repeated
 from cinderbank.errors import InvalidSpec
-from cinderbank.kube.objects import VOLUME_RESTORE
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.lineage import BATCH_TAG
 
 
 @options(OBJECTS, SET, WAIT, TIMEOUT, *CLUSTER, OUTPUT)
@@ -34,10 +36,7 @@ def retry(arguments: argparse.Namespace) -> int:
         if raw["kind"] == VOLUME_RESTORE and ClaimRestore(raw).is_swap:
             swapping.add(run.metadata.name)
             continue
-        # A later snapshot must not complete the set of a server.
-        spec = with_fields(
-            raw["kind"], merged(raw["spec"], {"cancel": None, "server": None, "set": None}), arguments.set
-        )
+        spec = with_fields(raw["kind"], spec_alone(raw), arguments.set)
         if raw["spec"].keys() & {"set", "server"}:
             say(f"{title(raw)} is repeated as a single volume. To have its server or set, back up all volumes again.")
         bodies.append(new(raw["kind"], run.metadata.generate_name or run.metadata.name, spec))
@@ -46,3 +45,11 @@ def retry(arguments: argparse.Namespace) -> int:
         say(f"This swaps the volumes of {some([ClaimRestore(each).claim for each in again])}, and restarts their Pods.")
         bodies += again
     return start(cluster, bodies, arguments)
+
+
+def spec_alone(raw: Raw) -> Raw:
+    """The spec of a repeat. A later snapshot must not complete the set of a server, or the run of one command."""
+    removed: Raw = {"cancel": None, "server": None, "set": None}
+    if raw["kind"] == VOLUME_BACKUP and BATCH_TAG in VolumeBackup(raw).spec.tags:
+        removed["tags"] = {BATCH_TAG: None}
+    return merged(raw["spec"], removed)

@@ -7,6 +7,7 @@ import pytest
 from cinderbank import lineage
 from cinderbank.bank.choice import Point
 from cinderbank.cli import main
+from cinderbank.cli.retry import spec_alone
 from cinderbank.client import one_run
 from cinderbank.client.live_claims import claims_of_stateful_set
 from cinderbank.client.lost_claims import contents_of, only_left, with_doubts
@@ -109,6 +110,12 @@ def test_a_run_is_known_by_the_bank_alone():
     assert lineage.run_of({}, child_name(long, A, START)) == lineage.run_of({}, child_name(long, B, START))
     assert lineage.run_of({}, "before-upgrade") is None
     assert lineage.run_of({lineage.SET_TAG: "shop-1"}, "a") == "set/shop-1"
+
+
+def test_a_retried_backup_does_not_complete_the_run_of_its_command():
+    failed = {"kind": "VolumeBackup", "metadata": {}, "spec": {"tags": {lineage.BATCH_TAG: "x", "why": "upgrade"}}}
+    assert spec_alone(failed) == {"tags": {"why": "upgrade"}}
+    assert spec_alone({**failed, "spec": {"cancel": True}}) == {}
 
 
 @pytest.mark.parametrize(
