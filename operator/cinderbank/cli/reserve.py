@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import argparse
 import time
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import partial
 
 from cinderbank.api.view import BackupBank
 from cinderbank.cli.agreement import Sheet, confirmed, require_one_volume, show_sheet
@@ -54,7 +55,9 @@ class _Survey:
     in_banks: dict[str, set[str]] = field(default_factory=dict)
     """The claims that any bank has, by their namespace here."""
     seen: set[str] = field(default_factory=set)
-    """The namespaces whose own bank has claims for them, or has a problem."""
+    """The namespaces whose own banks have claims for them, or have a problem."""
+    in_own_banks: dict[str, set[str]] = field(default_factory=dict)
+    """Those claims."""
 
     def add_bank(self, backend: InCluster) -> None:
         """Plans the claims that the bank of this namespace has for it."""
@@ -75,19 +78,34 @@ class _Survey:
             assert point.unreadable is not None
             message = f"it is not known whether it had a claim: {point.problem}"
             self.problems[f"volume {point.key.volume_id}"] = explained(point.unreadable.reason, message)
-        sources = {}
-        for name, old in found.claims.get(namespace, {}).items():
+        own, sources, other_banks = dict(found.claims.get(namespace, {})), {}, {}
+        for bank, claims in self._in_other_banks(backend):
+            for name in sorted(claims.keys() - own.keys()):
+                own[name], other_banks[name] = claims[name], bank
+        for name, old in own.items():
             self.seen.add(namespace)
+            self.in_own_banks.setdefault(namespace, set()).add(name)
             if len(old) == 1:
                 sources[name] = old[0], name
             else:
                 message = f"--map-namespace gives this name to claims of the namespaces {', '.join(old)}"
-                self.problems[f"{namespace}/{name}"] = Problem("InvalidSpec", message, "", "Map them apart.")
+                self.problems[f"{namespace}/{name}"] = explained("NamespacesCollide", message)
         self.notes += [each.message for each in backend.gaps()]
         if sources:
-            self.add_claims(backend, sources, lost_claims.last_backups(points, arguments.as_of))
+            self.add_claims(backend, sources, lost_claims.last_backups(points, arguments.as_of), other_banks)
             left = lost_claims.only_left(points)
             self._excuse(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in left})
+
+    def _in_other_banks(self, backend: InCluster) -> Iterator[tuple[str, Mapping[str, Sequence[str]]]]:
+        """Unless the user has chosen the bank: each other BackupBank of the namespace, and its claims for it."""
+        arguments = self.arguments
+        for raw in () if arguments.bank else backend.cluster.all(BACKUP_BANK):
+            if (name := BackupBank(raw).metadata.name) != backend.bank_name:
+                other = InCluster(backend.cluster, _with(arguments, bank=name))
+                self.notes += [each.message for each in other.gaps()]
+                points = [each for each in other.history() if arguments.site in (None, each.key.site)]
+                found = lost_claims.contents_of(points, dict(arguments.map_namespace))
+                yield name, found.claims.get(backend.namespace, {})
 
     def _excuse(self, part: _Part, labels: set[str]) -> None:
         """A claim that was gone before the oldest backup of its volume is nothing that a sync misses."""
@@ -101,17 +119,30 @@ class _Survey:
             )
 
     def add_claims(
-        self, backend: InCluster, sources: Mapping[str, tuple[str, str]], last_at: Mapping[str, datetime]
+        self,
+        backend: InCluster,
+        sources: Mapping[str, tuple[str, str]],
+        last_at: Mapping[str, datetime],
+        other_banks: Mapping[str, str],
     ) -> None:
-        """Plans those of the claims that need it. `sources` has the old namespace and name of each."""
+        """Plans those of the claims that need it. `sources` has the old namespace and name of each, and `other_banks`
+        the BackupBank of those that the bank of `backend` lacks."""
         # In this order: a restore that ends in between is seen at work, or its claim as bound.
         history, volumes = History(backend.cluster.all(VOLUME_RESTORE)), volumes_of_claims(backend.cluster)
-        part, specs = _Part(backend, history), {}
+        part, specs, arguments = _Part(backend, history), {}, self.arguments
         for claim, source in sources.items():
             label, volume = f"{backend.namespace}/{claim}", volumes.get(claim)
-            begun = history.at_work(claim)
+            begun, bank = history.at_work(claim), other_banks.get(claim)
+            maker = lost_claims.maker_of(history, claim, volume) if volume else None
+            replacing = partial(self._replacing, backend, claim, source, bank)
             if volume and not lost_claims.is_restored(history, claim, volume):
-                self.problems[label] = lost_claims.other_volume(volume, self._replacing(backend, claim, source), begun)
+                self.problems[label] = lost_claims.other_volume(volume, replacing(), begun)
+            elif why := lost_claims.other_data(begun or maker, arguments.site, arguments.as_of):
+                way = f"{replacing()} swaps the volume, and keeps the present one."
+                if begun and not volume:
+                    cancel = command(_with(arguments, namespace=backend.namespace), "cancel", begun.title)
+                    way = f"Run {cancel}, and then this command again."
+                self.problems[label] = replace(explained("ClaimHasOtherBackup", why), action=way)
             elif begun:
                 part.restores.append(begun.raw)
                 taken = begun.view.status.snapshot_taken_at
@@ -119,23 +150,29 @@ class _Survey:
                 self.notes.append(f"{label} has {begun.title} already{of}; to choose anew, cancel that")
             elif volume:
                 self.notes.append(f"{label} is skipped: it is bound to the restored volume {volume}")
+            elif bank:
+                why = f"BackupBank {bank} has this claim, and {backend.bank_name} does not"
+                self.problems[label] = explained("ClaimInOtherBank", why)
             else:
-                spec = claim_spec(self.arguments, backend.bank_name, backend.credentials, source)
+                spec = claim_spec(arguments, backend.bank_name, backend.credentials, source)
                 specs[label] = lost_claims.reserving(spec, claim)
         if specs:
             part.plans = lost_claims.with_doubts(backend.with_lost(backend.plan(specs)), last_at)
         self.parts.append(part)
 
-    def _replacing(self, backend: InCluster, claim: str, source: tuple[str, str]) -> str:
+    def _replacing(self, backend: InCluster, claim: str, source: tuple[str, str], bank: str | None) -> str:
+        """The command that gives a bound claim the backup that was asked for."""
         arguments = self.arguments
         words = ["--claim", source[1] if source[0] == backend.namespace else "/".join(source), "--replace"]
         words += ["--to-claim", claim] if claim != source[1] else []
-        given = {"site": arguments.site, "as-of": vars(arguments).get("as_of_text"), "bank": arguments.bank}
+        given = {"site": arguments.site, "as-of": vars(arguments).get("as_of_text"), "bank": bank or arguments.bank}
+        given |= {"type": arguments.type, "zone": arguments.zone}
         words += [f"--{name}={value}" for name, value in given.items() if value]
+        words += [f"--tag={name}={value}" for name, value in arguments.tag]
         words += [
             f"--map-{it}={old}={new}" for it in ("class", "type", "zone") for old, new in vars(arguments)[f"map_{it}"]
         ]
-        return command(_within(arguments, backend.namespace), "restore", *words)
+        return command(_with(arguments, namespace=backend.namespace), "restore", *words)
 
 
 def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
@@ -144,7 +181,7 @@ def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
     if arguments.claim:
         sources = claims_named(arguments, backend.namespace)
         require_one_volume(sources, arguments)
-        survey.add_claims(backend, sources, {})
+        survey.add_claims(backend, sources, {}, {})
     elif arguments.all_namespaces:
         _survey_cluster(backend.cluster, survey)
     else:
@@ -199,6 +236,12 @@ def _survey_cluster(cluster: Cluster, survey: _Survey) -> None:
             f"Create the namespace, and in it the Secrets and the BackupBank (`cinderbank init -n {namespace}`). Then run"
             f" this command again. Or add --map-namespace {namespace}=NEW.",
         )
+    for namespace, own in survey.in_own_banks.items():
+        if missed := sorted(survey.in_banks.get(namespace, set()) - own):
+            survey.notes.append(
+                f"these claims of namespace {namespace} are not restored, as only a BackupBank of another namespace"
+                f" lists them: {some(missed)}"
+            )
     if not survey.seen and not survey.problems:
         of_site = f" of site {survey.arguments.site}" if survey.arguments.site else ""
         raise InvalidSpec(
@@ -237,5 +280,5 @@ def _has_answer(raw: Raw) -> bool:
     return has_delivered(raw) or is_stalled(raw)
 
 
-def _within(arguments: argparse.Namespace, namespace: str) -> argparse.Namespace:
-    return argparse.Namespace(**{**vars(arguments), "namespace": namespace})
+def _with(arguments: argparse.Namespace, **changes: str) -> argparse.Namespace:
+    return argparse.Namespace(**{**vars(arguments), **changes})

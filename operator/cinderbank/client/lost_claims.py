@@ -57,12 +57,27 @@ def only_left(points: Iterable[Point]) -> set[tuple[str, str]]:
     return {each.last_claim for each in readable if each.last_claim} - {each.claim for each in readable}
 
 
+def maker_of(history: History, claim: str, volume: str) -> ClaimRestore | None:
+    """The restore that has created this PersistentVolume for the claim."""
+    found = (it for it in reversed(history.into(claim)) if history.new_volume(it) == volume and not it.undoes)
+    return next(found, None)
+
+
 def is_restored(history: History, claim: str, volume: str) -> bool:
     """True if this PersistentVolume of the claim has data from a backup, or is about to."""
-    for each in reversed(history.into(claim)):
-        if history.new_volume(each) == volume and not each.undoes:
-            return not each.view.status.is_empty
-    return volume.startswith(persistent_volume_name(""))
+    maker = maker_of(history, claim, volume)
+    return not maker.view.status.is_empty if maker else volume.startswith(persistent_volume_name(""))
+
+
+def other_data(restore: ClaimRestore | None, site: str | None, as_of: datetime | None) -> str:
+    """Says why --site or --as-of rule out the backup of an earlier restore. Empty if they do not."""
+    if restore is None or (resolved := restore.view.status.resolved) is None:
+        return ""
+    if as_of and resolved.snapshot_at > as_of:
+        return f"{restore.title} has the snapshot of {resolved.snapshot_at:%Y-%m-%d %H:%M:%S}Z, later than --as-of"
+    if site and resolved.site != site:
+        return f"{restore.title} has a backup of site {resolved.site}, not of {site}"
+    return ""
 
 
 def other_volume(volume: str, replace_command: str, waiting: ClaimRestore | None) -> Problem:

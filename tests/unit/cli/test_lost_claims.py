@@ -1,0 +1,105 @@
+"""`restore --all --claims` lets the sync begin only if no claim is missed, and each has the data that was asked for."""
+
+import json
+
+import pytest
+
+from cinderbank import lineage
+from cinderbank.api.recovery_point import BANK_LABEL
+from cinderbank.cli.command import parse
+from cinderbank.cli.in_cluster import InCluster
+from cinderbank.cli.reserve import reserve
+from cinderbank.cli.restore import restore
+from cinderbank.client.cluster import Cluster
+from cinderbank.client.specs import merged
+from cinderbank.kube.paths import claim_path, object_path
+from tests.fakes.kube import FakeKube
+from tests.ui import samples
+
+
+class TwoNamespaces(FakeKube):
+    def list_all(self, path, labels="", field_selector=""):
+        group, _, plural = path.rpartition("/")
+        paths = [path] if "/namespaces/" in path else [f"{group}/namespaces/{it}/{plural}" for it in ("spare", "team")]
+        for each in paths:
+            yield from super().list_all(each, labels, field_selector)
+
+
+class Rebuilt:
+    """The bank `main` of namespace team has the claim `data`, for which a volume of one hour ago is reserved."""
+
+    def __init__(self):
+        self.kube = TwoNamespaces()
+        self.bank("team", "main", "data")
+        self.reserved("data")
+
+    def put(self, namespace, raw, **changes):
+        raw = merged(merged(raw, changes), {"metadata": {"namespace": namespace}})
+        self.kube.put(object_path(raw["kind"], namespace, raw["metadata"]["name"]), raw)
+
+    def bank(self, namespace, name, *claims, site="paris"):
+        self.put(namespace, samples.bank(catalog={"lastSyncTime": samples.ago(0)}), metadata={"name": name})
+        for claim in claims:
+            self.put(
+                namespace,
+                samples.point(claim, 1, site=site),
+                metadata={"name": f"{name}-{site}-{claim}", "labels": {BANK_LABEL: name}},
+                spec={"bankRef": {"name": name}},
+                status={"tags": {lineage.CLAIM_NAMESPACE_TAG: "team", lineage.CLAIM_NAME_TAG: claim}},
+            )
+
+    def reserved(self, claim):
+        status = {
+            "phase": "Finalizing",
+            "resolved": {"site": "paris", "snapshotTime": samples.ago(1)},
+            "swap": {"stage": "Reserved", "time": samples.ago(0)},
+            "claim": {"persistentVolume": f"volume-of-{claim}"},
+        }
+        spec = {"target": {"persistentVolumeClaim": {"name": claim, "mode": "Reserve"}}}
+        self.put("team", {"kind": "VolumeRestore", "metadata": {"name": claim}, "spec": spec, "status": status})
+
+    def run(self, *words):
+        arguments = parse("restore", restore, ["--all", "--claims", *words])
+        return reserve(InCluster(Cluster(self.kube, "team"), arguments), arguments)
+
+
+@pytest.fixture
+def site():
+    return Rebuilt()
+
+
+def plan(site, capsys, *words):
+    code = site.run("--dry-run", "-o", "json", *words)
+    found = json.loads(capsys.readouterr().out)
+    assert code == bool(found["problems"])
+    return found
+
+
+def reasons(found):
+    assert all(each["meaning"] and each["action"] for each in found["problems"])
+    return {each["name"]: each["reason"] for each in found["problems"]}
+
+
+def test_a_claim_that_only_another_bank_of_the_namespace_has_is_not_missed(site, capsys):
+    site.bank("team", "lost", "data", "wal")
+    assert reasons(plan(site, capsys, "-A")) == {"team/wal": "ClaimInOtherBank"}
+    assert reasons(plan(site, capsys, "--bank", "main")) == {}
+    assert site.run("--yes") == 1 and "may begin" not in capsys.readouterr().err
+    site.reserved("wal")
+    assert site.run("--yes") == 0 and "may begin" in capsys.readouterr().err
+
+
+def test_a_claim_that_only_the_bank_of_another_namespace_has_is_named(site, capsys):
+    site.bank("spare", "main", "data", "wal")
+    assert plan(site, capsys, "-A")["warnings"][-1].endswith("another namespace lists them: wal")
+
+
+def test_an_earlier_reservation_does_not_pass_for_an_earlier_time_or_another_site(site, capsys):
+    assert reasons(plan(site, capsys, "--as-of", samples.ago(1), "--site", "paris")) == {}
+    site.bank("team", "main", "data", site="lyon")
+    for words in (("--as-of", samples.ago(5)), ("--site", "lyon")):
+        assert reasons(found := plan(site, capsys, *words)) == {"team/data": "ClaimHasOtherBackup"}
+        assert "`cinderbank cancel restore/data --namespace=team`" in found["problems"][0]["action"]
+    site.kube.put(claim_path("team", "data"), {"metadata": {"name": "data"}, "spec": {"volumeName": "volume-of-data"}})
+    [problem] = plan(site, capsys, "--site", "lyon", "--tag", "why=a b")["problems"]
+    assert "--claim data --replace --site=lyon '--tag=why=a b'" in problem["action"]
