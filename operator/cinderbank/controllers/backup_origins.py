@@ -4,6 +4,7 @@
 |---|---|---|
 | is of a policy's run | a backup of its name | stands for it |
 | | none, and the run is over | fails: RunIsOver |
+| has a generated name | | takes a snapshot |
 | is the first of its name in a new namespace | a backup that such an object made before, of the same source | stands for it |
 | | one that may be that | fails: EarlierBackupExists |
 | any other | | takes a snapshot |
@@ -29,6 +30,7 @@ from cinderbank.policy.selection import POLICY_LABEL, Child, run_label
 
 PROMPT = timedelta(minutes=10)
 """An object that is created this soon after the time in its name needs no word of its policy."""
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 def home_of(context: Context, namespace: str) -> Home | None:
@@ -59,9 +61,17 @@ def earlier_of(
     backup = VolumeBackup(raw)
     if (child := child_of(raw)) is not None:
         return _of_run(context, bank, backup, child)
-    if home is None or request.snapshot_id is not None:  # a given snapshot has the old data
+    # A given snapshot has the old data.
+    if home is None or request.snapshot_id is not None or _has_new_name(backup):
         return None
     return _of_name(context, bank, backup, request, home)
+
+
+def _has_new_name(backup: VolumeBackup) -> bool:
+    """True if the name was generated for this object. An exported one still has generateName, but is applied."""
+    managers = backup.raw["metadata"].get("managedFields") or ()
+    is_applied = LAST_APPLIED in backup.metadata.annotations or any(it.get("operation") == "Apply" for it in managers)
+    return bool(backup.metadata.generate_name) and not is_applied
 
 
 def _of_run(context: Context, bank: StoredBank, backup: VolumeBackup, child: Child) -> Earlier | None:

@@ -275,3 +275,26 @@ def test_which_backup_an_object_from_git_may_mean(backups, is_certain):
 
     found = predecessor(HOME, "before-upgrade", REQUEST, [made(*each) for each in backups])
     assert (found and found.is_certain) == is_certain
+
+
+def from_git(house, **metadata):
+    """What a new VolumeBackup before-upgrade is told, in a namespace that was created at START."""
+    metadata |= {"namespace": "team", "name": "before-upgrade", "uid": "object"}
+    raw = {"metadata": metadata | {"creationTimestamp": house.clock.now().isoformat()}}
+    request = BackupRequest(volume_id=volume_id(1), volume_name=None, backup_name="before-upgrade")
+    return earlier_of(house.context, house.context.open_bank().bank, raw, request, Home("team", volume_id(9), START))
+
+
+@pytest.mark.parametrize(
+    "applied",
+    [
+        {"annotations": {"kubectl.kubernetes.io/last-applied-configuration": "{}"}},
+        {"managedFields": [{"operation": "Apply"}]},
+    ],
+)
+def test_a_generated_name_waits_for_no_search_unless_it_was_exported(applied):
+    house = rebuilt()
+    old = stored(house, -1, name="before-upgrade")
+    house.store.requests.clear()
+    assert from_git(house, generateName="before-") is None and not house.store.requests
+    assert from_git(house, generateName="before-", **applied).backup_id == old
