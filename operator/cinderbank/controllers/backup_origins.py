@@ -6,7 +6,7 @@
 | | none, and the run is over | fails: RunIsOver |
 | has a generated name | | takes a snapshot |
 | is the first of its name in a new namespace | a backup that such an object made before, of the same source | stands for it |
-| | one that may be that | fails: EarlierBackupExists |
+| | one that may be that, or the object came a day late | fails: EarlierBackupExists |
 | any other | | takes a snapshot |
 """
 
@@ -30,6 +30,8 @@ from cinderbank.policy.selection import POLICY_LABEL, Child, run_label
 
 PROMPT = timedelta(minutes=10)
 """An object that is created this soon after the time in its name needs no word of its policy."""
+REBUILD = timedelta(days=1)
+"""An object that is created later than this after its namespace may be no part of the rebuild."""
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
@@ -126,11 +128,15 @@ def _of_name(
     made = found.made
     if not makers.take_name(bank, home.uid, made.name, metadata.uid):
         return None
-    if found.is_certain:
+    if not found.is_certain:
+        doubt = "does not show that it is of the same object and source"
+    elif (metadata.creation_timestamp or now) - home.created_at > REBUILD:
+        doubt = "this object came more than a day after the namespace, and may ask for today's data"
+    else:
         return Earlier(made.backup_id)
     message = (
         f"backup {made.backup_id} of volume {made.volume_id}, of {made.snapshot_at:%FT%TZ}, has the name of this object"
-        " and is older than its namespace, but does not show that it is of the same object and source. For a new backup,"
-        f" delete this object and apply it again. To stand for the old one, also set spec.backupID: {made.backup_id}"
+        f" and is older than its namespace, but {doubt}. For a new backup, delete this object and apply it again. To"
+        f" stand for the old one, also set spec.backupID: {made.backup_id}"
     )
     return Earlier(refusal=InvalidSpec(message, reason="EarlierBackupExists"))

@@ -298,3 +298,10 @@ def test_a_generated_name_waits_for_no_search_unless_it_was_exported(applied):
     house.store.requests.clear()
     assert from_git(house, generateName="before-") is None and not house.store.requests
     assert from_git(house, generateName="before-", **applied).backup_id == old
+
+
+def test_long_after_a_rebuild_an_old_backup_does_not_pass_for_a_new_one():
+    house = rebuilt()
+    stored(house, -1, name="before-upgrade")
+    house.clock.advance(25 * HOUR)
+    assert from_git(house).refusal.reason == "EarlierBackupExists"
