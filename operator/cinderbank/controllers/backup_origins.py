@@ -26,10 +26,10 @@ from cinderbank.kube.known import child_of
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.policy.earlier import Home, group_of, predecessor
-from cinderbank.policy.selection import POLICY_LABEL, Child, run_label
+from cinderbank.policy.selection import CREATED_ANNOTATION, POLICY_LABEL, Child, read_run_label, run_label
 
 PROMPT = timedelta(minutes=10)
-"""An object that is created this soon after the time in its name needs no word of its policy."""
+"""An object that is created this soon after the time in its name, or in CREATED_ANNOTATION, needs no word of its policy."""
 REBUILD = timedelta(days=1)
 """An object that is created later than this after its namespace may be no part of the rebuild."""
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -79,7 +79,8 @@ def _has_new_name(backup: VolumeBackup) -> bool:
 def _of_run(context: Context, bank: StoredBank, backup: VolumeBackup, child: Child) -> Earlier | None:
     metadata = backup.metadata
     created_at = metadata.creation_timestamp or child.run_at
-    is_due = created_at - child.run_at <= PROMPT or _is_asked_for(context, backup, child, created_at)
+    meant_at = read_run_label(metadata.annotations.get(CREATED_ANNOTATION, "")) or child.run_at
+    is_due = created_at - meant_at <= PROMPT or _is_asked_for(context, backup, child, created_at)
     try:
         for made in makers.made_since(bank, child.volume_id, child.run_at) if layout.is_uuid(child.volume_id) else ():
             # Without a namespace it may be the backup of the same run by a policy of the same name next door.

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import cache
 from typing import Any, Generic, TypeVar
 
@@ -29,6 +29,7 @@ from cinderbank.kube.paths import claim_path, collection_path, object_path, pers
 from cinderbank.model import API_VERSION, FINALIZER
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.selection import (
+    CREATED_ANNOTATION,
     MOST_CLAIMS,
     POLICY_LABEL,
     REPEAT_LABEL,
@@ -59,6 +60,8 @@ FORGOTTEN_SECONDS = 1500.0
 """When an unused answer is dropped. An idle policy asks every ten minutes."""
 MOST_PROOFS = 200
 """Maximum number of backups that one tick looks up in the bank for its status."""
+LATE = timedelta(minutes=5)
+"""A backup that is created later than this after the time of its run says when."""
 MOST_TAGS = 32
 COPIES_MISSING = "CopiesMissing"
 
@@ -374,7 +377,9 @@ class PolicyObjects:
             body["set"] = in_set.dump()
         if spec.group is not None and len(body["tags"]) < MOST_TAGS:
             body["tags"][GROUP_TAG] = spec.group.group_id
-        self.create(VOLUME_BACKUP, key, name, others, labels, body)
+        now = self._context.clock.now()
+        notes = {CREATED_ANNOTATION: run_label(now)} if now - run.at > LATE else None
+        self.create(VOLUME_BACKUP, key, name, others, labels, body, notes)
 
     def cancel_child(self, key: Key, child: Child) -> None:
         """Cancels exactly this VolumeBackup. Idempotent."""
@@ -394,13 +399,15 @@ class PolicyObjects:
         others: Mapping[str, str],
         labels: Mapping[str, str],
         spec: Mapping[str, Any],
+        annotations: Mapping[str, str] | None = None,
     ) -> Raw | None:
         """Creates an object with `labels`, which prove that it is a child, and `others`. Returns it, or the existing one
         that this policy has created before. Raises InvalidSpec (ChildNameTaken) if another object has its name."""
+        noted = {"annotations": dict(annotations)} if annotations else {}
         body = {
             "apiVersion": API_VERSION,
             "kind": kind,
-            "metadata": {"namespace": key.namespace, "name": name, "labels": {**others, **labels}},
+            "metadata": {"namespace": key.namespace, "name": name, "labels": {**others, **labels}, **noted},
             "spec": spec,
         }
         try:

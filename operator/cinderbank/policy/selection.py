@@ -235,6 +235,10 @@ class Child:
         return self.run_at if self.attempt is None else self.attempt.run_at
 
 
+CREATED_ANNOTATION = "cinderbank.io/created-for-run-at"
+"""On a backup that a policy creates long after the time of its run: when it did, as a `run_label`."""
+
+
 def run_label(at: datetime) -> str:
     return at.astimezone(UTC).strftime(_RUN_FORM)
 

@@ -305,3 +305,12 @@ def test_long_after_a_rebuild_an_old_backup_does_not_pass_for_a_new_one():
     stored(house, -1, name="before-upgrade")
     house.clock.advance(25 * HOUR)
     assert from_git(house).refusal.reason == "EarlierBackupExists"
+
+
+def test_a_late_run_takes_its_snapshot_although_its_policy_is_gone():
+    house = rebuilt()
+    later(house, 30 * HOUR)
+    [raw] = house.children()
+    raw["metadata"]["creationTimestamp"] = house.clock.now().isoformat()
+    del house.kube.objects[f"{API}/volumebackuppolicies/nightly"]
+    assert earlier_of(house.context, house.context.open_bank().bank, raw, REQUEST, None) is None
