@@ -56,6 +56,7 @@ from cinderbank.kube.paths import object_path
 from cinderbank.lineage import RESTORE_UID
 from cinderbank.model import parse_duration
 from cinderbank.policy.coverage import Coverage, judge_coverage
+from cinderbank.policy.gone import has_gap
 from cinderbank.policy.repeats import due_in, pending_repeats, with_repeat
 from cinderbank.policy.retention import (
     Retention,
@@ -170,6 +171,8 @@ class PolicyReconciler:
         coverage: Coverage,
     ) -> float:
         children, now = tick.children, tick.now
+        if tick.before.gone_volumes and has_gap(rules.timetable, tick.before.to(RunMemory).judged_until, now):
+            tick = replace(tick, before=tick.before.model_copy(update={"gone_volumes": None}))
         selected = frozenset(each.id for each in selection.volumes)
         chosen = within(selection.volumes, tick.spec.max_volumes, {child.volume_id for child in children})
         judged = judge_runs(rules, tick.before.to(RunMemory), children, tick.since, now, selected=bool(selected))

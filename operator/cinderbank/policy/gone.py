@@ -8,10 +8,20 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import datetime, timedelta
 
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.policy.coverage import Coverage
+from cinderbank.policy.schedule import Timetable
 from cinderbank.policy.selection import Child, Identity, identity_of, newest_good, protectable
+
+LONGEST_GAP = timedelta(days=1)
+
+
+def has_gap(timetable: Timetable, judged_until: datetime | None, now: datetime) -> bool:
+    """True if the policy has not seen the time pass: the operator was away, or the clock has jumped. Such time must not
+    count for an expiry."""
+    return judged_until is not None and now - timetable.next_after(judged_until) > LONGEST_GAP
 
 
 def may_expire(

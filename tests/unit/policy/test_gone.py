@@ -66,6 +66,18 @@ def test_backups_of_a_gone_volume_expire_unless_held(spec):
     assert house.condition("RetentionApplied") == ("True", "Applied")
 
 
+@pytest.mark.parametrize("jumps", [[400], [-400, 400]])
+def test_a_jump_of_the_clock_expires_nothing(jumps):
+    house = lost()
+    for days in jumps:
+        later(house, days * 24 * HOUR)
+        house.end()
+    later(house)
+    assert kept(house) == [1, 2]
+    nights(house, 4)
+    assert kept(house) == []
+
+
 def test_a_dry_run_shows_what_would_expire():
     house = lost(retention={"dryRun": True, "keepLast": 9})
     nights(house, 4)
