@@ -398,7 +398,7 @@ class PolicyReconciler:
                 gone = gone_since(self._context, tick, volumes, outcome.coverage)
         except CinderbankError as error:
             return tick, replace(outcome, retention_error=error)
-        recalled = recall(self._context, self.objects, tick, rules, retention, selection.volumes)
+        recalled = recall(self._context, self.objects, tick, rules, retention, volumes, selection.volumes)
         outcome = replace(outcome, gone=gone, recalled=recalled)
         retention = replace(
             retention,

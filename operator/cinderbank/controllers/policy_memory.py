@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -42,6 +42,7 @@ def recall(
     tick: Tick,
     rules: RunRules,
     retention: Retention,
+    volumes: Sequence[VolumeFacts],
     selected: Sequence[VolumeFacts],
 ) -> Recalled:
     """Finds the backups of the policy that have no object, and adopts some if it asks for that. Errors are returned."""
@@ -55,7 +56,7 @@ def recall(
         if as_of is None or as_of < min(tick.since, tick.now):
             return Recalled(is_reading=seen.has_read)
         survey.forget(each.stored[1] for each in tick.children if each.stored)
-        owner = _owner(context, tick, selected)
+        owner = _owner(context, tick, volumes, selected)
         groups = {"", group_of_policy(owner.name), group_of(owner.backup_name or "")}
         left = left_of(owner, bank.site, (each for group in groups for each in survey.group(group)))
         found = Recalled(left, is_reading=seen.has_read)
@@ -70,16 +71,17 @@ def recall(
         return replace(found, error=error)
 
 
-def _owner(context: Context, tick: Tick, selected: Sequence[VolumeFacts]) -> Owner:
-    volumes = {
-        *(each.id for each in selected),
-        *(each.volume_id for each in tick.children),
-        *(each.metadata.get(mark, "") for each in selected for mark in (lineage.ORIGIN, lineage.RESTORED_FROM)),
-    }
-    key = tick.key
-    return Owner(
-        key.namespace, key.name, tick.spec.template.spec.backup_name, volumes, context.inventory.of_namesakes(key)
-    )
+def _owner(context: Context, tick: Tick, volumes: Sequence[VolumeFacts], selected: Sequence[VolumeFacts]) -> Owner:
+    key, others = tick.key, context.inventory.of_namesakes(tick.key)
+    own = {*(each.id for each in selected), *(each.volume_id for each in tick.children)}
+    known = own | _sources(selected)
+    contested = known if others is None else others | _sources(each for each in volumes if each.id in others)
+    return Owner(key.namespace, key.name, tick.spec.template.spec.backup_name, known, contested, known - own)
+
+
+def _sources(volumes: Iterable[VolumeFacts]) -> set[VolumeId]:
+    marks = lineage.ORIGIN, lineage.RESTORED_FROM
+    return {VolumeId(each.metadata[mark]) for each in volumes for mark in marks if mark in each.metadata}
 
 
 def _require_alone(context: Context, tick: Tick) -> None:

@@ -202,13 +202,15 @@ class Inventory:
         with self._lock:
             self._selected[key] = (project, volumes)
 
-    def of_namesakes(self, key: Key) -> set[VolumeId]:
-        """Returns the volumes that the policies with this name in other namespaces select."""
+    def of_namesakes(self, key: Key) -> set[VolumeId] | None:
+        """Returns the volumes that the policies with this name in other namespaces select; None while one of them has
+        not listed its volumes."""
         with self._lock:
-            others = (
-                it for each, it in self._selected.items() if each.name == key.name and each.namespace != key.namespace
-            )
-            return {volume_id for _, volumes in others for volume_id in volumes}
+            others = {it for it in (*self._policies.values(), *self._selected) if it.name == key.name}
+            found = [self._selected.get(it, (None, frozenset())) for it in others if it.namespace != key.namespace]
+            if any(project is None and not volumes for project, volumes in found):
+                return None
+            return {volume_id for _, volumes in found for volume_id in volumes}
 
     def keep_selection(self, key: Key) -> None:
         """Called when the volumes of a policy cannot be listed: its last selection stays valid."""

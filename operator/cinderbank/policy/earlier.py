@@ -47,7 +47,16 @@ class Owner:
     volumes: Collection[str]
     """Those that it selects or has backups of, and those that these were restored from."""
     contested: Collection[str] = ()
-    """The volumes of the policies with its name in other namespaces."""
+    """The volumes of the policies with its name in other namespaces, and those that these were restored from."""
+    sources: Collection[str] = ()
+    """Those of `volumes` that it only knows as the source of a restore, which may have been a clone."""
+
+    def has_volume_of(self, made: Made) -> bool:
+        is_clone = made.volume_id in self.sources and self.is_next_door(made)
+        return made.volume_id in self.volumes and made.volume_id not in self.contested and not is_clone
+
+    def is_next_door(self, made: Made) -> bool:
+        return made.claim.partition("/")[0] not in ("", self.namespace)
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,11 +76,11 @@ def left_of(owner: Owner, site: str, found: Iterable[Made]) -> Left:
             continue
         if run_at is None or made.name != child_name(owner.name, volume_id, run_at):
             unproven += not made.is_tagged and made.name in ("", owner.backup_name) and volume_id in owner.volumes
-        elif made.namespace or (volume_id in owner.volumes and volume_id not in owner.contested):
+        elif made.namespace or owner.has_volume_of(made):
             about = made.name, made.backup_id, volume_id, run_at, ChildState.GOOD, max(run_at, made.snapshot_at)
             ours.append(Child(*about, stored=(site, made.backup_id), attempt=Attempt.read(made.run), is_adopted=True))
         else:
-            is_theirs = volume_id in owner.contested or made.claim.partition("/")[0] not in ("", owner.namespace)
+            is_theirs = volume_id in owner.contested or owner.is_next_door(made)
             unproven += volume_id in owner.volumes or not is_theirs
     return Left(ours, unproven)
 

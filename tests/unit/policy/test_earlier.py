@@ -1,5 +1,6 @@
 """Tests a policy that finds backups without an object in its bank. tests/life/rebuilt.py has the whole operator."""
 
+from dataclasses import replace
 from datetime import timedelta
 from types import SimpleNamespace
 
@@ -13,6 +14,7 @@ from cinderbank.controllers.backup_origins import earlier_of
 from cinderbank.controllers.policy import PolicyReconciler
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, PointKey
+from cinderbank.kube.inventory import Project
 from cinderbank.kube.objects import Key
 from cinderbank.policy.earlier import Home, predecessor
 from cinderbank.policy.selection import child_name, run_label
@@ -121,6 +123,21 @@ def test_the_backups_of_the_volume_that_it_was_restored_from_are_its_own():
     old = stored(house, -1, namespace="")
     house.settle()
     assert adopted(house) == [old]
+
+
+@pytest.mark.parametrize("sign", ["claim", "restored", "not listed yet"])
+def test_a_clone_does_not_adopt_the_backups_of_the_policy_next_door(sign):
+    house = rebuilt(adopt="Prune")
+    marks, other = {lineage.ORIGIN: volume_id(1)}, Key("VolumeBackupPolicy", "other", "nightly", "uid")
+    house.clouds.found = [volume(2, metadata=marks), replace(volume(3, metadata=marks), name="theirs")]
+    claim = {lineage.CLAIM_NAMESPACE_TAG: "other", lineage.CLAIM_NAME_TAG: "data"}
+    stored(house, -1, namespace="", tags=claim if sign == "claim" else None)
+    if sign == "restored":
+        house.inventory.select(other, Project("other", "cloud", "cloud"), frozenset({volume_id(3)}))
+    elif sign == "not listed yet":
+        house.inventory.keep_selection(other)
+    house.settle()
+    assert house.status["earlierBackups"]["unproven"] == 1 and not house.children()
 
 
 def test_adopted_backups_are_kept_until_pruning_is_asked_for():
