@@ -37,6 +37,8 @@ class _Round:
     cursor: str = ""
     """All backups up to this id are in `found`."""
     found: dict[BackupId, Made] = field(default_factory=dict)
+    tried_again: int = 0
+    """Number of backups that could not be read before. Limited: without their key, that is all of them."""
 
 
 class Survey:
@@ -72,20 +74,7 @@ class Survey:
         continues."""
         bank.open()
         at = self._round = self._round or _Round(now)
-        store, unread, cursor, is_last = bank.within(SLICE_SECONDS), list[SealKey](), at.cursor, False
-        since = catalog.Filter(since=catalog.begun_at(cursor) if cursor else None)
-        keys = (key for key in catalog.of_site(store, bank.site, since) if key.backup_id > at.cursor)
-        for number, key in enumerate(keys, 1):
-            cursor = key.backup_id
-            if not has_object(key.backup_id) and key.backup_id not in at.found:
-                if (known := self._found.get(key.backup_id)) is not None and known.name:
-                    at.found[key.backup_id] = known
-                else:
-                    unread.append(key)
-            if number == SLICE_LISTED or len(unread) == SLICE_READ:
-                break
-        else:
-            is_last = True
+        unread, cursor, is_last = self._list(bank.within(SLICE_SECONDS), bank.site, at, has_object)
         store = bank.within(SLICE_SECONDS)
         with closing(side_by_side(partial(_read, bank, store, key) for key in unread)) as reading, suppress(OutOfTime):
             for future in reading:
@@ -94,6 +83,31 @@ class Survey:
             at.cursor = cursor
             if is_last:
                 self._end(at)
+
+    def _list(
+        self, store: ObjectStore, site: str, at: _Round, has_object: Callable[[BackupId], bool]
+    ) -> tuple[list[SealKey], str, bool]:
+        """Returns the backups of the next slice that must be read, its last id, and whether it is the last slice."""
+        unread, cursor = list[SealKey](), at.cursor
+        since = catalog.Filter(since=catalog.begun_at(cursor) if cursor else None)
+        keys = (key for key in catalog.of_site(store, site, since) if key.backup_id > at.cursor)
+        try:
+            for number, key in enumerate(keys, 1):
+                cursor = key.backup_id
+                if not has_object(key.backup_id) and key.backup_id not in at.found:
+                    known = self._found.get(key.backup_id)
+                    if known is not None and (known.name or at.tried_again == SLICE_READ):
+                        at.found[key.backup_id] = known
+                    else:
+                        at.tried_again += known is not None
+                        unread.append(key)
+                if number == SLICE_LISTED or len(unread) == SLICE_READ:
+                    return unread, cursor, False
+        except OutOfTime:
+            if cursor == at.cursor:
+                raise
+            return unread, cursor, False  # a slow store gets smaller slices
+        return unread, cursor, True
 
     def _end(self, at: _Round) -> None:
         groups: dict[str, list[Made]] = {}

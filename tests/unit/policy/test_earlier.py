@@ -245,6 +245,34 @@ def test_one_slice_lists_a_limited_number_of_backups(monkeypatch):
     assert [each.backup_id for each in survey.group("all")] == ids[9:]
 
 
+def test_a_slow_listing_goes_on_where_it_ran_out_of_time():
+    house, survey = rebuilt(), makers.Survey(lambda name: "all")
+    ids = [stored(house, days) for days in range(-10, 0)]
+
+    def has_object_slowly(_):
+        house.clock.advance(makers.SLICE_SECONDS / 4)
+        return False
+
+    for _ in range(10):
+        if survey.as_of is None:
+            survey.advance(house.context.open_bank().bank, has_object_slowly, START)
+    assert [each.backup_id for each in survey.group("all")] == ids
+
+
+def test_a_round_tries_only_some_unreadable_backups_again(monkeypatch):
+    house, survey = rebuilt(), makers.Survey(lambda name: name)
+    for days in range(-10, 0):
+        seal_body(house.store, key_at(START + days * DAY), b"unreadable")
+    survey.advance(house.context.open_bank().bank, lambda _: False, START)
+    monkeypatch.setattr(makers, "SLICE_READ", 3)
+    house.store.requests.clear()
+    for _ in range(2):
+        survey.advance(house.context.open_bank().bank, lambda _: False, START)
+    assert not survey.is_reading and len(survey.group("")) == 10
+    read = {layout.first(key) for verb, key in house.store.requests if verb == "GET" and "/seals/" in key}
+    assert len(read) == 3
+
+
 def test_a_late_run_takes_its_snapshot_even_while_the_store_is_down():
     house = rebuilt()
     later(house, 30 * HOUR)
