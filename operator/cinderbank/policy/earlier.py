@@ -14,6 +14,7 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import lru_cache
 from zoneinfo import ZoneInfo
 
 from cinderbank.backup.steps import BackupRequest
@@ -24,6 +25,9 @@ from cinderbank.policy.selection import Attempt, Child, ChildState, child_name, 
 from cinderbank.ports.bank import Made
 
 _DATED = re.compile(r"(.+)-[0-9a-f]{8}-[0-9a-f]{4}-[0-9]{14}")
+_run_time = lru_cache(maxsize=4096)(read_run_label)
+_attempt = lru_cache(maxsize=4096)(Attempt.read)
+"""Parsing is slow, each tick does it for all earlier backups, and those of a run have the same text."""
 
 
 def group_of(name: str) -> str:
@@ -71,14 +75,14 @@ class Left:
 def left_of(owner: Owner, site: str, found: Iterable[Made]) -> Left:
     ours, unproven = list[Child](), 0
     for made in found:
-        run_at, volume_id = read_run_label(made.name[-14:]), made.volume_id
+        run_at, volume_id = _run_time(made.name[-14:]), made.volume_id
         if made.namespace not in ("", owner.namespace) or (made.is_tagged and not made.run):
             continue
         if run_at is None or made.name != child_name(owner.name, volume_id, run_at):
             unproven += not made.is_tagged and made.name in ("", owner.backup_name) and volume_id in owner.volumes
         elif made.namespace or owner.has_volume_of(made):
             about = made.name, made.backup_id, volume_id, run_at, ChildState.GOOD, max(run_at, made.snapshot_at)
-            ours.append(Child(*about, stored=(site, made.backup_id), attempt=Attempt.read(made.run), is_adopted=True))
+            ours.append(Child(*about, stored=(site, made.backup_id), attempt=_attempt(made.run), is_adopted=True))
         else:
             is_theirs = volume_id in owner.contested or owner.is_next_door(made)
             unproven += volume_id in owner.volumes or not is_theirs
