@@ -16,7 +16,9 @@ from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 
-KINDS = ("backups", "beats", "chunks", "intents", "journal", "probes", "rolls", "seals", "second", "tombs", "writers")
+KINDS = (
+    "backups", "beats", "chunks", "intents", "journal", "names", "probes", "rolls", "seals", "second", "tombs", "writers",
+)  # fmt: skip
 """The folders of a site."""
 FOREIGN = "(foreign)"
 
