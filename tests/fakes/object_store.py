@@ -168,8 +168,8 @@ class MemoryStore:
 
     def _rows(self, prefix: str, delimiter: str, start_after: str) -> list[Listed]:
         rows: dict[str, Listed] = {}
-        for key, body in sorted(self.objects.items()):
-            if not key.startswith(prefix) or key <= start_after:
+        for key, body in sorted(each for each in list(self.objects.items()) if each[0].startswith(prefix)):
+            if key <= start_after:
                 continue
             if self._hidden.get(key, 0) > 0:
                 self._hidden[key] -= 1

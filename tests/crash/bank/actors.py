@@ -58,8 +58,15 @@ class Invariant:
     completed: set[layout.SealKey] = field(default_factory=set)
     deleted: set[layout.SealKey] = field(default_factory=set)
     _needs: dict[layout.SealKey, set[str]] = field(default_factory=dict)
+    _found_right: tuple[object, ...] = ()
 
     def check(self) -> None:
+        # Most steps only read.
+        if (self.store.objects, self.completed, self.deleted) != self._found_right:
+            self._check()
+            self._found_right = dict(self.store.objects), set(self.completed), set(self.deleted)
+
+    def _check(self) -> None:
         objects = self.store.objects
         for key in sealed_backups(self.store):
             if layout.tomb(*key.session) in objects:
