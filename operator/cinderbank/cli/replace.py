@@ -11,10 +11,12 @@ from cinderbank.cli.agreement import require_one_volume
 from cinderbank.cli.in_cluster import InCluster
 from cinderbank.cli.swap import Now, Proposal, require_one_set, selected, swap
 from cinderbank.client import one_run
+from cinderbank.client.live_claims import require_room
 from cinderbank.client.plan import Planned
 from cinderbank.client.run_specs import claim_spec, claims_named, old_namespace
 from cinderbank.client.specs import merged
 from cinderbank.client.swaps import replacing
+from cinderbank.facts import GIB
 from cinderbank.kube.objects import Raw
 
 COLUMNS = "claim oldVolume site snapshotAt backupID type zone sizeBytes transferBytes"
@@ -54,6 +56,7 @@ def _propose(backend: InCluster, arguments: argparse.Namespace, now: Now) -> Pro
         else:
             plans = one_run.of_one_run(plans, planner)
             plans += one_run.in_same_run(plans, idle, planner)
+        require_room(found, {each.label: each.row["sizeBytes"] // GIB for each in plans})
         warnings = one_run.apart(plans)
         plans = [each.noting(warnings) for each in plans]
         specs = {each.label: swapping(each.body["spec"], each.label) for each in plans}

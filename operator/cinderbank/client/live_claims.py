@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import NamedTuple
 from urllib.parse import quote
 
 from cinderbank.client.cluster import Cluster, at
-from cinderbank.errors import Forbidden, SourceGone
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
+from cinderbank.facts import size_gib
+from cinderbank.kube.claims import quantity_bytes
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import claim_path, namespace_path
 
@@ -18,6 +20,8 @@ class Selected(NamedTuple):
     names: list[str]
     idle: frozenset[str] = frozenset()
     """Those of replicas that are scaled down, while others run."""
+    least_gib: tuple[tuple[str, int], ...] = ()
+    """What each claim requests when its StatefulSet creates it again."""
 
 
 class User(NamedTuple):
@@ -73,7 +77,21 @@ def claims_of_stateful_set(found: Raw, existing: Iterable[str]) -> Selected:
         if prefix in prefixes and re.fullmatch("0|[1-9][0-9]*", ordinal):
             ordinals[name] = int(ordinal)
     idle = frozenset(name for name, each in ordinals.items() if running and each not in running)
-    return Selected(sorted(ordinals, key=lambda name: (ordinals[name], name)), idle)
+    asked = (quantity_bytes(str(at(each, "spec.resources.requests.storage") or 0)) for each in templates)
+    sizes = dict(zip(prefixes, map(size_gib, asked), strict=True))
+    names = sorted(ordinals, key=lambda name: (ordinals[name], name))
+    return Selected(names, idle, tuple((name, sizes[name.rpartition("-")[0]]) for name in names))
+
+
+def require_room(selected: Selected, planned_gib: Mapping[str, int]) -> None:
+    """Raises InvalidSpec if a template asks for more than the new volume has: its claim would get an empty volume."""
+    for name, least in selected.least_gib:
+        if planned_gib.get(name, least) < least:
+            raise InvalidSpec(
+                f"the StatefulSet creates the claim {name} with {least} GiB, but the restored volume would have"
+                f" {planned_gib[name]}. Add --size-gib {least}, or grow the claim first",
+                reason="ClaimIncompatible",
+            )
 
 
 def users_of(cluster: Cluster, claims: Collection[str]) -> list[User]:

@@ -177,9 +177,10 @@ class History:
     def require_free(self, claims: Iterable[str], own: Swap | None) -> None:
         """Raises InvalidSpec if a restore is at work on one of the claims, other than those of `own`."""
         if others := [it for claim in claims if (it := self.at_work(claim)) and not (own and it in own.members)]:
+            namespace = others[0].view.metadata.namespace
             raise InvalidSpec(
                 f"another restore is at work on {', '.join(each.claim for each in others)}. Wait for it, or end it:"
-                f" `cinderbank cancel {' '.join(each.title for each in others)}`",
+                f" `cinderbank cancel {' '.join(each.title for each in others)} -n {namespace}`",
                 reason="ClaimTaken",
             )
 

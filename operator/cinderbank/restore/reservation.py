@@ -40,7 +40,7 @@ def _rival(o: RestoreObserved) -> Peer | None:
 def _taken_by(rival: Peer) -> str:
     return (
         f'VolumeRestore {rival.name} already restores into the claim "{rival.claim}". Wait for it, or end it with'
-        f" `cinderbank cancel restore/{rival.name}`"
+        f" `cinderbank cancel restore/{rival.name}` in this namespace"
     )
 
 

@@ -9,7 +9,7 @@ from cinderbank.bank.choice import Point
 from cinderbank.cli import main
 from cinderbank.cli.retry import spec_alone
 from cinderbank.client import one_run
-from cinderbank.client.live_claims import claims_of_stateful_set
+from cinderbank.client.live_claims import claims_of_stateful_set, require_room
 from cinderbank.client.lost_claims import contents_of, only_left, with_doubts
 from cinderbank.client.plan import Planned
 from cinderbank.errors import InvalidSpec
@@ -133,6 +133,14 @@ def test_the_claims_of_a_stateful_set(spec, names, idle):
     selected = claims_of_stateful_set(found, ["data-db-10", "data-db-0", "data-db-2", *others])
     assert selected.names == [f"data-db-{each}" for each in names.split()]
     assert selected.idle == {f"data-db-{each}" for each in idle.split()}
+
+
+def test_a_template_that_asks_for_more_than_the_restored_volume_is_refused():
+    template = {"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": "1500Mi"}}}}
+    selected = claims_of_stateful_set({"metadata": {"name": "db"}, "spec": {"volumeClaimTemplates": [template]}}, [])
+    require_room(selected, {"data-db-0": 2})
+    with pytest.raises(InvalidSpec, match="Add --size-gib 2"):
+        require_room(selected, {"data-db-0": 1})
 
 
 def point(volume, claim="", **more):

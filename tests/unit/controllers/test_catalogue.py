@@ -142,9 +142,7 @@ def test_the_newest_readable_backup_of_every_volume_is_mirrored_beyond_the_limit
     assert not {"POST", "DELETE"} & {verb for verb, _ in house.api.requests}
 
 
-@pytest.mark.parametrize(
-    ("catalog", "left_out"), [({"maxEntries": 2}, 1), ({"maxEntries": 0}, 2)]
-)
+@pytest.mark.parametrize(("catalog", "left_out"), [({"maxEntries": 2}, 1), ({"maxEntries": 0}, 2)])
 def test_the_status_counts_the_volumes_that_are_not_shown(catalog: dict[str, Any], left_out: int) -> None:
     house = with_a_quiet_volume(**catalog)
     assert house.sync()["volumesLeftOut"] == left_out
