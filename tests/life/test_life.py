@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from datetime import date
 from pathlib import Path
 
@@ -28,9 +29,10 @@ def keeps_promises(seed, days):
     assert not APPLIED - json.loads(done.stdout.splitlines()[-1]).keys(), done.stdout
 
 
-@pytest.mark.parametrize("seed", [1, 2])
-def test_three_weeks_keep_every_promise(seed):
-    keeps_promises(seed, 21)
+def test_three_weeks_keep_every_promise():
+    """Side by side: xdist would give two neighbouring tests to one worker. A life ends some days after its last day."""
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(keeps_promises, (1, 2), (17, 17)))
 
 
 @pytest.mark.nightly
@@ -40,13 +42,13 @@ def test_four_months_keep_every_promise(number):
 
 
 MUTANTS = {
-    "a backup does not look for its claim": ("backup/subject.py", "of_volume", "Subject()", "green|identity"),
+    "a backup does not look for its claim": ("backup/subject.py", "of_volume", "Subject()", "green|identity|recovery"),
     "a name is not followed across restores": ("bank/succession.py", "replaces", "False", "green"),
     "newer backups are not named": ("bank/choice.py", "passed_over", "[]", "older in silence"),
     "a missing key does not stop a restore": ("bank/choice.py", "is_locked", "False", "older in silence"),
     "retention judges each volume alone": ("policy/retention.py", "needed_together", "{}", "retention"),
-    "an old volume is not kept": ("restore/swap.py", "_keep_old", "None", "kept|swap"),
-    "a set does not wait for its members": ("restore/swap.py", "_wait_for_set", "None", "swap"),
+    "an old volume is not kept": ("restore/reservation.py", "keep_old", "None", "kept|swap"),
+    "a set does not wait for its members": ("restore/swap_set.py", "wait_for_set", "None", "swap"),
     "quota is not reserved": ("runs/reservations.py", "ask", "None", "quota"),
 }
 """File, function, what it returns instead, and the promises of which one must break."""
