@@ -57,6 +57,6 @@ class BankShell:
             text=True,
             timeout=LIMIT_SECONDS,
         )
-        assert done.returncode in (0, OVERTAKEN), done.stderr
+        assert done.returncode in (0, OVERTAKEN), done.stderr + done.stdout
         # An error ends it without a report: another collection has just freed what this one had listed.
         return dict(json.loads(done.stdout)) if done.stdout else {"refusal": done.stderr}

@@ -31,7 +31,7 @@ from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.marks import VOID, Cause, Roll
 from cinderbank.bank.needs import DEAD_AFTER, ENDED_KEPT, ROLL_NOT_DUE, Judge, Needs
-from cinderbank.bank.store import ObjectStore, ask_clock, is_older
+from cinderbank.bank.store import ObjectStore, ask_clock, is_empty, is_older
 from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupId, JobFailed
 
@@ -219,6 +219,9 @@ class Collection:
                     tomb = state.read_tomb(self._store, site, backup_id)
                     if tomb is not None and tomb.cause is Cause.DELETING:
                         return True
+                # A deletion that has freed everything deletes its roll again.
+                if is_empty(self._store, layout.session_chunks_prefix(site, backup_id)):
+                    return True
         # Last: a deletion writes its roll before it marks its tombstone as Deleted.
         return dict(inventory.read_rolls(self._store, site, volume_id)) != rolls
 

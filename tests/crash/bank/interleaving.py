@@ -22,11 +22,14 @@ MOST_ACTORS = 7
 class Interleaving:
     """One schedule, the same for the same seed."""
 
-    def __init__(self, seed: int, sites: tuple[str, ...] = SITES) -> None:
+    def __init__(self, seed: int, sites: tuple[str, ...] = SITES, *, has_faults: bool = True) -> None:
+        """Without faults nobody is killed, no request is late, and no time passes."""
+        self.has_faults = has_faults
+        self.kept: list[str] = []
         self.sites = sites
         self.store = MemoryStore()
         self.scheduler = Scheduler(self.store, seed, page_rows=random.Random(seed).choice((2, 5, 9)))
-        self.scheduler.late_percent = 2
+        self.scheduler.late_percent = 2 * has_faults
         self.invariant = Invariant(self.store)
         self.chance = self.scheduler.chance
         self.collected = 0
@@ -49,7 +52,7 @@ class Interleaving:
         if len(living) < MOST_ACTORS and chance.random() < 0.02:
             self._start()
             return
-        if chance.random() < 0.003:
+        if chance.random() < 0.003 and self.has_faults:
             self._let_time_pass()
         if self.scheduler.late and chance.random() < 0.02:
             self.scheduler.late.pop(chance.randrange(len(self.scheduler.late)))()
@@ -58,7 +61,7 @@ class Interleaving:
         if chance.random() < 0.01:
             chance.choice(living).pace = chance.choice((1.0, 0.3, 0.02))
         actor = chance.choices(living, [a.pace for a in living])[0]
-        if chance.random() < 0.002:
+        if chance.random() < 0.002 and self.has_faults:
             self.scheduler.kill(actor)
         else:
             self.scheduler.step(actor)
@@ -91,7 +94,7 @@ class Interleaving:
             self._write(site, new_id(chance), content_of(chance), bases, 1, pace)
         elif kind == "again" and self._sessions:
             self._write(*chance.choice(self._sessions), (), 2, pace)
-        elif kind == "discarder" and self._sessions:
+        elif kind == "discarder" and self._sessions and self.has_faults:
             owner, backup_id, _ = chance.choice(self._sessions)
             self.scheduler.start(kind, lambda store: self._discard(store, owner, backup_id), pace)
         elif kind == "gc":
@@ -141,3 +144,4 @@ class Interleaving:
         report = collection(store, site)
         assert report.refusal is None or report.refusal.retryable, report.refusal
         self.collected += report.freed_objects
+        self.kept += [each.message for each in report.kept]

@@ -38,6 +38,13 @@ def test_two_operators_under_one_site_name_lose_nothing(seed: int) -> None:
     assert len(schedule.invariant.completed) >= 3
 
 
+@pytest.mark.parametrize("seed", range(min(SEEDS, 400) // 2))
+def test_without_faults_no_collection_reports_a_loss(seed: int) -> None:
+    schedule = Interleaving(seed, has_faults=False)
+    schedule.run(backups=3)
+    assert schedule.kept == []
+
+
 def test_collections_do_free_something() -> None:
     freed = 0
     for seed in range(40):
