@@ -187,6 +187,8 @@ class PolicyReconciler:
         run = memory.run
         wanted = due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(chosen)
         try:
+            if judged.began and self._has_other_claims(tick, selection):
+                return SHORTEST_DELAY_SECONDS  # the next tick continues the run
             outcome = self._continue_run(tick, memory, selection, wanted, judged.next_at)
         except Conflict:
             raise
@@ -226,6 +228,15 @@ class PolicyReconciler:
         absent = (set(asked.ids if asked else ()) - {each.id for each in servers}).union(selection.absent)
         unseen = {each: claim for each, claim in claimed.names.items() if each in absent and each not in exclude.ids}
         return volumes, replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen)
+
+    def _has_other_claims(self, tick: Tick, selection: Selection) -> bool:
+        """Reads the claims again. With an old list a run would miss a new claim, or back up the volume that a claim had
+        before a swap."""
+        patterns = filter(None, (tick.spec.volumes, tick.spec.volumes.exclude))
+        asked = [each.persistent_volume_claims for each in patterns if each.persistent_volume_claims is not None]
+        for each in asked:
+            self.objects.claimed(tick.key.namespace, each.match_labels, now=True)
+        return bool(asked) and self._select(tick)[1] != selection
 
     def _coverage(self, tick: Tick, volumes: Sequence[VolumeFacts], selection: Selection) -> Coverage:
         before, claims = tick.before, Claimed()

@@ -187,9 +187,9 @@ class PolicyObjects:
         set_id = f"{run_label(run.at)}-{trigger_digest(f'{key.namespace}/{key.name}')[:8]}"
         return self._described.get((cloud.origin, server.id, set_id), lambda _: cloud.nova.describe(server, set_id))
 
-    def claimed(self, namespace: str, labels: Mapping[str, str]) -> Claimed:
-        """Returns the volumes of the PersistentVolumeClaims with these labels; may be a minute old. Only claims count
-        that are bound and whose PersistentVolume refers back to them, as a claim may name any volume.
+    def claimed(self, namespace: str, labels: Mapping[str, str], *, now: bool = False) -> Claimed:
+        """Returns the volumes of the PersistentVolumeClaims with these labels; without `now` they may be a minute old.
+        Only claims count that are bound and whose PersistentVolume refers back to them, as a claim may name any volume.
 
         A PersistentVolume is read once for each resourceVersion of its claim. That is enough: while a claim is bound,
         its PersistentVolume cannot be deleted or replaced, and its source cannot change. If it is removed by force,
@@ -218,7 +218,7 @@ class PolicyObjects:
                     names[volume_id] = f"{namespace}/{claim['metadata']['name']}"
             return _Claims(behind, Claimed(frozenset(names), cut, names))
 
-        return self._claims.get((namespace, wanted), read).claimed
+        return self._claims.get((namespace, wanted), read, lambda _: now).claimed
 
     def _bound_to(self, claim: Mapping[str, Any]) -> Mapping[str, Any] | None:
         """Returns the PersistentVolume of a claim; None if the claim is not bound."""

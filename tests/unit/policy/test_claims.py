@@ -144,3 +144,15 @@ def test_more_claims_than_are_looked_at_is_told(field: str, monkeypatch: pytest.
         claim(fresh, f"c{number}", volume_id(number), labels=LABELS)
     fresh.settle()
     assert fresh.condition("Stalled")[1] != "TooManyClaims"
+
+
+@pytest.mark.parametrize("name", ["one", "two"], ids=["another volume", "another claim"])
+def test_a_run_takes_the_claims_as_they_are_when_it_begins(name: str) -> None:
+    house = House(selector={"persistentVolumeClaims": {"matchLabels": LABELS}})
+    claim(house, "one", volume_id(1), labels=LABELS)
+    house.settle()
+    claim(house, name, volume_id(2), labels=LABELS)
+    house.change(trigger="now")
+    house.settle()
+    found = [c["spec"]["source"]["volumeID"] for c in house.children()]
+    assert found == [volume_id(1)] * (name == "two") + [volume_id(2)]
