@@ -156,6 +156,8 @@ class PolicyReconciler:
         try:
             tick = replace(tick, spec=with_members(self._context, key, spec))
             volumes, selection = self._select(tick)
+            if not selection.volumes and self._has_other_claims(tick, selection):  # no run would begin
+                volumes, selection = self._select(tick)
             coverage = self._coverage(tick, volumes, selection)
         except CinderbankError as error:
             return self._blocked(tick, error, human=False)
@@ -212,6 +214,7 @@ class PolicyReconciler:
             return GAP.total_seconds()
         is_waiting = standing.error or coverage.lost or selection.unseen or (checks and checks.is_running)
         is_waiting = is_waiting or (recalled is not None and recalled.left is None)
+        is_waiting = is_waiting or (not selected and tick.spec.volumes.persistent_volume_claims is not None)
         longest = self._context.retry_seconds if is_waiting else LONGEST_DELAY_SECONDS
         check_at = checks.status.next_run_time if checks and checks.status else None
         return min(longest, *(_until(at, now) for at in (turns_at, judged.next_at, repeat_at, check_at)))

@@ -156,3 +156,15 @@ def test_a_run_takes_the_claims_as_they_are_when_it_begins(name: str) -> None:
     house.settle()
     found = [c["spec"]["source"]["volumeID"] for c in house.children()]
     assert found == [volume_id(1)] * (name == "two") + [volume_id(2)]
+
+
+@pytest.mark.parametrize("trigger", [{}, {"trigger": "now"}])
+def test_a_policy_that_is_installed_before_its_claims_are_bound_finds_them_soon(trigger: dict[str, str]) -> None:
+    house = House(selector={"persistentVolumeClaims": {"matchLabels": LABELS}}, **trigger)
+    raw = house.policy()
+    assert house.runs.reconcile(key_of(raw), raw) <= 60
+    assert house.condition("Ready") == ("False", "NothingSelected")
+    claim(house, "one", volume_id(1), labels=LABELS)
+    house.settle()
+    assert house.condition("Ready")[0] == "True"
+    assert len(house.children()) == len(trigger)
