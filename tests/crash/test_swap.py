@@ -54,6 +54,7 @@ def assert_whole(site, restarts):
     for claim in app.claims.values():
         has = app.volumes[claim.volume_name]
         assert (claim.deleting, claim.finalizers, claim.labels["app"]) == (False, (), "db")
+        assert not claim.is_managed_by_restore
         assert (has.reclaim_policy, has.kept_by) == (ReclaimPolicy.DELETE, "")
 
 

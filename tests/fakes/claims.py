@@ -153,6 +153,7 @@ class FakeClaims:
                 annotations=metadata.annotations,
                 restore_uid=wanted.restore_uid,
                 fields=wanted.fields,
+                is_managed_by_restore=True,
             )
         return made.uid
 
@@ -204,6 +205,12 @@ class FakeClaims:
                 raise Forbidden("no new finalizers can be added if the object is being deleted")
             self.claims[claim.name] = replace(claim, finalizers=(SWAP_FINALIZER,) * is_held)
             self._finish_deletions()
+
+    def disown_claim(self, claim: ClaimFacts) -> None:
+        with self.faults.effect("disown_claim"):
+            if self.claims.get(claim.name) != claim:
+                raise Conflict(f"{claim.name} was changed")
+            self.claims[claim.name] = replace(claim, is_managed_by_restore=False)
 
     def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
         changes = {"kept_by": restore_uid, "earlier_policy": volume.own_policy}

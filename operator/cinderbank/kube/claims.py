@@ -183,6 +183,13 @@ class KubeClaims:
         with _replacing():
             self._api.merge_patch(claim_path(self._namespace, claim.name), patch)
 
+    def disown_claim(self, claim: ClaimFacts) -> None:
+        path = claim_path(self._namespace, claim.name)
+        if found := self._api.get(path):
+            patch = {"metadata": {"resourceVersion": claim.version, "managedFields": _disowned(found["metadata"])}}
+            with _replacing():
+                self._api.merge_patch(path, patch)
+
     def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
         noted = {KEPT_BY: restore_uid, EARLIER_POLICY: str(volume.own_policy)}
         self._change(volume, {"persistentVolumeReclaimPolicy": "Retain"}, annotations=noted)
@@ -221,6 +228,19 @@ def _fields(claim: Mapping[str, Any]) -> str:
     return next(text for text in map(json.dumps, (owned, found, {})) if len(text) <= MOST_FIELDS_CHARACTERS)
 
 
+def _disowned(metadata: Mapping[str, Any]) -> list[Any]:
+    """managedFields, in which the manager of our label has nothing else. It keeps the label: if no entry is left, the
+    next apply finds all fields owned by `before-first-apply`."""
+    label = f"f:{RESTORE_TAG}"
+    return [
+        {**each, "fieldsV1": {"f:metadata": {"f:labels": {label: {}}}}}
+        if each.get("operation") == "Update"
+        and label in each.get("fieldsV1", {}).get("f:metadata", {}).get("f:labels", ())
+        else each
+        for each in metadata.get("managedFields") or ()
+    ]
+
+
 def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
     metadata, spec = found["metadata"], found.get("spec") or {}
     requests, noted = (spec.get("resources") or {}).get("requests") or {}, metadata.get("annotations") or {}
@@ -245,6 +265,7 @@ def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
         is_ephemeral=any(each.get("kind") == "Pod" for each in metadata.get("ownerReferences") or ()),
         fields=_fields(found),
         names_volume=BIND_COMPLETED in noted and BOUND_BY_CONTROLLER not in noted,
+        is_managed_by_restore=_disowned(metadata) != (metadata.get("managedFields") or []),
     )
 
 

@@ -27,6 +27,7 @@ from cinderbank.restore.swap_set import has_reached, other_members, some_of, sta
 from cinderbank.restore.swap_steps import (
     Advance,
     CloseClaim,
+    DisownClaim,
     HoldClaim,
     RecreateClaim,
     ReleaseClaim,
@@ -275,6 +276,8 @@ def _complete(o: RestoreObserved) -> Step:
     volume, swap, name = known(o.persistent_volume), known(o.memory.swap), known(o.memory.claim).name
     if o.request.undoes is not None and volume.kept_by:
         return UnkeepVolume(volume)
+    if o.claim is not None and o.claim.restore_uid == o.identity.uid and o.claim.is_managed_by_restore:
+        return DisownClaim(o.claim)
     more = f"; its old volume is kept as PersistentVolume {swap.old_volume}" if swap.old_volume else ""
     if failed := [each.name for each in other_members(o) if each.outcome not in ("", Phase.COMPLETED)]:
         more += f"; but these claims of its set were not swapped: {some_of(failed)}"

@@ -101,6 +101,14 @@ class ReleaseClaim(Change):
 
 
 @dataclass(frozen=True, slots=True)
+class DisownClaim(Change):
+    claim: ClaimFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.disown_claim(self.claim)
+
+
+@dataclass(frozen=True, slots=True)
 class CloseClaim(Change):
     """Deletes the claim. It stays while it is held, but no new Pod can use it."""
 

@@ -86,6 +86,9 @@ class ClaimFacts:
     """What else a claim that takes its place needs, as JSON: owners, size, selector and data source."""
     names_volume: bool = False
     """True if its creator has set spec.volumeName, and not Kubernetes."""
+    is_managed_by_restore: bool = False
+    """True if the restore that created it is the field manager of more than its own label. A server-side apply that
+    changes such a field is refused, and Helm does not force it."""
 
     @property
     def is_held(self) -> bool:
@@ -348,6 +351,9 @@ class Claims(Protocol):
 
     def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
         """Add or remove SWAP_FINALIZER."""
+
+    def disown_claim(self, claim: ClaimFacts) -> None:
+        """Make `is_managed_by_restore` false. No value changes."""
 
     def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
         """Set the reclaim policy Retain, `kept_by` and `earlier_policy`."""

@@ -188,3 +188,22 @@ def test_clouds_that_do_not_become_persistent_volumes(found: Cloud, trusted: tup
 @pytest.mark.parametrize("auth_url", ["https://keystone.example.org/v3", "https://keystone.example.org/v3/"])
 def test_the_drivers_cloud_does(auth_url: str) -> None:
     assert claims_refusal(cloud(auth_url), OURS) is None
+
+
+@pytest.mark.parametrize(
+    ("operation", "labels", "more", "is_managed"),
+    [
+        ("Update", ["app", "cinderbank.io/restore-uid"], {}, True),
+        ("Update", ["cinderbank.io/restore-uid"], {"f:spec": {"f:resources": {}}}, True),
+        ("Update", ["cinderbank.io/restore-uid"], {}, False),
+        ("Update", ["app"], {"f:spec": {"f:resources": {}}}, False),
+        ("Apply", ["app", "cinderbank.io/restore-uid"], {}, False),
+    ],
+)
+def test_a_restore_manages_a_claim_until_it_has_only_its_label(
+    operation: str, labels: list[str], more: dict[str, Any], is_managed: bool
+) -> None:
+    fields = {"f:metadata": {"f:labels": {f"f:{each}": {} for each in labels}}, **more}
+    entries = [{"operation": operation, "fieldsV1": fields}, {"manager": "without fields", "operation": "Update"}]
+    found = claim_facts({"metadata": {"namespace": "shop", "name": "data", "uid": "1", "managedFields": entries}})
+    assert found.is_managed_by_restore == is_managed
