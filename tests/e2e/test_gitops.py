@@ -1,8 +1,10 @@
-"""A GitOps tool deletes objects or a whole namespace: the backups in the bank are kept."""
+"""A GitOps tool deletes objects or a whole namespace. Only an object with `deletionPolicy: Delete` that is deleted by
+itself takes its backup along."""
 
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -22,12 +24,11 @@ def written_by_us(namespace: Namespace, name: str) -> set[str]:
     return {part for fields in ours for part in {**fields, **fields.get("f:metadata", {})}}
 
 
-def test_pruning_never_takes_data_from_the_bank(scene: Scene, a: Running) -> None:
+def test_pruning_takes_data_from_the_bank_only_if_it_is_asked_for(scene: Scene, a: Running) -> None:
     home = scene.at_a
     volume_id = a.site.make_volume("pruned", Content(size_gib=1, used_mib=8))
     source = {"volumeID": volume_id}
-    kept = backup("kept", source=source)
-    home.apply(kept, backup("goes-along", source=source, deletionPolicy="Delete"))
+    home.apply(backup("kept", source=source), backup("goes-along", source=source, deletionPolicy="Delete"))
     done = {name: home.wait_phase("vbk", name, "Completed", seconds=900) for name in ("kept", "goes-along")}
     home.run("wait", "--for=condition=Ready", "--timeout=60s", "vbk/kept", "vbk/goes-along")
     ids = [found["status"]["backupID"] for found in done.values()]
@@ -37,15 +38,17 @@ def test_pruning_never_takes_data_from_the_bank(scene: Scene, a: Running) -> Non
 
     home.delete("vbk", "kept")
     home.wait_gone("vbk", "kept", seconds=900)
-    home.apply(kept)
+    home.apply(backup("kept", source={"volumeName": "pruned"}, deletionPolicy="Delete", incremental="Full"))
     again = home.wait_phase("vbk", "kept", "Completed", seconds=900)["status"]
     assert again["backupID"] not in ids, "made anew it is a new backup, of now"
-    ids.append(again["backupID"])
+    home.delete("vbk", "kept")
+    home.wait_gone("vbk", "kept", seconds=900)
 
     home.delete("namespace", home.name)
     home.wait_gone("namespace", home.name, seconds=900)
     keys = scene.bucket.keys(scene.prefix)
     for backup_id in ids:
         assert any(f"seals/{backup_id}" in key for key in keys)
-    assert not any("/tombs/" in key for key in keys)
+    assert all(again["backupID"] in key for key in keys if "/tombs/" in key)
+    assert [key for key in keys if again["backupID"] in key and not re.search("/(tombs|rolls)/", key)] == []
     a.site.cloud.delete_volume(volume_id)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -125,27 +124,6 @@ def test_memory_does_not_follow_the_volume(kind: str, memory: TransferMemory) ->
     small, large = memory.peaks_kib[kind, GIB], memory.peaks_kib[kind, 5 * GIB]
     print(f"peak of a {kind}: {small >> 10} MiB for 1 GiB, {large >> 10} MiB for 5 GiB")
     assert max(small, large) <= 160 << 10, "what transfer/ states, whatever the size"
-
-
-def test_deletion_policy(scene: Scene, a: Running) -> None:
-    """Retain keeps the bank's data when the object goes; Delete takes it out of the bank."""
-    volume_id = a.site.make_volume("kept", Content(size_gib=1, used_mib=8))
-    for name, policy in (("retained", "Retain"), ("deleted", "Delete")):
-        spec = {"deletionPolicy": policy, "incremental": "Full"}  # so that neither lends chunks
-        scene.at_a.apply(backup(name, source={"volumeName": "kept"}, **spec))
-    ids = {
-        name: scene.at_a.wait_phase("vbk", name, "Completed", seconds=900)["status"]["backupID"]
-        for name in ("retained", "deleted")
-    }
-    for name in ids:
-        scene.at_a.delete("vbk", name)
-    for name in ids:
-        scene.at_a.wait_gone("vbk", name, seconds=900)
-    keys = scene.bucket.keys(scene.prefix)
-    assert any("seals/" + ids["retained"] in key for key in keys)
-    left = [key for key in keys if ids["deleted"] in key and not re.search("/(tombs|rolls)/", key)]
-    assert left == []
-    a.site.cloud.delete_volume(volume_id)
 
 
 def test_a_snapshot_that_is_there_is_backed_up_and_stays(scene: Scene, a: Running, b: Running) -> None:
