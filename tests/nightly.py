@@ -58,6 +58,7 @@ ALONE = {
     "devices": pytest(
         "-s", "tests/e2e/test_claim_life.py", "tests/e2e/test_policy_claims.py", "tests/e2e/test_devices.py"
     ),
+    "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
     # The last one: it leaves volumes that Cinder cannot delete.
     "contents": pytest("tests/e2e/test_image_content.py"),
 }

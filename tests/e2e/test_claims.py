@@ -5,18 +5,24 @@ There is no Nova, so no Pod can mount a volume. Data is written and compared dir
 
 from __future__ import annotations
 
+import json
 import random
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
+from cinderbank.kube.claims import ZONE_LABEL
 from tests.e2e.conftest import Running, Scene, make_scene
 from tests.rig.csi import services
 from tests.rig.up import up
 from tests.stage.cloud import MIB, until
-from tests.stage.namespace import Namespace, Object
-from tests.stage.site import Site, Stage, backup, restore
+from tests.stage.namespace import GROUP, Namespace, Object, condition
+from tests.stage.person import Person
+from tests.stage.site import CREDENTIALS, Site, Stage, backup, restore
+from tests.stage.stand_in_node import StandInNode
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone]
 
@@ -28,6 +34,16 @@ STORAGE_CLASS: Object = {
     "reclaimPolicy": "Delete",
     "volumeBindingMode": "Immediate",
     "parameters": {"csi.storage.k8s.io/fstype": "ext4"},
+}
+POLICY: Object = {
+    "apiVersion": GROUP,
+    "kind": "VolumeBackupPolicy",
+    "metadata": {"name": "nightly"},
+    "spec": {
+        "schedule": "0 0 29 2 *",
+        "selector": {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}},
+        "template": {"spec": {"cloudCredentialsRef": CREDENTIALS, "bankRef": {"name": "main"}}},
+    },
 }
 
 
@@ -55,13 +71,15 @@ def gone_from_cinder(site: Site, volume_id: str) -> None:
 
 @pytest.fixture(scope="module")
 def driver(stage: Stage, a: Running, b: Running) -> Iterator[None]:
+    added = [each.name for each in services(stage.rig) if not stage.rig.supervisor.is_running(each.name)]
     up(only=("csi",))
     for running in (a, b):
         running.site.install_persistent_volumes()
+        running.site.allow_replacing_claims()
         running.site.namespace("default").apply(STORAGE_CLASS)
     yield
-    for service in services(stage.rig):
-        stage.rig.supervisor.stop(service.name)
+    for name in added:
+        stage.rig.supervisor.stop(name)
     stage.rig.mark_up()
 
 
@@ -101,31 +119,121 @@ def banked(stage: Stage, a: Running, b: Running, driver: None) -> Iterator[Banke
     gone_from_cinder(a.site, volume_id)
 
 
-def test_a_claim_of_the_driver_comes_back_as_one_and_the_driver_deletes_it(banked: Banked, b: Running) -> None:
-    there = banked.scene.at_b
-    target = {"persistentVolumeClaim": {"name": "data", "reclaimPolicy": "Delete"}}
-    there.apply(restore("data", backup_id=banked.backup_id, target=target))
-    done = there.wait_phase("volumerestore", "data", "Completed", seconds=1200)["status"]
-    volume_id, told = done["volumeID"], done["persistentVolumeClaim"]
+def filled_claim(name: str) -> Object:
+    found = claim(name, "cinder")
+    found["spec"]["dataSourceRef"] = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "nightly"}
+    return found
 
-    persistent = bound(there, "data")
-    assert persistent["metadata"]["name"] == told["persistentVolume"]
-    assert persistent["spec"]["csi"] == {
-        "driver": "cinder.csi.openstack.org",
-        "volumeHandle": volume_id,
-        "fsType": "ext4",
+
+def pod(node: StandInNode) -> Object:
+    """It uses the claim `data`."""
+    container = {
+        "name": "app",
+        "image": "none",
+        "command": ["sleep"],
+        "args": ["infinity"],
+        "volumeMounts": [{"name": "data", "mountPath": "/data"}],
     }
-    assert persistent["spec"]["storageClassName"] == told["storageClassName"] == "cinder"
-    assert "nodeAffinity" not in persistent["spec"], "no node here has the driver's zone"
+    spec = {
+        "containers": [container],
+        "schedulerName": node.name,
+        "automountServiceAccountToken": False,
+        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}],
+    }
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "app"}, "spec": spec}
+
+
+def volume_id_of(persistent: Object) -> str:
+    return str(persistent["spec"]["csi"]["volumeHandle"])
+
+
+def assert_that_a_neighbour_gets_nothing(other: Namespace, replaced: Object, kept: str, reserved: str) -> None:
+    """It has the same bank and credentials, and may even write the status of its VolumeRestores."""
+
+    def volumes() -> list[Object]:
+        return [each["spec"] for each in other.items("pv", kept, reserved)]
+
+    before, name = volumes(), replaced["metadata"]["name"]
+    waiting = {**replaced["spec"], "cloudCredentialsRef": CREDENTIALS | {"secretName": "missing"}}
+    other.apply({"apiVersion": GROUP, "kind": "VolumeRestore", "metadata": {"name": name}, "spec": waiting})
+    other.wait("vrs", name, lambda found: "missing" in condition(found, "Ready").get("message", ""), seconds=240)
+    change = [{"op": "replace", "path": "/status", "value": replaced["status"]}]
+    other.run("patch", "vrs", name, "--subresource=status", "--type=json", "--patch", json.dumps(change))
+    undo = restore(
+        "undo", backup_id="", target={"persistentVolumeClaim": {"name": "data", "mode": "Replace", "oldVolume": ""}}
+    )
+    undo["spec"]["source"] = {"undoRef": {"name": name}}
+    other.apply(undo)
+    assert other.wait_phase("vrs", "undo", "Failed", seconds=240)["status"]["outcome"]["reason"] == "NothingToUndo"
+
+    asking = {"kept": claim("kept", "cinder"), "later": claim("later", "cinder")}
+    asking["kept"]["spec"]["volumeName"], asking["later"]["spec"]["volumeName"] = kept, reserved
+    other.apply(*asking.values(), POLICY, filled_claim("data"))
+    for each in asking:
+        until(lambda: "FailedBinding" in [told["reason"] for told in other.events(each)], 240, "Kubernetes' refusal")  # noqa: B023
+    until(lambda: "NoBackupFits" in other.run("get", "vrs", "-o", "json"), 240, "the search for a backup")
+    assert [each["status"]["phase"] for each in other.items("pvc")] == ["Pending"] * 3
+    assert volumes() == before
+    other.delete("namespace", other.name)
+
+
+def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
+    stage: Stage, banked: Banked, a: Running, b: Running, tmp_path: Path
+) -> None:
+    """One test, so that its three restores run side by side."""
+    here, other = banked.scene.at_a, a.namespace("neighbour")
+    there = b.site.namespace(here.name)
+    a.site.furnish(other, prefix=banked.scene.prefix, maintenance={"suspend": True})
+    b.site.furnish(there, prefix=banked.scene.prefix, maintenance={"suspend": True})
+    there.apply(POLICY, filled_claim("data"))
+    target = {"persistentVolumeClaim": {"name": "later", "mode": "Reserve", "reclaimPolicy": "Inherit"}}
+    here.apply(restore("later", backup_id=banked.backup_id, target=target))
+
+    old, person = bound(here, "data"), Person(a.site, here, tmp_path / "a")
+    with closing(StandInNode(a.site.cluster, here.name, tmp_path, f"node-{here.name}")) as node:
+        node.start()
+        here.apply(pod(node))
+        here.wait("pod", "app", lambda found: found["status"]["phase"] == "Running", seconds=240)
+        [replaced] = person.items("restore", "--claim=data", "--replace", "--yes")
+        assert here.get("pod", "app") is None
+    new = bound(here, "data")
+    assert volume_id_of(new) == replaced["status"]["volumeID"] != volume_id_of(old)
+    assert a.site.volume_sha256(volume_id_of(new)) == banked.sha256
+    assert new["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
+
+    later = here.wait(
+        "vrs", "later", lambda it: condition(it, "Ready").get("reason") == "WaitingForClaim", seconds=1200
+    )
+    assert here.get("pvc", "later") is None
+    reserved = later["status"]["persistentVolumeClaim"]["persistentVolume"]
+    assert_that_a_neighbour_gets_nothing(other, replaced, old["metadata"]["name"], reserved)
+
+    here.apply(claim("later", "cinder"))
+    person.runs("restore", "--claim=data", "--undo", "--yes")
+    back = bound(here, "data")
+    assert (volume_id_of(back), back["spec"]["persistentVolumeReclaimPolicy"]) == (volume_id_of(old), "Delete")
+    assert bound(here, "later")["metadata"]["name"] == reserved
+    here.wait_phase("vrs", "later", "Completed", seconds=240)
+
+    filled = bound(there, "data")
+    volume_id = volume_id_of(filled)
+    assert filled["spec"]["csi"] == {"driver": "cinder.csi.openstack.org", "volumeHandle": volume_id, "fsType": "ext4"}
+    assert filled["spec"]["storageClassName"] == "cinder"
+    has_zones = bool(there.items("nodes", "--selector", ZONE_LABEL))
+    assert ("nodeAffinity" in filled["spec"]) == has_zones
     assert b.site.volume_sha256(volume_id) == banked.sha256
     metadata = b.site.cloud.volume(volume_id).metadata
     assert metadata["csi.storage.k8s.io/pvc/namespace"] == there.name
     assert "cinder.csi.openstack.org/cluster" not in metadata, "that is site a's"
 
+    # The driver deletes all three.
     there.delete("pvc", "data")
-    there.wait_gone("pvc", "data", seconds=240)
+    here.delete("pvc", "later")
+    here.patch("pv", new["metadata"]["name"], {"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
     gone_from_cinder(b.site, volume_id)
-    there.wait_gone("pv", told["persistentVolume"], seconds=240)
+    there.wait_gone("pv", filled["metadata"]["name"], seconds=240)
+    for each in (later["status"]["volumeID"], volume_id_of(new)):
+        gone_from_cinder(a.site, each)
 
 
 def test_a_claim_that_waits_is_filled_and_only_what_is_ours_is_deleted(banked: Banked, b: Running) -> None:

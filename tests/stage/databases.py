@@ -10,6 +10,7 @@ import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 
 import yaml
@@ -68,13 +69,15 @@ def allow_hooks(home: Namespace) -> None:
 class Database:
     """Has the table `orders`, with the rows 1, 2, 3, ..."""
 
-    def __init__(self, home: Namespace, kind: str) -> None:
-        self.home, self.kind = home, kind
+    def __init__(self, home: Namespace, kind: str, pod: str | None = None) -> None:
+        self.home, self.kind, self.pod = home, kind, pod or kind
         self.committed = 0
         """The last row whose commit `load` has seen confirmed."""
+        self.confirmed_at: dict[int, datetime] = {}
+        """For each value that `committed` has had."""
 
     def run(self, *command: str) -> str:
-        return self.home.run("exec", self.kind, "--", *command).strip()
+        return self.home.run("exec", self.pod, "--", *command).strip()
 
     def sql(self, statement: str) -> str:
         return self.run(*CLIENT[self.kind], statement)
@@ -90,6 +93,7 @@ class Database:
         def commit() -> None:
             self.sql("INSERT INTO orders VALUES " + ",".join(f"({self.committed + n})" for n in range(1, 101)))
             self.committed += 100
+            self.confirmed_at[self.committed] = datetime.now(UTC)
 
         def write() -> None:
             while not stop.wait(0.2):
@@ -105,8 +109,8 @@ class Database:
             writer.result()
 
     def is_up(self) -> bool:
-        pod = self.home.get("pod", self.kind) or {}
-        assert pod["status"]["phase"] != "Failed", f"{pod['status']}\n{self.home.run('logs', self.kind)}"
+        pod = self.home.get("pod", self.pod) or {}
+        assert pod["status"]["phase"] != "Failed", f"{pod['status']}\n{self.home.run('logs', self.pod)}"
         try:
             self.sql("CREATE TABLE IF NOT EXISTS orders (n integer PRIMARY KEY)")
         except Refused:

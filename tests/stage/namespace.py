@@ -66,6 +66,12 @@ class Namespace:
         said = self.run("get", kind, name, "-o", "json", "--ignore-not-found")
         return json.loads(said) if said.strip() else None
 
+    def items(self, kind: str, *options: str) -> list[Object]:
+        return list(json.loads(self.run("get", kind, *options, "-o", "json"))["items"])
+
+    def patch(self, kind: str, name: str, change: Mapping[str, Any]) -> None:
+        self.run("patch", kind, name, "--type=merge", "--patch", json.dumps(change))
+
     def delete(self, kind: str, name: str) -> None:
         """Request the deletion without waiting. A missing object is not an error."""
         self.run("delete", kind, name, "--wait=false", "--ignore-not-found")
@@ -88,7 +94,7 @@ class Namespace:
         NotInTime if the object does not change within the timeout."""
         seen: Object = {}
         changed = time.monotonic()
-        with self._watched(kind, name) as states:
+        with self.watched(kind, f"--field-selector=metadata.name={name}") as states:
             while time.monotonic() - changed < seconds:
                 try:
                     seen = states.get(timeout=LOOK_SECONDS)
@@ -102,10 +108,9 @@ class Namespace:
         raise NotInTime(f"{kind} {name}: not after {seconds:.0f} s without a change; its status is\n{status}")
 
     @contextmanager
-    def _watched(self, kind: str, name: str) -> Iterator[SimpleQueue[Object]]:
-        """Watch the states of the object. It need not exist yet."""
+    def watched(self, kind: str, selector: str) -> Iterator[SimpleQueue[Object]]:
+        """Watch the states of the objects that this option of kubectl selects. They need not exist yet."""
         states: SimpleQueue[Object] = SimpleQueue()
-        selector = f"--field-selector=metadata.name={name}"
         command = self._command("get", kind, selector, "-o", "json", "--watch")
         ended = threading.Event()
         watches: list[subprocess.Popen[str]] = []

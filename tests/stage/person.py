@@ -4,14 +4,23 @@ from __future__ import annotations
 
 import io
 import json
-from contextlib import redirect_stderr, redirect_stdout
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from cinderbank.cli import main
 from tests.stage.docs import prepared
 from tests.stage.namespace import Namespace
 from tests.stage.site import Site
+
+
+class Command(NamedTuple):
+    process: subprocess.Popen[bytes]
+    log: Path
+    """Has its stdout and stderr."""
 
 
 class Person:
@@ -35,6 +44,19 @@ class Person:
         print("$ cinderbank", *words, f"\n{self.stderr}{stdout.getvalue()}")
         assert found == code
         return stdout.getvalue()
+
+    @contextmanager
+    def running(self, *words: str) -> Iterator[Command]:
+        """Run a command as a process, which gets SIGKILL at the end of the block."""
+        log = self.folder / "command.log"
+        command = [sys.executable, "-m", "cinderbank", "--kubeconfig", str(self.kubeconfig), *words]
+        with log.open("wb") as file:
+            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+        try:
+            yield Command(process, log)
+        finally:
+            process.kill()
+            print("$ cinderbank", *words, f"\n{log.read_text()}exit code {process.wait()}")
 
     def items(self, *words: object, code: int = 0) -> list[Any]:
         return list(json.loads(self.runs(*words, "-o", "json", code=code))["items"])

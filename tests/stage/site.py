@@ -71,6 +71,10 @@ class Site:
         """Apply deploy/persistent-volumes.yaml, which lets the operator manage PersistentVolumes."""
         self.namespace(OPERATOR_NAMESPACE).run("apply", "--server-side", "-f", str(PERSISTENT_VOLUMES))
 
+    def allow_replacing_claims(self) -> None:
+        """Apply deploy/replace-claims.yaml."""
+        self.namespace(OPERATOR_NAMESPACE).run("apply", "--server-side", "-f", str(ROOT / "deploy/replace-claims.yaml"))
+
     def operator(self, settings: Mapping[str, str] = {}) -> OperatorProcess:
         """An operator with the ServiceAccount's rights; not started yet."""
         kubeconfig = self.cluster.kubeconfig_for_service_account(OPERATOR_NAMESPACE, OPERATOR_ACCOUNT)
