@@ -14,9 +14,17 @@ from cinderbank.cli.look import run_of
 from cinderbank.client.advice import activity, has_delivered, is_ready, problems
 from cinderbank.client.cluster import title
 from cinderbank.kube.objects import Raw
+from cinderbank.restore.swap_facts import SwapStage
 from cinderbank.runs.record import Phase
 
 BAR_CHARACTERS = 20
+_STAGES: dict[str, str] = {
+    SwapStage.RESERVED: "the volume is whole, and reserved for its claim",
+    SwapStage.COMMITTED: "the swap cannot be canceled any more",
+    SwapStage.CLOSED: "stopping the Pods that use the old volume",
+    SwapStage.STOPPED: "no Pod uses the old volume",
+}
+"""While a swap does not wait, its conditions only describe the phase."""
 
 
 class Progress:
@@ -67,6 +75,8 @@ def _line(raw: Raw, width: int) -> str:
         text = f"{found[0].reason}: {found[0].message}"
     elif status.progress and status.progress.summary and _phase(raw) == status.phase:
         text = f"{bar_text(_percent(raw), BAR_CHARACTERS)} {status.progress.summary}"
+    elif _phase(raw) in _STAGES and run_of(raw).condition("Ready").reason == status.phase:
+        text = _STAGES[_phase(raw)]
     else:
         text = activity(raw)
     return f"{title(raw):<{width}}  {_phase(raw):<14}  {text}"

@@ -60,3 +60,17 @@ def test_many_objects_fit_the_terminal(capsys: pytest.CaptureFixture[str], monke
     lines = first.split("\x1b[K\n")[:-1]
     assert first == second and len(lines) == 9 and all(len(each) < 70 and each.isprintable() for each in lines)
     assert lines[0] == "backup/v42  Transferring    [##########..........] 50 %"
+
+
+@pytest.mark.parametrize(
+    ("reason", "shown"),
+    [("CreatingVolume", "stopping the Pods that use the old volume"), ("StoppingPods", "its own words")],
+)
+def test_a_stage_is_not_described_as_the_phase(reason: str, shown: str, capsys: pytest.CaptureFixture[str]) -> None:
+    status = {
+        "phase": "CreatingVolume",
+        "swap": {"stage": "Closed", "time": "2026-01-01T00:00:00Z"},
+        "conditions": [{"type": "Ready", "status": "False", "reason": reason, "message": "its own words"}],
+    }
+    Progress().show([{"kind": "VolumeRestore", "metadata": {"name": "data"}, "spec": {}, "status": status}])
+    assert capsys.readouterr().err.split(maxsplit=2)[1:] == ["Closed", f"{shown}\n"]
