@@ -96,6 +96,7 @@ def test_the_same_chart_at_b_finds_the_data_of_a(stage: Stage, tmp_path: Path) -
         with serving(b, *names):
             rebuilt[filled].helm("install")
             home = rebuilt[reserved].home
+            home.run("wait", "bank/main", "--for=jsonpath={.status.catalog.lastSyncTime}", "--timeout=200s")
             Person(b, home, tmp_path / "b").runs("restore", "--all", "--claims", "--site=site-a", "--yes", "--wait")
             assert home.items("pvc") == []
             rebuilt[reserved].helm("install")
