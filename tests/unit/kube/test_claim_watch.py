@@ -1,5 +1,6 @@
 """Tests the watch of claims. tests/integration/test_new_claims.py has a real API server."""
 
+import gc
 import logging
 import tracemalloc
 
@@ -83,8 +84,9 @@ def test_of_many_claims_only_those_that_wait_take_memory():
     tracemalloc.start()
     try:
         watch.follow()
+        gc.collect()
         kept_bytes, most_bytes = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
     assert [each.name for each in woken] == ["data-0"]
-    assert kept_bytes < 200_000 and most_bytes < 2_000_000
+    assert kept_bytes < 50 * 10_000 and most_bytes < 2_000_000

@@ -37,6 +37,9 @@ class Site(House):
         self.context.csi_auth_urls = (self.clients.auth_url,)
         self.volume, self.volumes_read, self.refusals = self.cloud.volumes[VOLUME], 0, []
         self._get, self.kube.get, self.kube.has_any = self.kube.get, self.get, lambda *_: False
+        self.kube.put(
+            "/apis/storage.k8s.io/v1/storageclasses/fast", {"metadata": {"name": "fast"}, "provisioner": CSI_DRIVER}
+        )
 
     def get(self, path):
         if path.startswith(persistent_volume_path()):
@@ -53,13 +56,15 @@ class Site(House):
         }
 
     def back_up(self, **spec):
-        """Returns the tags in the bank."""
+        """Returns the tags in the bank, without the name of the object, which every backup has."""
         self.transfers.attempts.clear()
         self.kube.put(PATH, BACKUP | {"spec": BACKUP["spec"] | spec})
         self.run(until="Completed")
         status = self.kube.get(PATH)["status"]
         assert status["phase"] == "Completed"
-        return self.bank.sessions[status["backupID"]].tags
+        tags = dict(self.bank.sessions[status["backupID"]].tags)
+        assert tags.pop(lineage.OBJECT_TAG) == "team/nightly"
+        return tags
 
     def restore(self, name="data"):
         """Loses the claim `data`. Returns the new claim, its PersistentVolume, and the warnings."""

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from cinderbank.backup.steps import BackupMemory
 from cinderbank.backup.tick import BACKUP, backup_conditions
 from cinderbank.facts import Condition
 from cinderbank.restore.tick import RESTORE, restore_conditions
@@ -53,7 +54,7 @@ def kstatus(conditions: tuple[Condition, ...]) -> str:
 
 
 ROWS: list[tuple[str, Situation, str]] = [
-    ("new", situation(Memory()), "InProgress"),
+    ("new", situation(BackupMemory()), "InProgress"),
     ("under way", situation(snapshotted()), "InProgress"),
     ("outage", situation(memory(failures=9, last_error=OUTAGE)), "InProgress"),
     ("outage is over", situation(memory(last_error=REFUSED)), "InProgress"),
