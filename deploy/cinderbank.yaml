@@ -5225,7 +5225,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 7522913d03659820
+    cinderbank.io/schema-hash: 5fa226da0fb4172a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -6846,6 +6846,11 @@ spec:
                       gets them.
                     type: string
                     maxLength: 8192
+                  statefulSet:
+                    description: The StatefulSet whose Pod used the old claim, until it was told that
+                      the new claim is bound.
+                    type: string
+                    maxLength: 253
               sizeGiB:
                 description: Size of the new volume in GiB, if its claim needs more than spec.target.sizeGiB
                   or the backup give.

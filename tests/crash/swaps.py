@@ -59,9 +59,16 @@ class Application(FakeClaims):
                 self._provision(claim)
         for name, of in self.wanted.items():
             claims = [self.claims.get(each) for each in of]
-            if name not in self.pods and all(each and each.phase == "Bound" and not each.deleting for each in claims):
+            owner = "db" * self.makes_claims
+            if owner and name not in self.pods and any(each and each.deleting for each in claims):
+                self.backing_off.add(owner)
+            if (
+                owner not in self.backing_off
+                and name not in self.pods
+                and all(each and each.phase == "Bound" and not each.deleting for each in claims)
+            ):
                 self.starts.append((name, tuple(map(self.volume_of, of))))
-                self.pods[name] = PodFacts(name, self._uid()), of
+                self.pods[name] = PodFacts(name, self._uid(), stateful_set=owner), of
                 self.mixed |= len({sum(it == pod for it, _ in self.starts) for pod in self.pods}) > 1
 
     def _provision(self, claim) -> None:

@@ -125,7 +125,15 @@ def filled_claim(name: str) -> Object:
     return found
 
 
-def pod(node: StandInNode) -> Object:
+def stateful_set() -> Object:
+    """Without replicas, so that it creates no Pod of its own."""
+    labels = {"app": "none"}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "app", "image": "none"}]}}
+    spec = {"replicas": 0, "serviceName": "app", "selector": {"matchLabels": labels}, "template": template}
+    return {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "app"}, "spec": spec}
+
+
+def pod(node: StandInNode, owner: Object) -> Object:
     """It uses the claim `data`."""
     container = {
         "name": "app",
@@ -140,7 +148,8 @@ def pod(node: StandInNode) -> Object:
         "automountServiceAccountToken": False,
         "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}],
     }
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "app"}, "spec": spec}
+    owners = [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "app", "uid": owner["metadata"]["uid"]}]
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "app", "ownerReferences": owners}, "spec": spec}
 
 
 def volume_id_of(persistent: Object) -> str:
@@ -192,10 +201,12 @@ def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
     old, person = bound(here, "data"), Person(a.site, here, tmp_path / "a")
     with closing(StandInNode(a.site.cluster, here.name, tmp_path, f"node-{here.name}")) as node:
         node.start()
-        here.apply(pod(node))
+        here.apply(stateful_set())
+        here.apply(pod(node, here.get("statefulset", "app")))
         here.wait("pod", "app", lambda found: found["status"]["phase"] == "Running", seconds=240)
         [replaced] = person.items("restore", "--claim=data", "--replace", "--yes")
         assert here.get("pod", "app") is None
+    assert condition(here.get("statefulset", "app"), "VolumeSwapped")["status"] == "True"
     new = bound(here, "data")
     assert volume_id_of(new) == replaced["status"]["volumeID"] != volume_id_of(old)
     assert a.site.volume_sha256(volume_id_of(new)) == banked.sha256

@@ -50,6 +50,8 @@ class FakeClaims:
     pods: dict[str, tuple[PodFacts, tuple[str, ...]]] = field(default_factory=dict)
     """The scheduled Pods, each with its claims."""
     may_replace: bool = True
+    backing_off: set[str] = field(default_factory=set)
+    """StatefulSets that have failed to create a Pod on a deleted claim, and do not try again by themselves."""
     _together_since: dict[str, datetime] = field(default_factory=dict)
     _uids: int = 0
 
@@ -196,6 +198,10 @@ class FakeClaims:
                 if found.uid != pod.uid:
                     raise Conflict(f"{pod.name} is another one")
                 self.pods[pod.name] = replace(found, deleting=True), claims
+
+    def wake_stateful_set(self, name: str, message: str) -> None:
+        with self.faults.effect("wake_stateful_set"):
+            self.backing_off.discard(name)
 
     def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
         with self.faults.effect("hold_claim"):

@@ -12,6 +12,9 @@ rules:
 - apiGroups: [""]  # those that use the old claim
   resources: ["pods"]
   verbs: ["list", "delete"]
+- apiGroups: ["apps"]  # ends the back-off of a StatefulSet that could not create Pods on the old claims
+  resources: ["statefulsets/status"]
+  verbs: ["patch"]
 ---
 {{ include "cinderbank.bindWhereServed" (list . "cinderbank-replace-claims") }}
 {{- end }}

@@ -297,6 +297,8 @@ class SwapStatus(ApiModel):
     """Uid of the old claim."""
     claim_fields: Annotated[str, Field(max_length=MOST_FIELDS_CHARACTERS)] = ""
     """Owners, size and data source of the old claim, as JSON. The new claim gets them."""
+    stateful_set: Annotated[str, Field(max_length=253)] = ""
+    """The StatefulSet whose Pod used the old claim, until it was told that the new claim is bound."""
 
 
 class VolumeRestoreStatus(RunStatus):

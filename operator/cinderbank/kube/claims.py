@@ -177,6 +177,13 @@ class KubeClaims:
         with _replacing():
             self._api.delete(f"{namespace_path(self._namespace)}/pods/{quote(pod.name, safe='')}", pod.uid)
 
+    def wake_stateful_set(self, name: str, message: str) -> None:
+        # Any change wakes it. The right to the status cannot change what its Pods run.
+        path = f"/apis/apps/v1/namespaces/{quote(self._namespace, safe='')}/statefulsets/{quote(name, safe='')}/status"
+        condition = {"type": "VolumeSwapped", "status": "True", "reason": "ClaimBound", "message": message}
+        with _replacing():
+            self._api.merge_patch(path, {"status": {"conditions": [condition]}})
+
     def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
         finalizers = [each for each in claim.finalizers if each != SWAP_FINALIZER] + [SWAP_FINALIZER] * is_held
         patch = {"metadata": {"resourceVersion": claim.version, "finalizers": finalizers}}
@@ -218,7 +225,11 @@ def _uses(pod: Mapping[str, Any], claim: str) -> bool:
 def _pod_facts(found: Mapping[str, Any]) -> PodFacts:
     metadata, has_ended = found["metadata"], (found.get("status") or {}).get("phase") in ("Succeeded", "Failed")
     has_controller = has_ended or any(each.get("controller") for each in metadata.get("ownerReferences") or ())
-    return PodFacts(metadata["name"], metadata["uid"], "deletionTimestamp" in metadata, has_controller)
+    owners = {
+        (each.get("apiVersion"), each.get("kind")): each["name"] for each in metadata.get("ownerReferences") or ()
+    }
+    stateful_set = owners.get(("apps/v1", "StatefulSet"), "")
+    return PodFacts(metadata["name"], metadata["uid"], "deletionTimestamp" in metadata, has_controller, stateful_set)
 
 
 def _fields(claim: Mapping[str, Any]) -> str:

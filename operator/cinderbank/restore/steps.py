@@ -183,7 +183,7 @@ class RestoreObserved(Observed):
     old_volume: PersistentVolumeFacts | None = None
     """With the mode Replace: the volume that spec names as the old one, if it is of this claim."""
     pods: Sequence[PodFacts] = ()
-    """With the mode Replace: those that use the claim. Observed for the plan, and once the claim is closed."""
+    """With the mode Replace: those that use the claim. Observed for the plan, and once the swap is committed."""
     peers: Sequence[Peer] = ()
     undone: Undone | None = None
     kept_volume: VolumeFacts | None = None

@@ -35,6 +35,7 @@ from cinderbank.restore.swap_steps import (
     ReserveAgain,
     StopPods,
     UnkeepVolume,
+    WakeStatefulSet,
 )
 from cinderbank.restore.usable import new_persistent_volume
 from cinderbank.runs.claim import ClaimFacts, NewClaim, PersistentVolumeFacts, is_bound
@@ -113,7 +114,8 @@ def _committed(o: RestoreObserved, swap: Swap) -> Step:
         return step
     if claim is not None and not claim.deleting:
         return CloseClaim(claim)
-    return Advance(replace(swap, stage=SwapStage.CLOSED, at=o.now))
+    owner = max((each.stateful_set for each in o.pods), default="")
+    return Advance(replace(swap, stage=SwapStage.CLOSED, at=o.now, stateful_set=owner))
 
 
 def _closed(o: RestoreObserved, swap: Swap) -> Step:
@@ -274,6 +276,8 @@ def _problem_of_claim(o: RestoreObserved) -> CinderbankError | None:
 def _complete(o: RestoreObserved) -> Step:
     _require_whole(o)
     volume, swap, name = known(o.persistent_volume), known(o.memory.swap), known(o.memory.claim).name
+    if swap.stateful_set:
+        return WakeStatefulSet(swap)
     if o.request.undoes is not None and volume.kept_by:
         return UnkeepVolume(volume)
     if o.claim is not None and o.claim.restore_uid == o.identity.uid and o.claim.is_managed_by_restore:

@@ -51,6 +51,8 @@ class Swap:
     claim_uid: str = ""
     claim_fields: str = ""
     """`ClaimFacts.fields` of the old claim."""
+    stateful_set: str = ""
+    """The StatefulSet whose Pod used the old claim, until it was woken."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -133,3 +133,21 @@ class RecreateClaim(Change):
 
     def change(self, claims: Claims) -> None:
         claims.create_claim(self.wanted)
+
+
+@dataclass(frozen=True, slots=True)
+class WakeStatefulSet(Effect):
+    """A refusal only delays the Pods, so the swap goes on."""
+
+    swap: Swap
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        name = self.swap.stateful_set
+        try:
+            context.claims.wake_stateful_set(name, f"VolumeRestore {o.identity.name} has given a claim its volume")
+        except SourceGone:
+            pass
+        except Permanent as error:
+            message = f"StatefulSet {name} may take 17 minutes to create its Pods again: {error.message}"
+            context.records.event(REPLACE_FORBIDDEN, message, warning=True)
+        return replace(memory, swap=replace(self.swap, stateful_set=""))

@@ -97,7 +97,7 @@ def _observe_swap(seen: RestoreObserved, context: TickContext, stage: SwapStage)
     if seen.request.mode is ClaimMode.RESERVE:
         seen = with_claim(seen, context)
         return _with_new_volume(seen, context) if is_taken(seen) else seen
-    seen = _with_new_volume(with_pods(seen, context) if stage.has_reached(SwapStage.CLOSED) else seen, context)
+    seen = _with_new_volume(with_pods(seen, context) if stage.has_reached(SwapStage.COMMITTED) else seen, context)
     seen = with_claim_to_bind(seen, context) if seen.volumes else with_claim(seen, context)
     return seen if seen.request.undoes is None else with_kept(seen, context)
 

@@ -103,6 +103,8 @@ class PodFacts:
     uid: str
     deleting: bool = False
     has_controller: bool = True
+    stateful_set: str = ""
+    """The name of the StatefulSet that owns it, if one does."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -348,6 +350,10 @@ class Claims(Protocol):
     def pods_using(self, claim: str) -> Sequence[PodFacts]: ...
 
     def delete_pod(self, pod: PodFacts) -> None: ...
+
+    def wake_stateful_set(self, name: str, message: str) -> None:
+        """Make its controller try to create Pods now. It does not watch claims, and after each Pod that it could not
+        create on a deleted claim it waits twice as long, up to 17 minutes."""
 
     def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
         """Add or remove SWAP_FINALIZER."""
