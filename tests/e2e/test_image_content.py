@@ -70,8 +70,8 @@ def _volumes(stage: Stage, a: Running, b: Running, letter: str) -> Iterator[Volu
     specs = {"incremental": "Full", "retryLimit": 1}
     here.apply(*[backup(n, source={"volumeID": ids[n]}, **specs) for n in ids])
     yield Volumes(site, scene, here, ids)
-    for volume_id in ids.values():
-        site.cloud.delete_volume(volume_id)
+    for name in ids.keys() - STUBBORN[letter]:  # what Cinder cannot delete holds on to its source
+        site.cloud.delete_volume(ids[name])
 
 
 @pytest.fixture(scope="module")

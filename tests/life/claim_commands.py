@@ -170,7 +170,7 @@ def a_rollback_shows_its_plan_asks_and_restarts_once(shop):
         ("data-db-0", old[0].name),
         ("wal", old[1].name),
     ]
-    assert (plan["pods"], plan["warnings"]) == (["db-0", "wal-0"], [])
+    assert (plan["pods"], plan["warnings"]) == (["db-0", "wal-0"], []), plan["warnings"]
     with patch("sys.stdin", io.StringIO()):
         assert "restart 2 Pods?" in shop.runs("restore -l app=db --replace", 1)
     assert not shop.site.all("VolumeRestore")

@@ -196,6 +196,8 @@ class ControlPlane:
             reference = {"claimRef": {"uid": about["uid"], "resourceVersion": about["resourceVersion"]}}
             self.kube.merge_patch(persistent_volume_path(name_of(volume)), {"spec": reference, **bound})
             noted = {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
+            if not named:
+                noted = {"annotations": {**noted["annotations"], "pv.kubernetes.io/bound-by-controller": "yes"}}
             self.kube.merge_patch(path, {"metadata": noted, "spec": {"volumeName": name_of(volume)}, **bound})
         elif not named and not self._waits_for_node(claim):
             self._annotate(path, claim, PROVISIONER, DRIVER)
