@@ -158,6 +158,14 @@ def test_no_refusal_ends_a_swap_that_has_begun(verb, error):
     assert_swapped(site, back)
 
 
+def test_a_stateful_set_that_cannot_be_woken_is_a_warning():
+    site = installed()
+    [back] = site.swap("back", "data-1")
+    site.faults.fail_next("wake_stateful_set", Forbidden("no"))
+    assert site.run() and outcomes([back]) == ["Replaced"]
+    assert [is_warning for reason, _, is_warning in back.events if reason == "ReplaceForbidden"] == [True]
+
+
 def test_a_reserved_volume_that_is_deleted_during_the_swap_is_reserved_again():
     site = installed()
     back = site.swap("back", *CLAIMS)

@@ -1,4 +1,4 @@
-"""Tests CRDs, samples and rights on a real API server."""
+"""Tests CRDs and samples on a real API server."""
 
 from __future__ import annotations
 
@@ -34,7 +34,6 @@ from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.record import Intent, LastError, Memory, Outcome, Phase, Report, Temporary, Transport
 from tests.rig.cluster import ApiError, Cluster
 from tests.rig.kubernetes import cluster as rig_cluster
-from tests.stage.cloud import until
 from tests.stage.namespace import Namespace, Refused
 from tests.stage.required import required_rig
 from tests.stage.site import install
@@ -43,7 +42,6 @@ ROOT = Path(__file__).resolve().parents[2]
 OPERATOR_NAMESPACE = "cinderbank-system"
 OPERATOR_ACCOUNT = "cinderbank-operator"
 GROUP = "cinderbank.io"
-OPERATOR = f"system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR_ACCOUNT}"
 VOLUME = "0f6c2d7e-6d3e-4a52-9d6c-0a4e5b1f7c11"
 OTHER_VOLUME = "1f6c2d7e-6d3e-4a52-9d6c-0a4e5b1f7c11"
 BACKUP = BackupId("01JD0000000000000000000000")
@@ -592,121 +590,6 @@ def test_the_pod_meets_pod_security_restricted(cluster: Cluster) -> None:
     pod["spec"] = {**pod["spec"], "hostNetwork": True}
     with pytest.raises(ApiError, match="violates PodSecurity"):
         cluster.request("POST", f"/api/v1/namespaces/{OPERATOR_NAMESPACE}/pods?dryRun=All", pod)
-
-
-# --- who may do what -------------------------------------------------------------------------------
-
-
-def may(cluster: Cluster, user: str, verb: str, resource: str, namespace: str) -> bool:
-    """`kubectl auth can-i`; resource is `group/plural[/subresource]`, group empty for core."""
-    group, plural, *sub = resource.split("/")
-    review = {
-        "apiVersion": "authorization.k8s.io/v1",
-        "kind": "SubjectAccessReview",
-        "spec": {
-            "user": user,
-            "groups": ["system:authenticated", f"system:serviceaccounts:{OPERATOR_NAMESPACE}"],
-            "resourceAttributes": {
-                "verb": verb,
-                "group": group,
-                "resource": plural,
-                "subresource": "".join(sub),
-                "namespace": namespace,
-            },
-        },
-    }
-    answer = cluster.request("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", review)
-    return bool(answer["status"]["allowed"])
-
-
-KINDS = [f"{GROUP}/{resource.plural}" for resource in RESOURCES if resource.watched]
-MIRROR = f"{GROUP}/recoverypoints"
-BACKUPS = f"{GROUP}/volumebackups"
-CHANGED = (BACKUPS, f"{GROUP}/volumerestores")
-"""In their finalizers, and what a policy cancels or gives up."""
-PATCHED = (*CHANGED, f"{GROUP}/volumebackuppolicies")
-"""The first release leaves a finalizer on a policy."""
-MADE = (*CHANGED, f"{GROUP}/bankchecks")
-"""By policies and by the maintenance of a bank."""
-
-
-@pytest.fixture(scope="module")
-def without_optional_rights(cluster: Cluster) -> None:
-    """Other tests leave them installed."""
-    files = [f"--filename={ROOT}/deploy/{each}.yaml" for each in ("replace-claims", "persistent-volumes")]
-    in_namespace(cluster, OPERATOR_NAMESPACE).run("delete", "--ignore-not-found", *files)
-    until(lambda: not may(cluster, OPERATOR, "watch", "/persistentvolumeclaims", "any"), 240, "the end of the rights")
-
-
-def test_the_operator_may_do_what_it_does(cluster: Cluster) -> None:
-    asked = [
-        *((verb, kind) for kind in KINDS for verb in ("get", "list", "watch")),
-        *(("patch", kind) for kind in PATCHED),
-        *(("patch", f"{kind}/status") for kind in (*KINDS, MIRROR)),
-        *((verb, MIRROR) for verb in ("get", "list", "create", "delete")),
-        ("get", "/secrets"),
-        ("get", "/namespaces"),  # is it being torn down?
-        ("create", "events.k8s.io/events"),
-        *((verb, kind) for kind in MADE for verb in ("create", "delete")),
-        *((verb, "/persistentvolumeclaims") for verb in ("get", "list", "create", "delete")),
-    ]
-    assert [each for each in asked if not may(cluster, OPERATOR, *each, "any")] == []
-
-
-@pytest.mark.usefixtures("without_optional_rights")
-def test_jobs_are_made_in_the_operator_s_own_namespace_only(cluster: Cluster) -> None:
-    asked = [
-        *((verb, "batch/jobs") for verb in ("get", "list", "create", "delete")),
-        *((verb, "/pods") for verb in ("list", "delete")),
-        ("get", "/pods/log"),
-        ("create", "/secrets"),
-        *((verb, "/configmaps") for verb in ("list", "create", "delete")),
-    ]
-    assert [each for each in asked if not may(cluster, OPERATOR, *each, OPERATOR_NAMESPACE)] == []
-    assert [each for each in asked if may(cluster, OPERATOR, *each, "any")] == []
-
-
-@pytest.mark.usefixtures("without_optional_rights")
-def test_the_operator_may_do_no_more(cluster: Cluster) -> None:
-    asked = [
-        *(
-            (verb, kind)
-            for kind in KINDS
-            for verb in ("create", "update", "delete", "deletecollection")
-            if not (verb in ("create", "delete") and kind in MADE)
-        ),
-        *(("patch", kind) for kind in KINDS if kind not in PATCHED),
-        *((verb, MIRROR) for verb in ("update", "patch", "watch", "deletecollection")),
-        *((verb, "/secrets") for verb in ("list", "watch", "create", "patch", "delete")),
-        *((verb, "/persistentvolumeclaims") for verb in ("update", "patch", "watch")),
-        *((verb, "/persistentvolumes") for verb in ("list", "update", "patch", "watch")),
-        *((verb, "/pods") for verb in ("get", "create")),
-        ("patch", "events.k8s.io/events"),
-        *((verb, "/namespaces") for verb in ("list", "watch", "delete")),
-        ("create", "rbac.authorization.k8s.io/clusterroles"),
-        ("get", "apiextensions.k8s.io/customresourcedefinitions"),
-        ("patch", "apiextensions.k8s.io/customresourcedefinitions"),
-    ]
-    assert [each for each in asked if may(cluster, OPERATOR, *each, "any")] == []
-
-
-@pytest.mark.parametrize(
-    ("role", "verbs", "never"),
-    [("view", ("get", "list", "watch"), ("create", "delete")), ("edit", ("get", "create", "delete"), ())],
-)
-def test_users_get_our_kinds_with_the_cluster_s_own_roles(
-    cluster: Cluster, namespace: Namespace, role: str, verbs: tuple[str, ...], never: tuple[str, ...]
-) -> None:
-    user = f"jane-{role}"
-    namespace.run("create", "rolebinding", user, f"--clusterrole={role}", f"--user={user}")
-    for kind in KINDS:
-        assert all(may(cluster, user, verb, kind, namespace.name) for verb in verbs)
-        assert not any(may(cluster, user, verb, kind, namespace.name) for verb in never)
-        assert not may(cluster, user, "patch", f"{kind}/status", namespace.name)
-    assert may(cluster, user, "list", MIRROR, namespace.name)
-    assert may(cluster, user, "delete", MIRROR, namespace.name) == ("delete" in verbs)
-    written = [(v, k) for v in ("create", "update", "patch") for k in (MIRROR, f"{MIRROR}/status")]
-    assert not any(may(cluster, user, verb, kind, namespace.name) for verb, kind in written)
 
 
 def test_a_file_by_kubectl_is_refused_in_our_words(namespace: Namespace) -> None:

@@ -20,7 +20,6 @@ def with_peers(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
 
 
 def other_members(o: RestoreObserved) -> list[Peer]:
-    """The others."""
     ours = known(o.request.claim).set
     return [each for each in o.peers if ours and each.set and each.set.name == ours.name and each.uid != o.identity.uid]
 

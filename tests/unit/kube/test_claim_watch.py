@@ -89,4 +89,4 @@ def test_of_many_claims_only_those_that_wait_take_memory():
     finally:
         tracemalloc.stop()
     assert [each.name for each in woken] == ["data-0"]
-    assert kept_bytes < 50 * 10_000 and most_bytes < 2_000_000
+    assert kept_bytes < 200_000 and most_bytes < 2_000_000
