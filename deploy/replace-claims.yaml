@@ -61,8 +61,15 @@ spec:
       && !has(object.spec.claimRef.uid) && !has(object.spec.claimRef.resourceVersion)
       &&
       [[dyn(object.spec.claimRef), dyn(oldObject.spec.claimRef)], [dyn(oldObject.spec.claimRef), dyn(object.spec.claimRef)]].all(two,
-        two[0].all(key, key in ["uid","resourceVersion"] || (key in two[1] && two[0][key] == two[1][key])))))
-    message: cinderbank may only free a Released PersistentVolume that it has kept, for a claim of the same namespace and name
+        two[0].all(key, key in ["uid","resourceVersion"] || (key in two[1] && two[0][key] == two[1][key]))))
+      || (!has(oldObject.spec.claimRef.uid) && 'cinderbank.io/kept-by' in variables.oldAnnotations
+      && object.spec.persistentVolumeReclaimPolicy == 'Retain'
+      &&
+      [[dyn(object.spec.claimRef), dyn(oldObject.spec.claimRef)], [dyn(oldObject.spec.claimRef), dyn(object.spec.claimRef)]].all(two,
+        two[0].all(key, key in ["uid"] || (key in two[1] && two[0][key] == two[1][key])))))
+    message: >-
+      cinderbank may only free a Released PersistentVolume that it has kept, for a claim of the same namespace and name, and
+      take that back
     reason: Forbidden
 ---
 # Source: cinderbank/templates/replace-volumes.yaml

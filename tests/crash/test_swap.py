@@ -191,6 +191,21 @@ def test_a_late_cancel_ends_a_swap_only_if_the_claim_cannot_get_its_volume(is_ta
     assert f"kept as PersistentVolume {site.first[2]}" in back.record.memory.outcome.message
 
 
+def test_an_undo_that_ends_half_way_leaves_its_volume_to_no_later_claim():
+    site = installed(makes_claims=False)
+    site.swap("back", "data-1")
+    site.run()
+    site.steps.clear()
+    [undo] = site.swap("undo", "data-1", undoes="back")
+    site.run(until=lambda: "ReleaseClaim" in site.steps)
+    site.claims.add_bound_claim("data-1", "other")
+    [kept] = [name for name, each in site.claims.volumes.items() if each.is_reopened]
+    site.edit(undo, cancel=True)
+    assert site.run() and outcomes([undo]) == ["Canceled"]
+    volume = site.claims.volumes[kept]
+    assert (volume.phase, volume.is_reopened) == ("Released", False) and site.first[2] in site.cloud.volumes
+
+
 def test_an_undo_that_is_canceled_while_its_secret_is_missing_goes_on_later():
     site = installed()
     site.swap("back", *CLAIMS)

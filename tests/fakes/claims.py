@@ -228,6 +228,10 @@ class FakeClaims:
     def reopen_volume(self, volume: PersistentVolumeFacts) -> None:
         self._change("reopen_volume", volume, claim_uid="", phase="Available")
 
+    def close_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
+        retained = ReclaimPolicy.RETAIN
+        self._change("close_volume", volume, claim_uid=restore_uid, phase="Released", reclaim_policy=retained)
+
     def _change(self, verb: str, volume: PersistentVolumeFacts, **changes: object) -> None:
         with self.faults.effect(verb):
             if self.volumes.get(volume.name) != volume:

@@ -29,6 +29,7 @@ CSI = {"csi": {"driver": "cinder.csi.openstack.org", "volumeHandle": "11111111-2
 OTHER_CSI = {"csi": {"driver": "other.example.org", "volumeHandle": "1"}}
 SHARED = {"accessModes": ["ReadWriteOnce"], "storageClassName": "none-of-a-test"}
 FREED = {"spec": {"claimRef": {"uid": None, "resourceVersion": None}}}
+CLOSED = {"spec": {"claimRef": {"uid": "2"}}}
 
 
 def reclaim(policy: str) -> Object:
@@ -80,6 +81,8 @@ class Installed:
             self.volume("kept", annotations=KEPT, **gone),
             self.volume("kept-of-other", annotations=KEPT, namespace=self.other.name, **gone),
         ]
+        reopened = [self.volume("reopened", annotations=KEPT), self.volume("reserved")]
+        reopened.append(self.volume("reopened-to-delete", annotations=KEPT, policy="Delete"))
         claims = [
             {
                 "apiVersion": "v1",
@@ -90,10 +93,10 @@ class Installed:
             for each in bound
         ]
         account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}}
-        self.team.apply(account, *claims, *bound, *released, pod("db", "bound"), pod("web"))
+        self.team.apply(account, *claims, *bound, *released, *reopened, pod("db", "bound"), pod("web"))
         self.home.apply(account, pod("job"))
         self.other.apply(account, pod("db", "data"))
-        for volumes, phase in ((bound, "Bound"), (released, "Released")):
+        for volumes, phase in ((bound, "Bound"), (released, "Released"), (reopened, "Available")):
             for path in (persistent_volume_path(each["metadata"]["name"]) for each in volumes):
                 until(lambda: phase_of(self.api.get(path)) == phase, SECONDS, f"{path} is {phase}")  # noqa: B023
         for refusal in (
@@ -185,6 +188,7 @@ def test_it_deletes_only_its_own_volumes(operator: Installed) -> None:
         *((name, {}) for name in ("bound", "kept", "other-driver", "kept-of-other")),
         *((name, reclaim("Retain") | annotated(KEPT)) for name in ("bound", "bound-retained", "in-tree")),
         ("kept", FREED),
+        ("reopened", CLOSED),
         ("kept", annotated({KEPT_BY: "again"})),
         ("bound-kept", reclaim("Delete") | annotated(dict.fromkeys(KEPT))),
     ],
@@ -211,7 +215,8 @@ def test_it_keeps_a_volume_and_gives_it_back(operator: Installed, name: str, cha
         ("bound-kept", FREED, "only free a Released"),
         ("restored-released", FREED | annotated(KEPT), "only free a Released"),
         ("kept", {"spec": {"claimRef": None}}, "only free a Released"),
-        ("kept", {"spec": {"claimRef": {"uid": "2"}}}, "only free a Released"),
+        *((name, CLOSED, "only free a Released") for name in ("kept", "bound-kept", "reserved", "reopened-to-delete")),
+        ("reopened", {"spec": {"claimRef": {"uid": "2", "namespace": "mine"}}}, "only free a Released"),
         ("kept", {"spec": {"claimRef": FREED["spec"]["claimRef"] | {"name": "mine"}}}, "only free a Released"),
         ("kept", {"spec": {"claimRef": FREED["spec"]["claimRef"] | {"namespace": "mine"}}}, "only free a Released"),
     ],

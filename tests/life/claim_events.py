@@ -55,7 +55,8 @@ def roll_back(life):
         return False
     life.team.tidy_up()
     run = life.rng.choice(runs[:3])
-    words = *life.rng.choice((BY_LABEL, BY_NAME)), "--replace", *([] if run is runs[0] else [_just_after(run)])
+    is_newest = run is runs[0] and not life.team.are_behind_empty_ones(run)
+    words = *life.rng.choice((BY_LABEL, BY_NAME)), "--replace", *([] if is_newest else [_just_after(run)])
     if life.rng.random() < 0.3:
         _fail_to_roll_back(life, life.rng.choice(run), words)
     _swap(life, run, *words)
@@ -97,7 +98,7 @@ def undo_a_rollback(life):
 def _lose_the_cluster(life, *, with_volumes):
     """Returns the newest backups of the claims, or nothing if they cannot come back. Only the banks are there again."""
     wanted = life.promises.newest("db")
-    if not life.is_calm() or len(wanted) < len(CLAIMS):
+    if not life.is_calm() or len(wanted) < len(CLAIMS) or life.team.are_behind_empty_ones(wanted):
         return []
     team = life.team
     team.tidy_up()
@@ -124,6 +125,9 @@ def rebuild_with_reserved_volumes(life):
         return False
     done = restore(life, "--all", "--claims")
     assert done.code == 0, f"rebuild: {done.text}"
+    for name in (raw["metadata"]["name"] for raw in json.loads(done.out)["items"]):
+        if name.startswith("copy-"):  # the bank has its backups, but Git has no such claim
+            assert life.site.command("cancel", f"restore/{name}").code == 0
     life.site.run(life.rng.choice((1, 20 * MINUTE)))
     life.team.sync(fills=life.rng.random() < 0.3)
     return _come_back(life, wanted)

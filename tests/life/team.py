@@ -73,7 +73,7 @@ class Team:
         """By name; and by the id of each volume that they have had."""
         self.kept, self.way_back = {}, None
         """The content of the volumes that claims had, by id. And the last swap, with the volumes before it."""
-        self.has_empty_claims = False
+        self.has_empty_claims, self.empty_until = False, None
         self.backed_up = set()
         """Ids of volumes, also of empty ones and of copies."""
         self.policies = {}
@@ -189,9 +189,22 @@ class Team:
         by_run = [{each.run: each for each in self.whole(disk) if each.run} for disk in self.of(app)]
         return [[runs[run] for runs in by_run] for run in by_run[0] if all(run in runs for runs in by_run)]
 
+    def _owner_of(self, volume_id):
+        """A policy may back up the restored volume of a claim before the team has begun to use it."""
+        bound = (each for each in self.of("db") if self.kube.get(claim_path("team", each.name)))
+        volumes = ((each, self.site.plane.volume_of(each.name)) for each in bound)
+        found = (disk for disk, raw in volumes if raw and raw["spec"]["csi"]["volumeHandle"] == volume_id)
+        return self.owners[volume_id] if volume_id in self.owners else next(found, None)
+
+    def are_behind_empty_ones(self, backups):
+        """True if an empty volume of the claim has a later backup. Only a person can tell which of them is meant."""
+        return self.empty_until is not None and any(each.at < self.empty_until for each in backups)
+
     def _note(self, transfer, is_encrypted):
-        disk = self.owners.get(transfer.source.id)
+        disk = self._owner_of(transfer.source.id)
         self.backed_up.add(transfer.source.id)
+        if disk is None and any(each.volume and each.volume.id == transfer.source.id for each in self.of("db")):
+            self.empty_until = self.site.clock.now()
         if disk is None or any(each.id == transfer.backup_id for each in disk.backups):
             return
         snapshot = next(each for each in self.cloud.snapshots.values() if transfer.backup_id in each.metadata.values())

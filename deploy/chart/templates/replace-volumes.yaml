@@ -55,8 +55,13 @@ rules:
       object.spec.claimRef == oldObject.spec.claimRef
       || (variables.phase == 'Released' && 'cinderbank.io/kept-by' in variables.oldAnnotations
       && !has(object.spec.claimRef.uid) && !has(object.spec.claimRef.resourceVersion)
-      && {{- include "cinderbank.sameBut" (list "object.spec.claimRef" "oldObject.spec.claimRef" "uid" "resourceVersion") | nindent 6 }}))
-    message: cinderbank may only free a Released PersistentVolume that it has kept, for a claim of the same namespace and name
+      && {{- include "cinderbank.sameBut" (list "object.spec.claimRef" "oldObject.spec.claimRef" "uid" "resourceVersion") | nindent 6 }})
+      || (!has(oldObject.spec.claimRef.uid) && 'cinderbank.io/kept-by' in variables.oldAnnotations
+      && object.spec.persistentVolumeReclaimPolicy == 'Retain'
+      && {{- include "cinderbank.sameBut" (list "object.spec.claimRef" "oldObject.spec.claimRef" "uid") | nindent 6 }}))
+    message: >-
+      cinderbank may only free a Released PersistentVolume that it has kept, for a claim of the same namespace and name, and
+      take that back
     reason: Forbidden
 ---
 {{ include "cinderbank.policy" (list . "cinderbank-replace-claims" "persistentvolumeclaims" "UPDATE") }}

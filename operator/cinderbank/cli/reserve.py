@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import argparse
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
@@ -79,7 +79,7 @@ class _Survey:
             message = f"it is not known whether it had a claim: {point.problem}"
             self.problems[f"volume {point.key.volume_id}"] = explained(point.unreadable.reason, message)
         own, sources, other_banks = dict(found.claims.get(namespace, {})), {}, {}
-        for bank, claims in self._in_other_banks(backend):
+        for bank, claims in self._in_other_banks(backend, own):
             for name in sorted(claims.keys() - own.keys()):
                 own[name], other_banks[name] = claims[name], bank
         for name, old in own.items():
@@ -96,16 +96,30 @@ class _Survey:
             left = lost_claims.only_left(points)
             self._excuse(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in left})
 
-    def _in_other_banks(self, backend: InCluster) -> Iterator[tuple[str, Mapping[str, Sequence[str]]]]:
-        """Unless the user has chosen the bank: each other BackupBank of the namespace, and its claims for it."""
+    def _in_other_banks(
+        self, backend: InCluster, own: Container[str]
+    ) -> Iterator[tuple[str, Mapping[str, Sequence[str]]]]:
+        """Unless the user has chosen the bank: each other BackupBank of the namespace, and its claims for it.
+
+        Copies outlive their originals. So a claim whose backups have ended, and have expired in the bank, is only named.
+        """
         arguments = self.arguments
-        for raw in () if arguments.bank else backend.cluster.all(BACKUP_BANK):
-            if (name := BackupBank(raw).metadata.name) != backend.bank_name:
-                other = InCluster(backend.cluster, _with(arguments, bank=name))
-                self.notes += [each.message for each in other.gaps()]
-                points = [each for each in other.history() if arguments.site in (None, each.key.site)]
-                found = lost_claims.contents_of(points, dict(arguments.map_namespace))
-                yield name, found.claims.get(backend.namespace, {})
+        banks = {it.metadata.name: it for it in map(BackupBank, backend.cluster.all(BACKUP_BANK))}
+        chosen = banks.pop(backend.bank_name, None)
+        copy_to = chosen and chosen.spec.copy_to
+        for name in () if arguments.bank else banks:
+            other = InCluster(backend.cluster, _with(arguments, bank=name))
+            self.notes += [each.message for each in other.gaps()]
+            points = [each for each in other.history() if arguments.site in (None, each.key.site)]
+            claims = lost_claims.contents_of(points, dict(arguments.map_namespace)).claims.get(backend.namespace, {})
+            ended = lost_claims.given_up(points) if copy_to and copy_to.name == name else set()
+            expired = [it for it, old in claims.items() if it not in own and all((ns, it) in ended for ns in old)]
+            if expired:
+                self.notes.append(
+                    f"these claims of namespace {backend.namespace} are not restored, as their backups have ended, and"
+                    f" only the copies in BackupBank {name} are left; --bank {name} restores them: {some(expired)}"
+                )
+            yield name, {claim: old for claim, old in claims.items() if claim not in expired}
 
     def _excuse(self, part: _Part, labels: set[str]) -> None:
         """A claim that was gone before the oldest backup of its volume is nothing that a sync misses."""

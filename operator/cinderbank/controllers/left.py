@@ -105,11 +105,16 @@ class LeftInCloud:
             claim = claims.find_claim(asked.name)
             if claim and swap and claim.is_held and claim.uid == swap.claim_uid:
                 claims.hold_claim(claim, is_held=False)
+            is_swapping = swap is not None and swap.stage != SwapStage.RESERVED
+            is_needed = is_swapping and not is_leaving(self._api.get(namespace_path(about.namespace)))
+            if restore.spec.source.undo_ref and restore.status.claim and is_swapping and not is_needed:
+                kept = claims.find_persistent_volume(restore.status.claim.persistent_volume)
+                if kept and kept.is_reopened and kept.names_claim(about.namespace, asked.name):
+                    claims.close_volume(kept, about.uid)
             volume = claims.find_persistent_volume(intents.persistent_volume_name(about.uid))
             if volume is None or volume.restore_uid != about.uid:
                 return False
-            is_swapping = swap is not None and swap.stage != SwapStage.RESERVED
-            if volume.claim_uid or (is_swapping and not is_leaving(self._api.get(namespace_path(about.namespace)))):
+            if volume.claim_uid or is_needed:
                 return True
             claims.delete_persistent_volume(volume.name, volume.uid)
         except Permanent as error:  # the namespace must end all the same

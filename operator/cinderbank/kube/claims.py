@@ -208,6 +208,9 @@ class KubeClaims:
     def reopen_volume(self, volume: PersistentVolumeFacts) -> None:
         self._change(volume, {"claimRef": {"uid": None, "resourceVersion": None}})
 
+    def close_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
+        self._change(volume, {"claimRef": {"uid": restore_uid}, "persistentVolumeReclaimPolicy": "Retain"})
+
     def _change(self, volume: PersistentVolumeFacts, spec: Mapping[str, Any], **metadata: Any) -> None:
         if volume.claim_namespace != self._namespace:
             raise BrokenInvariant(f"PersistentVolume {volume.name} is not of this namespace")

@@ -27,6 +27,7 @@ from cinderbank.restore.swap_set import has_reached, other_members, some_of, sta
 from cinderbank.restore.swap_steps import (
     Advance,
     CloseClaim,
+    CloseVolume,
     DisownClaim,
     HoldClaim,
     RecreateClaim,
@@ -300,12 +301,23 @@ def _complete(o: RestoreObserved) -> Step:
 def swap_cleanup(o: RestoreObserved) -> Step | None:
     """Gives the claim and its old volume back as they were, as far as they still are together."""
     claim, old = o.claim, o.old_volume
+    if step := _close(o):
+        return step
     if o.request.mode is not ClaimMode.REPLACE or claim is None:
         return None
     if claim.is_held and o.memory.swap is not None and claim.uid == o.memory.swap.claim_uid:
         return ReleaseClaim(claim)
     is_untouched = old is not None and is_bound(claim, old) and not claim.deleting
     return UnkeepVolume(old) if old is not None and is_untouched and old.kept_by == o.identity.uid else None
+
+
+def _close(o: RestoreObserved) -> CloseVolume | None:
+    """For an undo that has ended half-way: a later namespace of this name must not get the kept volume."""
+    volume, swap = o.persistent_volume, o.memory.swap
+    if o.request.undoes is None or volume is None or swap is None or swap.stage is SwapStage.RESERVED:
+        return None
+    is_open = volume.is_reopened and _is_reserved_for_us(o, volume)
+    return CloseVolume(volume, o.identity.uid) if is_open and not leaves_volume(o) else None
 
 
 def leaves_volume(o: RestoreObserved) -> bool:

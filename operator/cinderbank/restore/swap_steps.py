@@ -77,6 +77,15 @@ class ReopenVolume(Change):
 
 
 @dataclass(frozen=True, slots=True)
+class CloseVolume(Change):
+    volume: PersistentVolumeFacts
+    restore_uid: str
+
+    def change(self, claims: Claims) -> None:
+        claims.close_volume(self.volume, self.restore_uid)
+
+
+@dataclass(frozen=True, slots=True)
 class ReserveAgain(Change):
     wanted: NewPersistentVolume
 

@@ -136,6 +136,11 @@ class PersistentVolumeFacts:
     """The policy that it had before that."""
 
     @property
+    def is_reopened(self) -> bool:
+        """True if a swap has kept it, and the next claim with its namespace and name gets it."""
+        return bool(self.kept_by) and not self.claim_uid and not self.deleting
+
+    @property
     def own_policy(self) -> ReclaimPolicy:
         return self.earlier_policy or self.reclaim_policy
 
@@ -369,3 +374,6 @@ class Claims(Protocol):
 
     def reopen_volume(self, volume: PersistentVolumeFacts) -> None:
         """Reserve a released volume for the next claim with the namespace and name of its last one."""
+
+    def close_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
+        """Take `reopen_volume` back: the volume is retained, and names this uid, which no claim has."""

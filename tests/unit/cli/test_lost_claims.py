@@ -37,12 +37,12 @@ class Rebuilt:
         raw = merged(merged(raw, changes), {"metadata": {"namespace": namespace}})
         self.kube.put(object_path(raw["kind"], namespace, raw["metadata"]["name"]), raw)
 
-    def bank(self, namespace, name, *claims, site="paris"):
+    def bank(self, namespace, name, *claims, site="paris", hours=1):
         self.put(namespace, samples.bank(catalog={"lastSyncTime": samples.ago(0)}), metadata={"name": name})
         for claim in claims:
             self.put(
                 namespace,
-                samples.point(claim, 1, site=site),
+                samples.point(claim, hours, site=site),
                 metadata={"name": f"{name}-{site}-{claim}", "labels": {BANK_LABEL: name}},
                 spec={"bankRef": {"name": name}},
                 status={"tags": {lineage.CLAIM_NAMESPACE_TAG: "team", lineage.CLAIM_NAME_TAG: claim}},
@@ -87,6 +87,20 @@ def test_a_claim_that_only_another_bank_of_the_namespace_has_is_not_missed(site,
     assert site.run("--yes") == 1 and "may begin" not in capsys.readouterr().err
     site.reserved("wal")
     assert site.run("--yes") == 0 and "may begin" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("copy_to", "hours", "is_missed"), [("offsite", 25, False), ("offsite", 2, True), ("other", 25, True)]
+)
+def test_a_claim_that_was_given_up_and_only_has_copies_does_not_hold_up_the_sync(
+    site, capsys, copy_to, hours, is_missed
+):
+    site.bank("team", "offsite", "data")
+    site.bank("team", "offsite", "old", hours=hours)
+    site.kube.merge_patch(object_path("BackupBank", "team", "main"), {"spec": {"copyTo": {"name": copy_to}}})
+    found = plan(site, capsys)
+    assert reasons(found) == ({"team/old": "ClaimInOtherBank"} if is_missed else {})
+    assert any(each.endswith("--bank offsite restores them: old") for each in found["warnings"]) != is_missed
 
 
 def test_a_claim_that_only_the_bank_of_another_namespace_has_is_named(site, capsys):

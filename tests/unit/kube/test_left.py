@@ -213,6 +213,26 @@ def test_half_a_swap_holds_no_claim_and_reserves_nothing_for_a_later_namespace(
     assert (volume in house.kube.objects, "restored" in house.temporaries()) == (stays, stays)
 
 
+@pytest.mark.parametrize(("is_namespace_deleted", "uid"), [(True, "u-1"), (False, None)])
+def test_half_an_undo_leaves_the_kept_volume_to_no_later_namespace(is_namespace_deleted, uid) -> None:
+    house, path = House(), persistent_volume_path("first")
+    about = {"name": "first", "annotations": {"cinderbank.io/kept-by": "u-0"}}
+    house.kube.put(path, {"metadata": about, "spec": {"claimRef": {"namespace": "team", "name": "data"}}})
+    if is_namespace_deleted:
+        house.delete_namespace()
+    target = {"persistentVolumeClaim": {"name": "data", "mode": "Replace", "oldVolume": "second"}}
+    swap = {"stage": "Closed", "time": "2026-11-22T20:00:00Z", "claimUID": "c-1"}
+    house.left.keep(
+        {
+            "kind": "VolumeRestore",
+            "metadata": {"namespace": "team", "name": "undo", "uid": "u-1"},
+            "spec": {"source": {"undoRef": {"name": "back"}}, "target": target},
+            "status": {"swap": swap, "persistentVolumeClaim": {"name": "data", "persistentVolume": "first"}},
+        }
+    )
+    assert house.kube.objects[path]["spec"]["claimRef"].get("uid") == uid
+
+
 @pytest.mark.parametrize(("drill", "seconds"), [(True, 0), (False, 3601)])
 def test_a_copy_that_somebody_made_stays_though_it_has_our_tag(drill: bool, seconds: float) -> None:
     house = House()
