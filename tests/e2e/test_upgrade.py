@@ -19,7 +19,6 @@ def test_the_samples_complete(stage, release):
     with Installation(stage.site("a"), release) as found:
         found.start()
         found.complete_samples()
-        found.holds("vbp", "nightly", "Drilled")
 
 
 @pytest.mark.parametrize("release", RELEASES)

@@ -103,8 +103,13 @@ class Installation:
         self._claim("db-data", volume_id)
         self.apply("backup", source={"volumeID": volume_id})
         self.apply("claim-backup")
-        self.apply("restore")
         self.apply("policy", trigger="now")
+        # Before the restores: their volumes get the metadata that the policy selects, and wait for its next run.
+        self.holds("vbp", "nightly", "RPOMet")
+        until(lambda: self.backups_of("nightly"), SECONDS, "the backup of the policy")
+        self.completed("vbk", *self.backups_of("nightly"))
+        self.holds("vbp", "nightly", "Drilled")
+        self.apply("restore")
         source = {"bank": {"bankRef": {"name": "main"}, "backupID": self.completed("vbk", "db-data")["backupID"]}}
         self.home.run("delete", "pvc", "db-data")
         self.home.run("delete", "pv", self.home.name)
@@ -113,9 +118,6 @@ class Installation:
         for name in ("db", "db-data"):
             assert self.site.volume_sha256(self.completed("vrs", name)["volumeID"]) == sha256
         self.holds("bchk", "all", "Intact")
-        self.holds("vbp", "nightly", "RPOMet")
-        until(lambda: self.backups_of("nightly"), SECONDS, "the backup of the policy")
-        self.completed("vbk", *self.backups_of("nightly"))
         restored = self.home.get("pvc", "db-data")["spec"]["volumeName"]
         self.home.run("delete", "pvc", "db-data")
         self.home.run("delete", "pv", restored, "--wait=false")
