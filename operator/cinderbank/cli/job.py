@@ -44,7 +44,8 @@ from cinderbank.s3.http import Bandwidth
 from cinderbank.s3.store import S3Store
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
-from cinderbank.transfer.pipeline import ProgressMeter, UploadSlots
+from cinderbank.transfer.pipeline import UploadSlots
+from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_compare, run_restore
 
 log = logging.getLogger(__name__)

@@ -21,7 +21,8 @@ from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.device import device_limits, open_device
 from cinderbank.transfer.image import Extent, ImageSource, cut
-from cinderbank.transfer.pipeline import Attempt, Limits, ProgressMeter, UploadSlots
+from cinderbank.transfer.pipeline import Attempt, Limits, UploadSlots
+from cinderbank.transfer.progress import ProgressMeter
 
 # Stores chunks, index parts and manifest.
 

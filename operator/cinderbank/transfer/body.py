@@ -20,7 +20,7 @@ from cinderbank.errors import BrokenInvariant, DataCorrupt, Unsupported
 from cinderbank.facts import MAX_LOST_RANGES, LostRanges
 from cinderbank.runs.transport import REFCOUNT_BYTES, SECTOR_BYTES, qcow2_cluster_bytes, refcount_clusters, tables_of
 from cinderbank.transfer.image import HashThread
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 
 
 class RangeCollector:

@@ -35,7 +35,8 @@ from cinderbank.facts import VolumeId
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.image import Holes
-from cinderbank.transfer.pipeline import Attempt, Limits, ProgressMeter, Unread, UploadSlots
+from cinderbank.transfer.pipeline import Attempt, Limits, Unread, UploadSlots
+from cinderbank.transfer.progress import ProgressMeter
 
 log = logging.getLogger(__name__)
 

@@ -28,7 +28,8 @@ from cinderbank.bank.store import Buffer
 from cinderbank.errors import DataCorrupt, Retryable, Unsupported
 from cinderbank.facts import MIB, Device, LostRanges
 from cinderbank.transfer.body import RangeCollector
-from cinderbank.transfer.pipeline import IN_FLIGHT_BYTES, Limits, ProgressMeter, Unread, limits_for
+from cinderbank.transfer.pipeline import IN_FLIGHT_BYTES, Limits, Unread, limits_for
+from cinderbank.transfer.progress import ProgressMeter
 
 MOST_HEADER_BYTES = 64 * MIB
 """Some back ends keep the LUKS header inside of the volume's size, so the device is shorter. LUKS2 takes 16 MiB."""

@@ -25,7 +25,7 @@ from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.body import Qcow2Body, RangeCollector, RawBody
 from cinderbank.transfer.device import compare_backup, write_backup
 from cinderbank.transfer.image import Chunk, Extent, ImageSource, cut
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 
 QUEUED_WAIT_SECONDS = 180.0
 POLL_SECONDS = 3.0

@@ -19,7 +19,7 @@ from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.process import SystemClock, UlidMint
 from cinderbank.transfer.copy import refuse_wrong_pair, run_copy
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 
 
 @options(
