@@ -12,16 +12,19 @@ in an archive can be read while it is restored.
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
-from concurrent.futures import Future, ThreadPoolExecutor
+from array import array
+from bisect import bisect_left
+from collections.abc import Iterable
+from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice
 
 from cinderbank.bank import layout, state, twice
 from cinderbank.bank.chunk import ENCRYPTION_NONE, HEADER_BYTES, EnvelopeKeys, Header
 from cinderbank.bank.index import Entry
 from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.store import Listed, ObjectStore, Peeked, peek
+from cinderbank.bank.store import Listed, ObjectStore, Peeked, peek, side_by_side
 from cinderbank.errors import CinderbankError, DataCorrupt
 
 INSTANT_CLASSES = frozenset(
@@ -29,8 +32,12 @@ INSTANT_CLASSES = frozenset(
 )
 """Storage classes that S3 defines as readable at once. INTELLIGENT_TIERING is none: it has archive tiers."""
 OPEN_LISTINGS = 32
-"""The maximum number of open listings. Each holds a page of at most 1000 rows; a volume's increments may come from
-hundreds of sessions."""
+"""The maximum number of listings that are open at the same time. Each holds a page as the store returns it."""
+PAGE_ROWS = 1000
+GROUP_NUMBERS = 64
+"""A group is this many numbers, from a multiple of it on."""
+_MAX_SIZE_BYTES = (1 << 32) - 1
+"""Far more than any chunk has."""
 PEEKS_AT_ONCE = 8
 
 
@@ -44,30 +51,46 @@ class Access:
 
 
 class ChunkListing:
-    """Looks up stored chunks in listings. NOT thread-safe. Ask in ascending order: a lower number starts a new
-    listing."""
+    """Looks up the objects that attempts stored, in listings. NOT thread-safe.
+
+    Go through a volume in ascending order of groups. Within a group ask in any order, and as often as needed. Then each
+    attempt is listed once, however many there are. A lower group is answered too: at no cost for an attempt that has
+    less than a page of objects, else from a new listing.
+
+    Memory: at most a page of rows for each attempt, at 9 bytes a row.
+    """
 
     def __init__(self, store: ObjectStore) -> None:
         self._store = store
-        self._open: OrderedDict[AttemptRef, _Attempt] = OrderedDict()
+        self._pages: dict[AttemptRef, _Page] = {}
         self._has_key: set[AttemptRef] = set()
+        self._group_start = 0
+        self._peeked: dict[tuple[AttemptRef, int], Peeked | CinderbankError | None] = {}
+        """Headers of this group, and those that were read ahead."""
+
+    def prefetch(self, refs: Iterable[AttemptRef]) -> None:
+        """Fetch the first pages of these attempts side by side, unless they were listed before. Raises outages."""
+        new = [ref for ref in dict.fromkeys(refs) if ref not in self._pages]
+        calls = (partial(_Page.first, self._store, ref) for ref in new)
+        with closing(side_by_side(calls, OPEN_LISTINGS)) as pages:
+            for ref, page in zip(new, pages, strict=True):
+                self._pages[ref] = page.result()
 
     def size_of(self, ref: AttemptRef, index: int) -> int | None:
         """Return the size of the stored object in bytes; None when it does not exist."""
-        row = self._attempt(ref, index).row(index)
-        return None if row is None else row.size_bytes
+        page, at = self._find(ref, index)
+        return None if at is None else page.sizes_bytes[at]
 
     def access(self, ref: AttemptRef, index: int, keys: EnvelopeKeys | None) -> Access:
-        """Return whether the store returns this chunk, and `keys` have its data key. Raises outages."""
-        attempt = self._attempt(ref, index)
-        row = attempt.row(index)
-        if row is not None and row.storage_class in INSTANT_CLASSES and (keys is None or ref in self._has_key):
+        """Return whether the store returns this object, and `keys` have its data key. Raises outages."""
+        page, at = self._find(ref, index)
+        if at is not None and page.is_instant[at] and (keys is None or ref in self._has_key):
             return Access()
         name = layout.chunk(*ref, index)
+        found = None if at is None else self._header(ref, page, at)
+        if not isinstance(found, Peeked):
+            return Access(found or DataCorrupt(f"{name} is missing"))
         try:
-            found = None if row is None else attempt.peek()
-            if found is None:
-                raise DataCorrupt(f"{name} is missing")
             header = Header.parse(found.first_bytes, name)
             if keys is not None and header.encryption != ENCRYPTION_NONE:
                 keys.data_key(header.data_key_id)
@@ -77,51 +100,84 @@ class ChunkListing:
         return Access(expires=found.expires)
 
     def may_lend(self, ref: AttemptRef, entry: Entry, keys: EnvelopeKeys | None) -> bool:
-        """Return True when a new backup may rely on this chunk: it has the size that `entry` states, and stays
-        readable."""
-        return self.size_of(ref, entry.index) == entry.stored_bytes and self.access(ref, entry.index, keys) == Access()
+        """As `may_lend_object`, for the chunk object that `entry` names."""
+        return self.may_lend_object(ref, entry.index, entry.stored_bytes, keys)
 
-    def _attempt(self, ref: AttemptRef, index: int) -> _Attempt:
-        attempt = self._open.pop(ref, None)
-        if attempt is None or index < attempt.index:
-            attempt = _Attempt(self._store, ref, index)
-        self._open[ref] = attempt
-        if len(self._open) > OPEN_LISTINGS:
-            self._open.popitem(last=False)
-        return attempt
+    def may_lend_object(self, ref: AttemptRef, number: int, stored_bytes: int, keys: EnvelopeKeys | None) -> bool:
+        """Return True when a new backup may rely on this object: it has this size, and stays readable."""
+        return self.size_of(ref, number) == stored_bytes and self.access(ref, number, keys) == Access()
+
+    def _find(self, ref: AttemptRef, number: int) -> tuple[_Page, int | None]:
+        """Return the page that holds the whole group of this number, and the place of its row there."""
+        start = number - number % GROUP_NUMBERS
+        if start != self._group_start:
+            ahead = self._peeked.items() if start > self._group_start else ()
+            self._peeked = {place: found for place, found in ahead if place[1] >= start}
+            self._group_start = start
+        if ref not in self._pages:
+            # From the beginning, wherever the question is: most attempts have one page, which then answers all.
+            self._pages[ref] = _Page.first(self._store, ref)
+        page = self._pages[ref]
+        if not page.has_group(start):
+            page = self._pages[ref] = page.turned_to(self._store, ref, start)
+        at = bisect_left(page.numbers, number)
+        return page, at if at < len(page.numbers) and page.numbers[at] == number else None
+
+    def _header(self, ref: AttemptRef, page: _Page, at: int) -> Peeked | CinderbankError | None:
+        """Return the header of the object in this row, or the damage that was met. Those of the next objects that will
+        need it are read at the same time."""
+        place = ref, page.numbers[at]
+        if place not in self._peeked and page.is_instant[at]:
+            self._peeked[place] = self._peek(ref, page, at)
+        elif place not in self._peeked:
+            near = range(at, min(at + PEEKS_AT_ONCE, len(page.numbers)))
+            rows = [row for row in near if not page.is_instant[row] and (ref, page.numbers[row]) not in self._peeked]
+            with closing(side_by_side((partial(self._peek, ref, page, row) for row in rows), PEEKS_AT_ONCE)) as reads:
+                for row, read in zip(rows, reads, strict=True):
+                    self._peeked[ref, page.numbers[row]] = read.result()
+        return self._peeked[place]
+
+    def _peek(self, ref: AttemptRef, page: _Page, at: int) -> Peeked | CinderbankError | None:
+        try:
+            return peek(self._store, Listed(layout.chunk(*ref, page.numbers[at]), page.sizes_bytes[at]), HEADER_BYTES)
+        except twice.DAMAGE as error:
+            return error
 
 
-class _Attempt:
-    """A position in the listing of one attempt's chunks."""
+class _Page:
+    """Every object of one attempt whose number is at least `start` and below `end`."""
 
-    def __init__(self, store: ObjectStore, ref: AttemptRef, first: int) -> None:
-        self._store = store
-        self._rows = state.listed_chunks(store, ref, first)
-        self._ahead: deque[tuple[int, Listed]] = deque()
-        self._peeked: dict[Listed, Future[Peeked | None]] = {}
-        self.index = first
+    __slots__ = ("end", "is_instant", "numbers", "sizes_bytes", "start")
 
-    def row(self, index: int) -> Listed | None:
-        """Move to this chunk, and return its row."""
-        self.index = index
-        while True:
-            if not self._ahead:
-                self._ahead.extend(islice(self._rows, 1))
-            if not self._ahead or self._ahead[0][0] > index:
-                return None
-            if self._ahead[0][0] == index:
-                return self._ahead[0][1]
-            self._ahead.popleft()
+    def __init__(self, start: int) -> None:
+        self.start = start
+        self.end: int | None = start
+        """None when the attempt has no more."""
+        self.numbers = array("I")
+        self.sizes_bytes = array("I")
+        self.is_instant = bytearray()
 
-    def peek(self) -> Peeked | None:
-        """Read the header of the chunk that `row` has just returned. Those of the next chunks that will need it are
-        read at the same time."""
-        row = self._ahead[0][1]
-        if row.storage_class in INSTANT_CLASSES:
-            return peek(self._store, row, HEADER_BYTES)
-        if row not in self._peeked:
-            self._ahead.extend(islice(self._rows, PEEKS_AT_ONCE - len(self._ahead)))
-            rows = [each for _, each in self._ahead if each.storage_class not in INSTANT_CLASSES]
-            with ThreadPoolExecutor(PEEKS_AT_ONCE, thread_name_prefix="bank") as pool:
-                self._peeked = {each: pool.submit(peek, self._store, each, HEADER_BYTES) for each in rows}
-        return self._peeked[row].result()
+    @classmethod
+    def first(cls, store: ObjectStore, ref: AttemptRef) -> _Page:
+        return cls(0).turned_to(store, ref, 0)
+
+    def has_group(self, start: int) -> bool:
+        return self.start <= start and (self.end is None or start + GROUP_NUMBERS <= self.end)
+
+    def turned_to(self, store: ObjectStore, ref: AttemptRef, start: int) -> _Page:
+        """Return the page that begins with this group. Rows that this one has of it are not listed again."""
+        page, first = _Page(start), start
+        if self.end is not None and self.start <= start < self.end:
+            at, first = bisect_left(self.numbers, start), self.end
+            page.numbers, page.sizes_bytes = self.numbers[at:], self.sizes_bytes[at:]
+            page.is_instant = self.is_instant[at:]
+        # The listing is left after one page: while it is open, it holds that page at some 300 bytes a row.
+        rows = list(islice(state.listed_chunks(store, ref, first), PAGE_ROWS))
+        for number, row in rows:
+            if number >= first:  # bisection needs the order, whatever the store returns
+                first = number + 1
+                page.numbers.append(number)
+                page.sizes_bytes.append(min(max(row.size_bytes, 0), _MAX_SIZE_BYTES))
+                page.is_instant.append(row.storage_class in INSTANT_CLASSES)
+        page.end = first if len(rows) == PAGE_ROWS and first <= layout.MAX_CHUNK_INDEX else None
+        return page
