@@ -13,7 +13,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from tests.bench import backups, growth, jobs, memory, path, peers, policies, report, search
+from tests.bench import backups, far, growth, jobs, memory, path, peers, policies, report, search
 from tests.bench.bench import Bench
 from tests.bench.ground import ground
 from tests.bench.measurement import PartResult
@@ -24,6 +24,7 @@ from tests.rig.progress import Progress
 QUICK_RESULTS = CLONE / ".bench" / "quick"
 DOCS = CLONE / "docs"
 RUN: dict[str, Callable[[Bench, Any], None]] = {
+    "far": far.run,
     "peers": peers.run,
     "path": path.run,
     "growth": growth.run,
@@ -72,7 +73,7 @@ def _run(options: Options, progress: Progress) -> list[str]:
 
 def _report(options: Options, progress: Progress, new: dict[str, PartResult]) -> None:
     """A quick run is a rehearsal: its report stays out of docs/."""
-    target = QUICK_RESULTS if options.quick else DOCS
+    target = options.into or (QUICK_RESULTS if options.quick else DOCS)
     report.write(target, new)
     if "growth" in new or not new:
         from tests.bench import plots  # only this needs matplotlib

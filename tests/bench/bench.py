@@ -84,6 +84,14 @@ class Bench:
         self.say(f"{_named(about)}: {seconds:.1f} s, {row.mover_cpu_seconds} s CPU, {row.peak_mib} MiB")
         return True
 
+    def confirm(self, check: Callable[[], object]) -> None:
+        """If the check raises, the last measurement has failed after all, and the part ends."""
+        try:
+            check()
+        except Exception as error:
+            self.failed(self._rows.pop(), error)
+            raise
+
     def failed(self, about: Measurement, error: Exception) -> None:
         """What could not be measured, and why."""
         text = f"{type(error).__name__}: {error}"[:ERROR_CHARS]

@@ -50,6 +50,10 @@ RATIOS: dict[str, Ratio] = {
         for transport, own, by_hand, _ in _TRANSPORTS
         for case in names.ON_CEPH
     },
+    "far_backup_vs_rclone": Ratio("far", names.FULL, names.FAR, names.RCLONE_32),
+    "far_restore_vs_rclone": Ratio("far", names.RESTORE, names.FAR, names.RCLONE_32),
+    "far_backup_vs_restic": Ratio("far", names.FULL, names.FAR, names.RESTIC, names.OWN_ENCRYPTED),
+    "far_restore_vs_restic": Ratio("far", names.RESTORE, names.FAR, names.RESTIC, names.OWN_ENCRYPTED),
     # The one of the volume that most volumes are like.
     "incremental_unchanged_vs_cinder_backup": Ratio("peers", names.INCREMENTAL, "sparse", names.ZLIB),
     **{

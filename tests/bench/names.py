@@ -35,6 +35,12 @@ OWN_ON_CEPH, BY_HAND_ON_CEPH = "cinderbank, Glance in Ceph", "Glance alone, in C
 """The same at a site whose Glance keeps its images on the Ceph of the volumes, of clone format 2."""
 CURL, RCLONE, RESTIC, BORG = "curl | curl", "rclone rcat", "restic", "borg, local folder"
 
+OWN_WITHOUT_PATCHES = "cinderbank, patches: false"
+RCLONE_32 = "rclone, 32 transfers"
+CHECK, EXPORT = "full check", "export"
+FAR, NEAR = "80 ms", "loopback"
+"""The cases of part `far`."""
+
 PROCESS_BEGAN, PROCESS_ENDED = "process began", "process ended"
 """Stages beside the phases: when the transfer's process was first and last seen."""
 

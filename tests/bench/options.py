@@ -5,10 +5,12 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
-PARTS = ("peers", "path", "growth", "memory", "policies", "backups", "jobs", "search")
+PARTS = ("far", "peers", "path", "growth", "memory", "policies", "backups", "jobs", "search")
 """In the order in which they run."""
 
+ONLY = ("own", "encrypted", "rclone", "restic", "first")
 REPORT = "report"
 ROUNDS = 2
 
@@ -19,6 +21,13 @@ class Options:
     """Which parts to run; none to write the report alone."""
     rounds: int
     quick: bool
+    only: tuple[str, ...] = ()
+    """Workloads of `nights`, or tools of `far`; none for all."""
+    into: Path | None = None
+    """The folder of the report, if it is not the usual one."""
+
+    def wants(self, name: str) -> bool:
+        return not self.only or name in self.only
 
 
 def parse(words: Sequence[str]) -> Options:
@@ -27,6 +36,8 @@ def parse(words: Sequence[str]) -> Options:
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; {REPORT} for the report alone")
     parser.add_argument("--quick", action="store_true", help="small volumes, one round")
     parser.add_argument("--rounds", type=int, help=f"repetitions (default {ROUNDS}, quick 1)")
+    parser.add_argument("--only", action="append", default=[], choices=ONLY, help="a workload of nights, a tool of far")
+    parser.add_argument("--into", type=Path, metavar="FOLDER", help="write the report there, and leave docs/ alone")
     chosen = parser.parse_args(list(words))
     unknown = [part for part in chosen.parts if part not in (*PARTS, REPORT)]
     if unknown:
@@ -38,4 +49,6 @@ def parse(words: Sequence[str]) -> Options:
         parts=tuple(part for part in PARTS if part in wanted),
         rounds=chosen.rounds or (1 if chosen.quick else ROUNDS),
         quick=chosen.quick,
+        only=tuple(chosen.only),
+        into=chosen.into,
     )

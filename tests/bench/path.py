@@ -4,22 +4,20 @@ from __future__ import annotations
 
 import os
 import shutil
-import signal
 import subprocess
 import tempfile
-import threading
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import numpy as np
 
-from tests.bench.bench import Bench, Done
-from tests.bench.cost import Watch
+from tests.bench.bench import Bench
 from tests.bench.ground import SITE
 from tests.bench.measurement import Measurement
 from tests.bench.names import HALF_COMPRESSIBLE, RANDOM, READ_BACK, STORE
 from tests.bench.own_transfer import OwnTransfer
+from tests.bench.shell import command, finish, measured
 from tests.bench.tools import PEERS, Source, Target, Tool
 from tests.rig import apt
 from tests.stage.bucket import Bucket
@@ -34,19 +32,16 @@ VERSIONS = {
     "rclone": ["rclone", "version"],
     "restic": ["restic", "version"],
 }
-LIMIT_SECONDS = 900
 WORDS_PER_MIB = 300_000
 """More than fill it."""
-
-FOREIGN = ("AWS_", "RESTIC_", "RCLONE_", "BORG_")
 
 Make = Callable[[Target], Tool]
 
 
 def run(bench: Bench, stage: Stage) -> None:
     apt.ensure(stage.rig, PACKAGES)
-    for name, command in VERSIONS.items():
-        said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    for name, words in VERSIONS.items():
+        said = subprocess.run(words, capture_output=True, text=True, check=True).stdout
         bench.versions[name] = " ".join(said.split("\n", 1)[0].split()[:3])
     size_mib = 512 if bench.options.quick else 2048
     for case in CASES:
@@ -83,64 +78,11 @@ def _turn(bench: Bench, stage: Stage, make: Make, case: str, turn: int, size_mib
             finish(running)
         for action, words in ((STORE, tool.store), (READ_BACK, tool.read_back)):
             about = Measurement(action, tool.name, case, turn, size_gib=gib, used_gib=gib)
-            if not _measured(bench, about, words(), tool.environment(), folder):
+            if not measured(bench, about, words(), tool.environment(), folder):
                 break
     finally:
         bench.tidy(tool.clean)
         shutil.rmtree(folder)
-
-
-def _measured(bench: Bench, about: Measurement, words: str, environment: Mapping[str, str], folder: Path) -> bool:
-    """Measures the command with all that it starts."""
-    sessions: set[int] = set()
-
-    def act() -> Done:
-        with command(words, environment, folder) as running:
-            sessions.add(running.pid)
-            return finish(running)
-
-    return bench.measure(about, act, Watch(lambda look: look.session in sessions))
-
-
-@contextmanager
-def command(words: str, environment: Mapping[str, str], folder: Path) -> Iterator[subprocess.Popen[bytes]]:
-    """A shell command in a session of its own, of which nothing is left afterwards."""
-    # An S3 setting of the one who calls us would reach the tools: AWS_CA_BUNDLE breaks rclone.
-    kept = {name: value for name, value in os.environ.items() if not name.startswith(FOREIGN)}
-    with subprocess.Popen(
-        ["bash", "-c", f"set -o pipefail; {words}"],
-        env={**kept, **environment, "LC_ALL": "C", "HOME": str(folder)},
-        stdin=subprocess.PIPE,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.PIPE,
-        start_new_session=True,
-    ) as running:
-        try:
-            yield running
-        finally:
-            with suppress(ProcessLookupError):
-                os.killpg(running.pid, signal.SIGKILL)
-
-
-def finish(running: subprocess.Popen[bytes]) -> Done:
-    """Waits for its end; the CPU time of all that it started, exactly. An error says its last words.
-
-    Its stderr is read at the end: these tools say less than a pipe holds.
-    """
-    # wait4 itself knows no limit.
-    alarm = threading.Timer(LIMIT_SECONDS, os.killpg, (running.pid, signal.SIGKILL))
-    alarm.daemon = True
-    alarm.start()
-    try:
-        _, status, usage = os.wait4(running.pid, 0)
-    finally:
-        alarm.cancel()
-    running.returncode = os.waitstatus_to_exitcode(status)
-    if running.returncode:
-        assert running.stderr is not None
-        said = running.stderr.read().decode(errors="replace").strip()[-400:]
-        raise subprocess.SubprocessError(f"exit {running.returncode}: {said}")
-    return Done(cpu_seconds=usage.ru_utime + usage.ru_stime)
 
 
 @contextmanager

@@ -13,6 +13,7 @@ from typing import Any
 from tests.bench import names
 from tests.bench.figures import HEADLINES, PEAK_RSS, RATIOS, Results, figures, noise
 from tests.bench.measurement import Measurement, PartResult, Summary, summary
+from tests.bench.options import PARTS
 from tests.bench.prose import AGAINST, HEAD, HOW, PARTS_PROSE, TOOLS_PROSE, WHERE
 
 NONE = "–"
@@ -30,7 +31,7 @@ def read(folder: Path) -> dict[str, PartResult]:
 def write(folder: Path, new: Results) -> None:
     """Writes benchmarks.json and benchmarks.md. Parts that are not in `new` keep their results."""
     every = {**read(folder), **new}
-    results = {part: every[part] for part in _PARTS if part in every}
+    results = {part: every[part] for part in PARTS if part in every}
     folder.mkdir(parents=True, exist_ok=True)
     for name, text in (
         ("benchmarks.json", json.dumps(as_json(results), indent=1) + "\n"),

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.bench.cost import Look, Watch, machine_cpu_seconds
-from tests.bench.path import command, finish, pieces
+from tests.bench.path import pieces
+from tests.bench.shell import command, finish
 
 MIB = 1 << 20
 WORK = "s = bytearray(64 << 20); s[::4096] = b'x' * (len(s) // 4096); print('ready', flush=True)"

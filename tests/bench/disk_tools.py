@@ -1,0 +1,202 @@
+"""cinderbank, restic and rclone as commands that back up a disk that is a file, for the parts `far` and `nights`.
+
+Each method does at once what is not to be measured, and returns the shell command that is. A restore ends with a flush.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from pathlib import Path
+from shlex import quote
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
+from cinderbank.bank.crypto import parse_kek
+from cinderbank.facts import BackupId, Device, VolumeFacts
+from cinderbank.jobs.job import Job, JobAccess, JobBank, Request
+from cinderbank.jobs.processes import TUNING
+from cinderbank.ports.jobs import BackupTransfer, CheckRequest, RestoreTransfer
+from cinderbank.process import SystemClock, UlidMint
+from cinderbank.s3.http import S3Credentials, S3Location
+from cinderbank.s3.store import S3Store
+from tests.bench import names, shell
+from tests.bench.local_store import LocalStore
+from tests.bench.own_transfer import SITE, VOLUME
+from tests.rig import conda
+from tests.rig.paths import CLONE, cache
+from tests.rig.s3 import BUCKET
+
+RESTIC = "restic==0.18.1"
+RCLONE = "rclone==1.73.3"
+CINDERBANK = f"exec {quote(sys.executable)} -P -m cinderbank"
+
+
+def backup_of(disk: Path, backup_id: BackupId) -> BackupTransfer:
+    device = _device(disk)
+    volume = VolumeFacts(VOLUME, "bench", "available", max(1, device.size_bytes >> 30))
+    return BackupTransfer(SITE, backup_id, 1, device, device.size_bytes, volume, "bench", "", datetime.now(UTC))
+
+
+def restore_into(target: Path, size_bytes: int, backup_id: BackupId) -> RestoreTransfer:
+    """Also makes the target, empty as a new volume is."""
+    with open(target, "wb") as file:
+        file.truncate(size_bytes)
+    return RestoreTransfer(SITE, backup_id, 1, _device(target), size_bytes)
+
+
+def _device(disk: Path) -> Device:
+    return Device(VOLUME, "bench", disk.stat().st_size, path=str(disk))
+
+
+class DiskTool:
+    """One tool with one disk, below a new prefix of the store."""
+
+    name: str
+    environment: Mapping[str, str]
+
+    def __init__(self, store: LocalStore, disk: Path) -> None:
+        self.prefix = f"bench-{os.urandom(4).hex()}"
+        self.folder = store.folder / self.prefix
+        self.folder.mkdir()
+        self._disk = disk
+
+    def backup(self) -> str:
+        raise NotImplementedError
+
+    def backed_up(self) -> None:
+        """What follows the command of a backup."""
+
+    def restore(self) -> str:
+        """Of the last backup."""
+        raise NotImplementedError
+
+    def restored(self) -> list[Path]:
+        """The files that together are the restored disk."""
+        return [self.folder / self._disk.name]
+
+    def run(self, words: str) -> None:
+        shell.run(words, self.environment, self.folder)
+
+
+class Own(DiskTool):
+    """Jobs as the operator starts them, with the defaults of a new bank. The operator's own share is the session and
+    the seal; for those it reaches the store at `beside`."""
+
+    def __init__(self, store: LocalStore, disk: Path, beside: LocalStore, name: str = names.OWN) -> None:
+        super().__init__(store, disk)
+        self.name = name
+        self.environment = {**store.keys, "PYTHONPATH": str(CLONE / "operator"), **TUNING}
+        described: dict[str, object] = {"endpoint": store.endpoint, "bucket": BUCKET, "prefix": self.prefix}
+        keks = []
+        if name == names.OWN_ENCRYPTED:
+            key = base64.b64encode(os.urandom(32))
+            described["keyFiles"] = [self._write("bank.key", key.decode()).name]
+            keks.append(parse_kek(key, "the bench's key"))
+        self._bank_file = self._write("bank.yaml", json.dumps(described))
+        keys = S3Credentials(*store.keys.values())
+        self._access = JobBank(S3Location(store.endpoint, BUCKET, self.prefix), keys, SITE, keks=tuple(keks))
+        self._bank = StoredBank(S3Store(S3Location(beside.endpoint, BUCKET, self.prefix), keys), SITE, keks=keks)
+        self._mint = UlidMint(SystemClock())
+
+    def backup(self) -> str:
+        self._backup_id = self._mint.mint_backup_id()
+        self._bank.open_session(SITE, self._backup_id, VOLUME)
+        return self._job(backup_of(self._disk, self._backup_id))
+
+    def backed_up(self) -> None:
+        self._bank.seal(SITE, self._backup_id, VOLUME)
+
+    def restore(self) -> str:
+        return self._job(restore_into(self.restored()[0], self._disk.stat().st_size, self._backup_id))
+
+    def check(self) -> str:
+        return self._job(CheckRequest("full"))
+
+    def export(self) -> str:
+        [target] = self.restored()
+        target.unlink(missing_ok=True)
+        return f"{CINDERBANK} bank export --bank {quote(str(self._bank_file))} {self._backup_id} {quote(str(target))}"
+
+    def _job(self, request: Request) -> str:
+        job = self._write("job.json", Job(request=request, access=JobAccess(self._access)).model_dump_json())
+        # Its last event says why it failed.
+        events = quote(str(self.folder / "events"))
+        return f"({CINDERBANK} job {quote(str(job))} > {events}) || {{ tail -n 1 {events} >&2; false; }}"
+
+    def _write(self, name: str, text: str) -> Path:
+        path = self.folder / name
+        path.touch(mode=0o600)
+        path.write_text(text)
+        return path
+
+
+class Restic(DiskTool):
+    """With its defaults: content-defined chunks, zstd, always encrypted, five connections."""
+
+    name = names.RESTIC
+
+    def __init__(self, store: LocalStore, disk: Path) -> None:
+        super().__init__(store, disk)
+        self._program, self.version = _program(RESTIC)
+        self.environment = {
+            "RESTIC_REPOSITORY": f"s3:{store.endpoint}/{BUCKET}/{self.prefix}",
+            "RESTIC_PASSWORD": "bench",
+            **store.keys,
+        }
+        self.run(f"{self._program} init -q")
+
+    def backup(self) -> str:
+        return f"cd {quote(str(self._disk.parent))} && {self._program} backup -q --force {quote(self._disk.name)}"
+
+    def restore(self) -> str:
+        return f"{self._program} restore -q latest --target {quote(str(self.folder))} && sync {quote(str(*self.restored()))}"
+
+
+class Rclone(DiskTool):
+    """Copies the disk as files of the size of our chunks, 32 at once, and does nothing else: what the line can carry."""
+
+    name = names.RCLONE_32
+
+    def __init__(self, store: LocalStore, disk: Path) -> None:
+        super().__init__(store, disk)
+        program, self.version = _program(RCLONE)
+        self._copy = f"cd {quote(str(self.folder))} && {program} copy --transfers 32 --checkers 32"
+        self._there = f"bench:{BUCKET}/{self.prefix}"
+        remote = {"TYPE": "s3", "PROVIDER": "Minio", "ENV_AUTH": "true", "ENDPOINT": store.endpoint}
+        settings = {f"RCLONE_CONFIG_BENCH_{name}": value for name, value in remote.items()}
+        self.environment = {"RCLONE_CONFIG": "/dev/null", **settings, **store.keys}
+
+    def backup(self) -> str:
+        pieces = self.folder / "pieces"
+        pieces.mkdir()
+        self.run(f"split -d -a 6 -b {DEFAULT_CHUNK_BYTES} {quote(str(self._disk))} {quote(str(pieces))}/")
+        return f"{self._copy} pieces {self._there}"
+
+    def restore(self) -> str:
+        return f"{self._copy} {self._there} back && sync back/*"
+
+    def restored(self) -> list[Path]:
+        return sorted((self.folder / "back").iterdir())
+
+
+def _program(requirement: str) -> tuple[str, str]:
+    """The command of a package of conda-forge, and its version."""
+    name, version = requirement.split("==")
+    return quote(str(conda.install(requirement, cache()) / name)), version
+
+
+def require_same(tool: DiskTool, disk: Path) -> None:
+    """Raises ValueError unless the tool has restored exactly the bytes of the disk. Removes what it has restored."""
+    files = tool.restored()
+    with subprocess.Popen(["cat", "/dev/null", *files], stdout=subprocess.PIPE) as restored:
+        differs = subprocess.run(["cmp", "-s", "-", disk], stdin=restored.stdout, check=False).returncode
+    if differs:
+        raise ValueError(f"{tool.name} restored other bytes: no figure of it means anything")
+    for file in files:
+        file.unlink()

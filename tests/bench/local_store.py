@@ -1,0 +1,69 @@
+"""A MinIO of the benchmark's own on loopback, for the parts that need no rig."""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.bench.relay import LOOPBACK
+from tests.rig import conda
+from tests.rig.paths import cache
+from tests.rig.s3 import BUCKET, Store
+from tests.rig.s3_servers import MINIO, ROOT_KEYS
+from tests.stage.bucket import Bucket
+
+
+@dataclass(frozen=True, slots=True)
+class LocalStore:
+    """How a tool reaches the store."""
+
+    port: int
+    folder: Path
+    """For the files of the tools. It is removed with the store."""
+
+    @property
+    def endpoint(self) -> str:
+        return f"http://{LOOPBACK}:{self.port}"
+
+    @property
+    def keys(self) -> dict[str, str]:
+        return {"AWS_ACCESS_KEY_ID": ROOT_KEYS.access_key, "AWS_SECRET_ACCESS_KEY": ROOT_KEYS.secret_key}
+
+    @property
+    def bucket(self) -> Bucket:
+        keys = {"S3_ACCESS_KEY": ROOT_KEYS.access_key, "S3_SECRET_KEY": ROOT_KEYS.secret_key}
+        return Bucket({"S3_ENDPOINT": self.endpoint, "S3_BUCKET": BUCKET, **keys})
+
+    def sizes(self, prefix: str) -> dict[str, int]:
+        """The bytes of each object below the prefix."""
+        found = self.bucket.client.list_objects(BUCKET, prefix=prefix, recursive=True)
+        return {item.object_name or "": item.size or 0 for item in found}
+
+
+@contextmanager
+def local_store() -> Iterator[LocalStore]:
+    """An empty store with one bucket."""
+    minio = conda.install(conda.MINIO, cache()) / "minio"
+    with socket.create_server((LOOPBACK, 0)) as probe:
+        port = probe.getsockname()[1]
+    with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="cinderbank-bench-") as folder:
+        settings = {
+            "MINIO_ROOT_USER": ROOT_KEYS.access_key,
+            "MINIO_ROOT_PASSWORD": ROOT_KEYS.secret_key,
+            "MINIO_BROWSER": "off",
+            "MINIO_UPDATE": "off",
+            "HOME": folder,
+        }
+        words = [str(minio), "server", "--quiet", "--address", f"{LOOPBACK}:{port}", f"{folder}/minio"]
+        with subprocess.Popen(words, env=settings, stdout=subprocess.DEVNULL) as server:
+            try:
+                found = LocalStore(port, Path(folder))
+                Store(MINIO, found.endpoint).make_bucket(BUCKET)
+                yield found
+            finally:
+                server.kill()
