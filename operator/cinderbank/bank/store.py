@@ -17,16 +17,20 @@ from __future__ import annotations
 import uuid
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from functools import partial
+from itertools import chain, islice
 from typing import Protocol, TypeVar, runtime_checkable
 
 from cinderbank.bank import layout
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unavailable
 
 T = TypeVar("T")
+Item = TypeVar("Item")
 Buffer = bytes | bytearray | memoryview
 Body = Buffer | tuple[Buffer, ...]
 """The content of one object: its bytes, or pieces that follow one another."""
@@ -156,10 +160,18 @@ def deleted_at_the_end(store: ObjectStore, *keys: str) -> Iterator[None]:
     delete_or_raise(store, keys)
 
 
+def _threads(at_once: int) -> Executor:
+    return ThreadPoolExecutor(at_once, thread_name_prefix="bank")
+
+
+THREADS: ContextVar[Callable[[int], Executor]] = ContextVar("THREADS", default=_threads)
+"""Makes what runs the calls of `side_by_side`. A simulation sets its own, to choose their order or to count them."""
+
+
 def side_by_side(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generator[Future[T]]:
     """Run these calls in `at_once` threads, and yield their futures in the same order. `calls` is read while the results
     are taken, so memory holds `at_once` results. Close the generator to leave out what has not begun."""
-    pool, running = ThreadPoolExecutor(at_once, thread_name_prefix="bank"), deque[Future[T]]()
+    pool, running = THREADS.get()(at_once), deque[Future[T]]()
     try:
         for call in calls:
             running.append(pool.submit(call))
@@ -169,6 +181,17 @@ def side_by_side(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generato
             yield running.popleft()
     finally:
         pool.shutdown(cancel_futures=True)
+
+
+def for_each(call: Callable[[Item], T], items: Iterable[Item], at_once: int = 8) -> list[T]:
+    """Return the result of `call` for each item, in their order. The calls run side by side, so their order MUST NOT
+    matter. Raises the error of the first item that has one. No call is running any more when it returns or raises."""
+    rest = iter(items)
+    first = list(islice(rest, 2))
+    if len(first) < 2:
+        return [call(item) for item in first]
+    with closing(side_by_side((partial(call, item) for item in chain(first, rest)), at_once)) as results:
+        return [result.result() for result in results]
 
 
 class OutOfTime(Unavailable):
