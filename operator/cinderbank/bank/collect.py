@@ -9,6 +9,7 @@
 
 No object is deleted because another one is missing, so collections need no lock and no order between them:
 docs/adr/0015, docs/how-it-works.md, tests/model. A collection may be killed or suspended between any two requests.
+Each step ends before the next one begins; within a step, different volumes and sessions are worked on side by side.
 
 To end a dead session, a VOID seal is written first, create-only: either the writer or the collection gets the seal, so
 a suspended collection cannot end a session that was sealed in the meantime. Then the intent is deleted. On a store that
@@ -20,9 +21,11 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from functools import partial
+from itertools import groupby
 
 from cinderbank.bank import first_release, inventory, layout, repair, state, twice
 from cinderbank.bank.deletion import Plan, Planner, Sweeper
@@ -31,7 +34,7 @@ from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.marks import VOID, Cause, Roll
 from cinderbank.bank.needs import DEAD_AFTER, ENDED_KEPT, ROLL_NOT_DUE, Judge, Needs
-from cinderbank.bank.store import ObjectStore, ask_clock, is_empty, is_older
+from cinderbank.bank.store import ObjectStore, ask_clock, for_each, is_empty, is_older, side_by_side
 from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupId, JobFailed
 
@@ -39,6 +42,10 @@ log = logging.getLogger(__name__)
 
 DELETION_TAKES = timedelta(minutes=10)
 """A deletion that has not written its roll after this time counts as interrupted."""
+
+JUDGED_AHEAD = 3
+"""The number of volumes whose manifests are read at the same time. One volume at a time is compared with its indexes,
+which is what takes memory."""
 
 Progress = Callable[[str], None]
 """Called with a short text about the current step."""
@@ -185,23 +192,29 @@ class Collection:
         judged: dict[Volume, Needs] = {}
         volumes, unknown = inventory.by_volume(self._store, known)
         report.unknown_sessions = len(unknown)
-        for volume, sessions in sorted(volumes.items()):
-            self._progress(f"comparing what the backups of volume {volume[1]} need with what is stored")
-            needs = judged[volume] = judge.needs(volume, sessions)
-            planner.add(volume, sessions, needs)
-            report.live_backups += sum(backup.is_sealed for backup in needs.live.values())
-            if needs.kept == ROLL_NOT_DUE:
-                log.info("volume %s of site %s: %s", volume[1], volume[0], needs.kept)
-            elif needs.kept and self._is_changing(volume, sessions, known):
-                log.info("volume %s of site %s is left for the next collection: %s", volume[1], volume[0], needs.kept)
-                report.complete = False
-            elif needs.kept:
-                report.kept.append(KeptVolume(*volume, needs.kept))
+        ordered = sorted(volumes.items())
+        with closing(side_by_side((partial(judge.needs, *each) for each in ordered), JUDGED_AHEAD)) as judging:
+            for (volume, sessions), found in zip(ordered, judging, strict=True):
+                self._progress(f"comparing what the backups of volume {volume[1]} need with what is stored")
+                needs = judged[volume] = found.result()
+                planner.add(volume, sessions, needs)
+                self._tell_volume(volume, sessions, needs, known)
         self._tell_plan(planner.plan)
         if not self._is_too_much(planner.plan) and not rules.dry_run:
             self._require_young()
             self._delete(known, planner.plan, judged, stale)
             self._remove_tombs(known)
+
+    def _tell_volume(self, volume: Volume, sessions: set[BackupId], needs: Needs, known: Inventory) -> None:
+        report = self.report
+        report.live_backups += sum(backup.is_sealed for backup in needs.live.values())
+        if needs.kept == ROLL_NOT_DUE:
+            log.info("volume %s of site %s: %s", volume[1], volume[0], needs.kept)
+        elif needs.kept and self._is_changing(volume, sessions, known):
+            log.info("volume %s of site %s is left for the next collection: %s", volume[1], volume[0], needs.kept)
+            report.complete = False
+        elif needs.kept:
+            report.kept.append(KeptVolume(*volume, needs.kept))
 
     def _is_changing(self, volume: Volume, sessions: set[BackupId], known: Inventory) -> bool:
         """Return True when a backup of this volume is being deleted, or was since the bank was listed. The listings
@@ -336,8 +349,6 @@ class Collection:
     def _delete(self, known: Inventory, plan: Plan, judged: dict[Volume, Needs], stale: list[str]) -> None:
         self._progress(f"deleting {self.report.freed_objects} objects")
         sweeper = Sweeper(self._store)
-        freed_bytes = 0
-        unclean = set()
         for session, deletable in plan.deletable.items():
             log.info(
                 "collecting %d objects of session %s of site %s: %s",
@@ -346,50 +357,50 @@ class Collection:
                 session.site,
                 deletable.why,
             )
-            if sweeper.delete(deletable.keys()) and not deletable.postponed:
-                freed_bytes += deletable.bytes
-            else:
-                unclean.add(session)
+        unclean = sweeper.delete_planned(plan.deletable.values())
+        unclean |= {session for session, deletable in plan.deletable.items() if deletable.postponed}
+        freed_bytes = sum(deletable.bytes for session, deletable in plan.deletable.items() if session not in unclean)
         sweeper.delete(stale)
         sweeper.delete(self._stale_probes())
         sweeper.delete(first_release.take_over_proofs(self._store, known, self._now))
         sweeper.delete(first_release.second_copies(self._store, known))
-        for volume, needs in judged.items():
-            if not needs.kept:
-                self._delete_metadata(known, plan, volume, needs, unclean, sweeper)
-                self._update_rolls(known, plan, volume, needs, unclean)
-        for volume in known.rolls.keys() - judged.keys():
-            # Nothing at all is left of this volume.
-            twice.delete(self._store, known.rolls[volume])
+        freed = {volume: needs for volume, needs in judged.items() if not needs.kept}
+        unclean |= self._delete_metadata(known, plan, freed, unclean, sweeper)
+        stay = plan.borrowed | unclean
+        for_each(lambda volume: self._update_rolls(known, volume, freed[volume], stay), freed)
+        # Nothing at all is left of these volumes.
+        gone = sorted(known.rolls.keys() - judged.keys())
+        for_each(lambda volume: twice.delete(self._store, known.rolls[volume]), gone)
         report = self.report
         report.freed_objects, report.freed_bytes = sweeper.deleted, freed_bytes
         report.refused_deletes = dict(sweeper.refused)
         report.refused_example = sweeper.example
 
     def _delete_metadata(
-        self, known: Inventory, plan: Plan, volume: Volume, needs: Needs, unclean: set[SessionRef], sweeper: Sweeper
-    ) -> None:
-        """Delete seal, manifest and index of deleted backups whose chunks were deleted and which nobody pins. The
-        others are added to `unclean`: the roll that covers them is kept."""
-        pinned = known.pinned(volume)
-        for backup_id in sorted(needs.over):
-            key = SealKey(volume[0], backup_id, volume[1])
-            has_more = key in known.parts or key.session in plan.deletable
-            if not has_more or key.session in unclean:
-                continue
-            if backup_id in pinned or known.is_open(key.session) or not sweeper.delete_metadata(key):
-                unclean.add(key.session)
+        self, known: Inventory, plan: Plan, freed: dict[Volume, Needs], unclean: set[SessionRef], sweeper: Sweeper
+    ) -> set[SessionRef]:
+        """Delete seal, manifest and index of deleted backups whose chunks were deleted and which nobody pins. Returns
+        the others: the roll that covers them is kept."""
 
-    def _update_rolls(
-        self, known: Inventory, plan: Plan, volume: Volume, needs: Needs, unclean: set[SessionRef]
-    ) -> None:
+        def is_cleared(key: SealKey) -> bool:
+            if key.backup_id in known.pinned((key.site, key.volume_id)) or known.is_open(key.session):
+                return False
+            return sweeper.delete_metadata(key) if key in known.parts or key in known.seals else sweeper.renew_tomb(key)
+
+        over = (SealKey(site, each, volume) for (site, volume), needs in freed.items() for each in sorted(needs.over))
+        keys = [
+            key for key in over if (key in known.parts or key.session in plan.deletable) and key.session not in unclean
+        ]
+        return {key.session for key, cleared in zip(keys, for_each(is_cleared, keys), strict=True) if not cleared}
+
+    def _update_rolls(self, known: Inventory, volume: Volume, needs: Needs, stay: set[SessionRef]) -> None:
         """Remove from the rolls the backups whose chunks are all deleted, and add to `live` those that were brought
         back: earlier versions, and a bank that loses their seals, then keep them too. Deletes a roll that covers none
         any more."""
-        stay = {each.backup_id for each in plan.borrowed | unclean if each.site == volume[0]}
         for name, roll in known.rolls.get(volume, {}).items():
             live = roll.live | needs.undeleted
-            updated = Roll(live, roll.over & (stay | (live - needs.over)))
+            left = {each for each in roll.over if SessionRef(volume[0], each) in stay}
+            updated = Roll(live, roll.over & (left | (live - needs.over)))
             if not updated.over:
                 twice.delete(self._store, [name])
             elif updated != roll and twice.is_there(self._store, name):  # else a newer one has replaced it
@@ -407,7 +418,6 @@ class Collection:
 
     def _remove_tombs(self, known: Inventory) -> None:
         """Delete old tombstones without data. A VOID seal of the same session is kept."""
-        sweeper = Sweeper(self._store)
         # A roll that lists a backup as `live` needs its tombstone once it is deleted: without it that roll would never
         # be used.
         waited_for = {
@@ -416,19 +426,20 @@ class Collection:
             for roll in of_volume.values()
             for backup_id in roll.live
         }
-        sealed = {
-            key.session: key
-            for key in known.seals
-            if key.session in known.tombs and state.is_sealed_ok(self._store, key)
+        old = {
+            session
+            for session, put_at in known.tombs.items()
+            if is_older(put_at, self._rules.tombs_kept, self._now)
+            and not (session in known.sessions or session in waited_for or known.is_open(session))
         }
-        for session, put_at in known.tombs.items():
-            if session in known.sessions or session in waited_for or known.is_open(session):
-                continue
-            if not is_older(put_at, self._rules.tombs_kept, self._now):
-                continue
-            if session in sealed:
+        for key in known.seals:
+            if key.session in old and state.is_sealed_ok(self._store, key):
                 # This seal arrived late, after all other objects were deleted: the tombstone is kept for another
                 # period.
-                sweeper.delete_metadata(sealed[session])
-            elif sweeper.delete([layout.tomb(*session)]):
-                self.report.removed_tombs += 1
+                Sweeper(self._store).delete_metadata(key)
+                old.remove(key.session)
+        sweeper = Sweeper(self._store)
+        # By site: a store may refuse a whole request for one key of another site.
+        for _, sessions in groupby(sorted(old), key=lambda session: session.site):
+            sweeper.delete(layout.tomb(*session) for session in sessions)
+        self.report.removed_tombs = sweeper.deleted

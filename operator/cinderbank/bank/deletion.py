@@ -16,29 +16,34 @@ deletes the others.
 from __future__ import annotations
 
 import logging
+import threading
 from array import array
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
 from enum import StrEnum
-from itertools import islice, takewhile
+from functools import partial
+from itertools import accumulate, compress, groupby, islice
 
 import numpy as np
 
 from cinderbank.bank import inventory, layout, state, twice
 from cinderbank.bank.inventory import Inventory, Volume, read_rolls, write_roll
 from cinderbank.bank.keyring import Keyring
-from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.marks import Cause, Tomb
 from cinderbank.bank.needs import WINDOW_PLACES, Judge, LiveChunks, Needs, mark
-from cinderbank.bank.store import BATCH_KEYS, ObjectStore, delete_or_raise, is_empty
+from cinderbank.bank.store import BATCH_KEYS, ObjectStore, delete_or_raise, for_each, is_empty
 from cinderbank.errors import BrokenInvariant, Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
 from cinderbank.facts import BackupId, VolumeId
 
 log = logging.getLogger(__name__)
 
 PLANNED_CHUNKS = 4_000_000
+LISTINGS_AT_ONCE = 16
+DELETES_AT_ONCE = 4
+"""Few, because one request deletes up to 1000 objects."""
 
 
 class Why(StrEnum):
@@ -99,29 +104,44 @@ class Planner:
     _: KW_ONLY
     counts_all: bool = True
     plan: Plan = field(default_factory=Plan, init=False)
+    _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
+    """Guards `plan`: the sessions of a volume are listed side by side."""
 
     def add(self, volume: Volume, sessions: Iterable[BackupId], needs: Needs) -> None:
-        """Add one volume to the plan. Memory: one window of chunk numbers, and one page of a listing. When an index
-        part of a live backup cannot be read, it sets `needs.kept` and plans to delete nothing of this volume."""
+        """Add one volume to the plan. Memory: one window of chunk numbers, and a page of each listing. When an
+        index part of a live backup cannot be read, it sets `needs.kept` and plans to delete nothing of this volume."""
         keys = [SealKey(volume[0], each, volume[1]) for each in sorted(sessions)]
-        goes = [key for key in keys if key.backup_id in needs.freeable]
-        if self.counts_all:
-            for key in keys:
-                if key not in goes:
-                    self._count(key.session)
-        before = self.plan.chunks_to_delete
+        before, freeable = self.plan.chunks_to_delete, needs.freeable
+        may_go = for_each(partial(self._survey, needs, freeable), keys, LISTINGS_AT_ONCE)
         try:
-            if goes:
-                self._compare(goes, needs)
+            if any(may_go):
+                self._compare(list(compress(keys, may_go)), needs)
         except DataCorrupt as error:
             needs.kept = error.message
             self.plan.chunks_to_delete = before
-            for key in goes:
+            for key in keys:
                 self.plan.deletable.pop(key.session, None)
 
-    def _compare(self, goes: list[SealKey], needs: Needs) -> None:
-        for key in goes:
+    def _survey(self, needs: Needs, freeable: set[BackupId], key: SealKey) -> bool:
+        """Plan what needs no index. Returns True when chunks of this session may be deleted; those of the others are
+        counted, because the share includes them."""
+        if key.backup_id in freeable:
             self._plan_others(key, needs)
+            if key.backup_id in needs.over or key.backup_id in needs.ended:
+                return True
+        elif not self.counts_all:
+            return False
+        attempts = Counter(attempt for attempt, _, _ in state.session_chunks(self._store, key.session))
+        if key.backup_id in freeable:
+            # The attempt that wrote the index has named all that it stored. So no index is read for most backups.
+            indexed = {part.attempt for part in needs.live[key.backup_id].parts}
+            if attempts and len(indexed | attempts.keys()) > 1:
+                return True
+        with self._lock:
+            self.plan.chunks_seen += attempts.total()
+        return False
+
+    def _compare(self, goes: list[SealKey], needs: Needs) -> None:
         # Only a backup whose manifest names one of these sessions can need its chunks.
         sessions = {key.session for key in goes}
         backups = [each for each in needs.live.values() if not sessions.isdisjoint(each.sessions)]
@@ -129,31 +149,19 @@ class Planner:
         for start in range(0, max(places, 1), WINDOW_PLACES):
             window = range(start, min(start + WINDOW_PLACES, places))
             live = mark(self._store, self._keys, backups, window)
-            for key in goes:
-                self._plan_chunks(key, needs, live, last=window.stop >= places)
+            for_each(partial(self._plan_chunks, needs, live, last=window.stop >= places), goes, LISTINGS_AT_ONCE)
 
-    def _count(self, session: SessionRef) -> None:
-        """Count the chunks of a session of which nothing is deleted: the share includes them."""
-        prefix = layout.session_chunks_prefix(*session)
-        for row in self._store.list_keys(prefix):
-            self.plan.chunks_seen += layout.parse_session_object(prefix, row.key) is not None
-
-    def _plan_chunks(self, key: SealKey, needs: Needs, live: LiveChunks, *, last: bool) -> None:
+    def _plan_chunks(self, needs: Needs, live: LiveChunks, key: SealKey, *, last: bool) -> None:
         """Plan the chunks of one window; with `last` also all chunks after it."""
-        prefix = layout.session_chunks_prefix(*key.session)
-        for row in self._store.list_keys(prefix, delimiter="/"):
-            attempt = layout.parse_attempt_prefix(row.key) if row.is_prefix else None
-            if attempt is None:
-                continue
-            first, ref = live.window.start, AttemptRef(*key.session, attempt)
-            rows = state.stored_chunks(self._store, ref, first)
-            if not last:
-                rows = takewhile(lambda row: row[0] < live.window.stop, rows)
+        listed = state.session_chunks(self._store, key.session, live.window.start, None if last else live.window.stop)
+        for attempt, of_attempt in groupby(listed, key=lambda each: each[0]):
+            rows = ((number, row.size_bytes) for _, number, row in of_attempt)
             while page := list(islice(rows, BATCH_KEYS)):
-                self._judge(key, needs, attempt, live, page)
-                if self.is_full and not self.counts_all:
-                    self.plan.deletable[key.session].postponed = True
-                    return
+                with self._lock:
+                    self._judge(key, needs, attempt, live, page)
+                    if self.is_full and not self.counts_all:
+                        self.plan.deletable[key.session].postponed = True
+                        return
 
     @property
     def is_full(self) -> bool:
@@ -178,18 +186,21 @@ class Planner:
     def _plan_others(self, key: SealKey, needs: Needs) -> None:
         """Plan the journal, and index parts that the manifest does not name. Those of a deleted backup are deleted with
         its manifest, at the very end."""
+        others: list[tuple[str, int]] = []
         if key.backup_id not in needs.over:
             backup = needs.live.get(key.backup_id)
             parts = () if backup is None else backup.parts
             named = {(part.attempt, number) for number, part in enumerate(parts)}
             for place in self._inventory.parts.get(key, ()):
                 if place not in named:
-                    for name in twice.both(layout.index_part(*key, *place)):
-                        self._deletable(key, needs, 0).others.append(name)
-        prefix = layout.journal_prefix(*key.session)
-        for row in self._store.list_keys(prefix):
-            if layout.is_session_object(prefix, row.key):
-                self._deletable(key, needs, row.size_bytes).others.append(row.key)
+                    others += [(name, 0) for name in twice.both(layout.index_part(*key, *place))]
+        if self._inventory.journals is None or key.session in self._inventory.journals:
+            prefix = layout.journal_prefix(*key.session)
+            rows = self._store.list_keys(prefix)
+            others += [(row.key, row.size_bytes) for row in rows if layout.is_session_object(prefix, row.key)]
+        with self._lock:
+            for name, size_bytes in others:
+                self._deletable(key, needs, size_bytes).others.append(name)
 
     def _deletable(self, key: SealKey, needs: Needs, size_bytes: int) -> Deletable:
         """Return the entry of this session in the plan, with one more object counted."""
@@ -205,7 +216,7 @@ class Planner:
 
 @dataclass(slots=True)
 class Sweeper:
-    """Deletes objects. Counts those that the store refuses to delete, and continues with the others."""
+    """Deletes objects. Counts those that the store refuses to delete, and continues with the others. Thread-safe."""
 
     store: ObjectStore
     deleted: int = 0
@@ -213,42 +224,56 @@ class Sweeper:
     """The number of refusals by the store's error code, as for an object lock or a policy."""
     example: str = ""
     """An example of a key that was refused."""
+    _lock: threading.Lock = field(default_factory=threading.Lock, init=False, repr=False, compare=False)
 
     def delete(self, keys: Iterable[str]) -> bool:
         """Delete objects. Returns False when the store refused to delete one of them."""
-        rows, clean = iter(keys), True
-        while batch := list(islice(rows, BATCH_KEYS)):
-            failures = self.store.delete_many(batch)
+        accepted = [self._delete_batch(batch) for batch in _batches(keys)]
+        return all(accepted)
+
+    def delete_planned(self, planned: Iterable[Deletable]) -> set[SessionRef]:
+        """Delete these objects in any order. Returns the sessions of which the store refused to delete one."""
+
+        def refused(work: tuple[SessionRef, list[str]]) -> SessionRef | None:
+            return None if self._delete_batch(work[1]) else work[0]
+
+        batches = ((each.key.session, batch) for each in planned for batch in _batches(each.keys()))
+        return set(filter(None, for_each(refused, batches, DELETES_AT_ONCE)))
+
+    def _delete_batch(self, batch: list[str]) -> bool:
+        failures = self.store.delete_many(batch)
+        with self._lock:
             self.deleted += len(batch) - len(failures)
             for failure in failures:
                 self.refused[failure.code] += 1
                 self.example = failure.key
-                clean = False
-        return clean
+        return not failures
 
-    def delete_metadata(self, key: SealKey) -> bool:
-        """Delete seal, manifest and index parts of a deleted backup, after its own chunks.
-
-        The tombstone is written again first, so that its retention starts after the last data was deleted. Returns
-        False when the store refuses that (for the objects of another site, with S3 keys of ours only) or one of the
-        deletions.
-        """
+    def renew_tomb(self, key: SealKey) -> bool:
+        """Write the tombstone again, so that its retention starts after the last data was deleted. Returns False when
+        the store refuses that (for the objects of another site, with S3 keys of ours only)."""
         tomb = layout.tomb(*key.session)
         try:
             self.store.put(tomb, Tomb(key.volume_id, Cause.DELETED).dump())
         except StoreFull:
             pass  # freeing space is more urgent; the tombstone keeps its age
         except Forbidden as error:
-            self.refused[error.reason] += 1
-            self.example = tomb
+            with self._lock:
+                self.refused[error.reason] += 1
+                self.example = tomb
             return False
-        prefix = layout.backup_prefix(*key)
-        return self.delete_seal(key) and self.delete(
+        return True
+
+    def delete_metadata(self, key: SealKey) -> bool:
+        """Delete seal, manifest and index parts of a deleted backup, after its own chunks. The tombstone is renewed
+        first. Returns False when the store refuses that, or one of the deletions."""
+        rows = (
             row.key
-            for place in twice.both(prefix)
+            for place in twice.both(layout.backup_prefix(*key))
             for row in self.store.list_keys(place)
             if layout.is_session_object(place, row.key)
         )
+        return self.renew_tomb(key) and self.delete_seal(key) and self.delete(rows)
 
     def delete_seal(self, key: SealKey) -> bool:
         """Delete the seal; returns False when the store refuses. A VOID seal is kept for ever: without it a suspended
@@ -256,6 +281,12 @@ class Sweeper:
         if not state.may_be_sealed(self.store, key):
             return True
         return self.delete(twice.both(layout.seal(*key)))
+
+
+def _batches(keys: Iterable[str]) -> Iterator[list[str]]:
+    rest = iter(keys)
+    while batch := list(islice(rest, BATCH_KEYS)):
+        yield batch
 
 
 BATCHES_PER_CALL = 32
@@ -395,6 +426,19 @@ def _tomb(store: ObjectStore, key: SealKey) -> bool:
     return tomb.cause is Cause.DELETED and any(key.backup_id in roll.deleted for _, roll in of_volume)
 
 
+def _lends_far(store: ObjectStore, key: SealKey, known: Inventory, keys: Keyring | None) -> bool:
+    """Return True when a backup borrows from this one although more than MOST_INDEX_PARTS lie between them. Each backup
+    borrows through the one before it, so these do too: one manifest shows what reading all of them would."""
+    later = sorted(each for each in known.parts if each > key and each.session not in known.tombs)
+    for other, parts in zip(later, accumulate(len(known.parts[each]) for each in later), strict=True):
+        if parts > MOST_INDEX_PARTS:
+            with suppress(*twice.DAMAGE):
+                read = state.read_manifest(store, *other, keys)
+                return read is not None and key.session in read[0].sessions
+            break
+    return False
+
+
 def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_roll_new: bool = False) -> bool:
     """Delete the chunks that no other backup needs. Returns True when this call cannot delete more: what the store
     refuses to delete (an object lock) is retried by maintenance, not by ticks."""
@@ -403,7 +447,7 @@ def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_roll_new
     had_tomb = key.session in known.tombs
     known.tombs.setdefault(key.session, None)
     known.voided.discard(key)  # a full store has kept the old tombstone
-    if key.backup_id in known.pinned(volume) or len(known.parts) > MOST_BACKUPS:
+    if key.backup_id in known.pinned(volume) or len(known.parts) > MOST_BACKUPS or _lends_far(store, key, known, keys):
         return True
     judge = Judge(store, known, keys, lambda moment: False, frozenset([key.backup_id]))
     # An older roll does not know the backups that were brought back since.
@@ -421,7 +465,7 @@ def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_roll_new
         return True
     deletable = planner.plan.deletable.get(key.session)
     sweeper = Sweeper(store)
-    if deletable is None or sweeper.delete(deletable.keys()):
+    if deletable is None or not sweeper.delete_planned([deletable]):
         if deletable is not None and deletable.postponed:
             return False
         others = (SealKey(key.site, each, key.volume_id) for each in needs.over - {key.backup_id})

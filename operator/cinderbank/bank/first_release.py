@@ -14,13 +14,14 @@ from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime
 from functools import cached_property
+from itertools import compress
 from uuid import NAMESPACE_URL, uuid5
 
 from cinderbank.bank import layout, scrub, state
 from cinderbank.bank.inventory import Inventory
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.marks import SEAL_OK, Seal, has_sum
-from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, is_empty
+from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, for_each, is_empty
 from cinderbank.errors import DataCorrupt, Forbidden, StoreFull, Unsupported
 
 log = logging.getLogger(__name__)
@@ -83,9 +84,8 @@ def second_copies(store: ObjectStore, known: Inventory) -> Iterator[str]:
 
     It does not know them. So it deletes the tombstone after 30 days, and they would be a backup again.
     """
-    for key in sorted(known.seals.keys() | known.parts.keys()):
-        if key in known.voided or not has_its_tomb(store, known, key.session):
-            continue
+    keys = sorted(key for key in (known.seals.keys() | known.parts.keys()) - known.voided if key.session in known.tombs)
+    for key in compress(keys, for_each(lambda key: has_its_tomb(store, known, key.session), keys)):
         yield from (row.key for row in store.list_keys(layout.second(layout.seal(*key))))
         if key.backup_id not in known.pinned((key.site, key.volume_id)):
             prefix = layout.second(layout.backup_prefix(*key))

@@ -11,7 +11,8 @@ The order matters; each listing must end before the next one starts:
     to write a roll   tombstones, intents, objects below backups/, tombstones again
     to collect        rolls, intents, manifests (`bank.needs` reads these)
 
-A writer that commits at the same time deletes its intent only after its manifest was written.
+A writer that commits at the same time deletes its intent only after its manifest was written. The objects of one
+listing are read side by side.
 """
 
 from __future__ import annotations
@@ -22,11 +23,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
+from itertools import chain, compress
 
 from cinderbank.bank import layout, state, twice
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.marks import MAX_ROLL_BYTES, Cause, Intent, Roll, Tomb
-from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore
+from cinderbank.bank.store import ObjectStore, for_each
 from cinderbank.errors import Conflict, DataCorrupt
 from cinderbank.facts import BackupId, VolumeId
 
@@ -84,30 +86,31 @@ def _others_delete(volume_id: VolumeId) -> Conflict:
 def read_rolls(store: ObjectStore, site: str, volume_id: VolumeId | None = None) -> Iterator[tuple[str, Roll]]:
     """Yield key and content of the rolls of a volume, or of all. A roll that cannot be read is skipped: then less is
     deleted."""
-    for name in sorted(twice.names(store, layout.rolls_prefix(site, volume_id))):
-        if layout.parse_roll(name) is None:
-            continue
-        try:
-            roll = twice.read(store, name, MAX_ROLL_BYTES, partial(Roll.parse, where=name))
-        except DataCorrupt as error:
-            log.warning("a roll cannot be read, so the chunks that it covers are kept: %s", error.message)
-            continue
+    names = sorted(filter(layout.parse_roll, twice.names(store, layout.rolls_prefix(site, volume_id))))
+    for name, roll in zip(names, for_each(partial(_read_roll, store), names), strict=True):
         if roll is not None:
             yield name, roll
 
 
+def _read_roll(store: ObjectStore, name: str) -> Roll | None:
+    try:
+        return twice.read(store, name, MAX_ROLL_BYTES, partial(Roll.parse, where=name))
+    except DataCorrupt as error:
+        log.warning("a roll cannot be read, so the chunks that it covers are kept: %s", error.message)
+        return None
+
+
 def _deleted_meanwhile(store: ObjectStore, site: str, volume_id: VolumeId, tombs: Set[BackupId]) -> bool:
     """Return True when this volume has a new tombstone: objects may have been deleted between two listings."""
-    for session, _ in state.tombs(store, site):
-        if session in tombs:
-            continue
+
+    def may_be_of_volume(session: BackupId) -> bool:
         try:
             tomb = state.read_tomb(store, site, session)
         except DataCorrupt:
             return True
-        if tomb is None or tomb.volume_id == volume_id:
-            return True
-    return False
+        return tomb is None or tomb.volume_id == volume_id
+
+    return any(for_each(may_be_of_volume, (each for each, _ in state.tombs(store, site) if each not in tombs)))
 
 
 def _writers(store: ObjectStore, site: str, volume_id: VolumeId) -> Iterator[BackupId]:
@@ -119,17 +122,17 @@ def _writers(store: ObjectStore, site: str, volume_id: VolumeId) -> Iterator[Bac
 
 def _intents(store: ObjectStore, site: str) -> Iterator[tuple[str, Intent | None]]:
     """Yield running sessions and readers with their intents; None for an intent that cannot be read."""
-    for row in store.list_keys(layout.folder(site, "intents")):
-        session = layout.parse_intent(row.key)
-        if session is None:
-            continue
+
+    def read(session: str) -> list[tuple[str, Intent | None]]:
         try:
-            body = store.get(row.key, MAX_CONTROL_BYTES)
-            if body is not None:
-                yield session, Intent.parse(body, row.key)
+            intent = state.read_intent(store, site, session)
         except DataCorrupt as error:
             log.warning("an intent cannot be read: %s", error.message)
-            yield session, None
+            return [(session, None)]
+        return [] if intent is None else [(session, intent)]
+
+    sessions = (layout.parse_intent(row.key) for row in store.list_keys(layout.folder(site, "intents")))
+    return chain.from_iterable(for_each(read, filter(None, sessions)))
 
 
 Volume = tuple[str, VolumeId]
@@ -155,6 +158,8 @@ class Inventory:
     voided: set[SealKey] = field(default_factory=set)
     """Sessions with a manifest that the first release has ended, with a tombstone, because it found no seal. Nobody has
     deleted them, and they may be backups whose seals were lost."""
+    journals: set[SessionRef] | None = None
+    """Sessions with a journal; None when journals were not listed."""
 
     def is_open(self, session: SessionRef) -> bool:
         return session in self.intents
@@ -200,18 +205,15 @@ def by_volume(store: ObjectStore, known: Inventory) -> tuple[dict[Volume, set[Ba
 
 def of_bank(store: ObjectStore) -> Inventory:
     """List the objects of all sites."""
-    found = Inventory()
+    found, journals = Inventory(), set[SessionRef]()
     sites = list(state.sites(store))
     for site in sites:
         for name, roll in read_rolls(store, site):
             if (key := layout.parse_roll(name)) is not None:
                 found.rolls.setdefault((site, key.volume_id), {})[name] = roll
     for site in sites:
-        for kind in ("chunks", "journal"):
-            for row in store.list_keys(layout.folder(site, kind), delimiter="/"):
-                session = layout.parse_session_prefix(row.key) if row.is_prefix else None
-                if session is not None:
-                    found.sessions.add(SessionRef(site, session))
+        found.sessions.update(_sessions_below(store, site, layout.folder(site, "chunks")))
+        journals.update(_sessions_below(store, site, layout.folder(site, "journal")))
         _list_backup_objects(store, layout.backups_prefix(site), found)
         found.tombs |= {SessionRef(site, each): put_at for each, put_at in state.tombs(store, site)}
         prefix = layout.folder(site, "seals")
@@ -221,18 +223,31 @@ def of_bank(store: ObjectStore) -> Inventory:
                 seal = layout.parse_seal(layout.first(row.key))
                 if seal is not None:
                     found.seals[seal] = row.last_modified
+    found.sessions |= journals
+    found.journals = journals
     found.intents = _intents_of(store, sites)
     found.voided = set(_voided(store, found))
     return found
 
 
+def _sessions_below(store: ObjectStore, site: str, folder: str) -> Iterator[SessionRef]:
+    for row in store.list_keys(folder, delimiter="/"):
+        if row.is_prefix and (session := layout.parse_session_prefix(row.key)) is not None:
+            yield SessionRef(site, session)
+
+
 def _voided(store: ObjectStore, known: Inventory) -> Iterator[SealKey]:
     """Yield the sessions for `Inventory.voided`. Sends a GET for each one that has both a tombstone and parts."""
-    for key in known.parts:
+
+    def is_voided(key: SealKey) -> bool:
         with suppress(DataCorrupt):
-            tomb = state.read_tomb(store, *key.session) if key.session in known.tombs else None
-            if tomb and tomb.cause is None and state.was_voided(store, key) and state.has_manifest(store, key):
-                yield key
+            tomb = state.read_tomb(store, *key.session)
+            if tomb is not None and tomb.cause is None:
+                return state.was_voided(store, key) and state.has_manifest(store, key)
+        return False
+
+    keys = [key for key in known.parts if key.session in known.tombs]
+    return compress(keys, for_each(is_voided, keys))
 
 
 def _intents_of(store: ObjectStore, sites: Iterable[str]) -> dict[tuple[str, str], Intent | None]:

@@ -40,7 +40,7 @@ from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.manifest import PartRef
 from cinderbank.bank.marks import SEAL_VOID, Cause, Roll, Tomb
 from cinderbank.bank.state import REPAIR, ways_out, with_ways_out
-from cinderbank.bank.store import Buffer, ObjectStore
+from cinderbank.bank.store import Buffer, ObjectStore, for_each
 from cinderbank.bank.writer import read_part_body
 from cinderbank.errors import Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
 from cinderbank.facts import BackupId
@@ -181,7 +181,8 @@ class Needs:
 class Judge:
     """Decides what the backups of a volume need. `is_old` returns True when a VOID seal, or a tombstone, of that time
     is old enough to act on. `deleting` are backups that the caller is deleting, with or without a tombstone. With
-    `finishes` the missing roll of an interrupted deletion is written."""
+    `finishes` the missing roll of an interrupted deletion is written. Several volumes may be judged at the same
+    time."""
 
     _store: ObjectStore
     _inventory: Inventory
@@ -252,29 +253,34 @@ class Judge:
     def _read_all(self, volume: Volume, sessions: Iterable[BackupId], found: Needs) -> dict[BackupId, str]:
         """Fill `found.live` from the manifests. Returns why the others cannot be read."""
         unread: dict[BackupId, str] = {}
-        for session in sorted(sessions):
-            key, digest = SealKey(volume[0], session, volume[1]), None
-            with suppress(DataCorrupt):  # the manifest lists what it needs, even without a valid seal
-                sealed = state.read_seal(self._store, *key)
-                if sealed is not None and sealed.is_ok:
-                    digest = sealed.seal.manifest_digest
-            try:
-                read = state.read_manifest(self._store, *key, self._keys, sealed_digest=digest)
-            except DataCorrupt as error:
-                unread[session] = with_ways_out(error, volume[0], session)
-                continue
-            except InvalidSpec as error:
-                if error.reason != OTHER_BANK:
-                    raise
-                # No key can ever decrypt it in this bank. It needs chunks of its own volume only.
-                unread[session] = error.message
-                continue
-            if read is not None:
-                of = read[0]
-                found.live[session] = LiveBackup(
-                    key, of.geometry, of.parts, of.sessions, of.hash_key, is_sealed=digest is not None
-                )
+        keys = [SealKey(volume[0], each, volume[1]) for each in sorted(sessions)]
+        for key, read in zip(keys, for_each(self._read, keys), strict=True):
+            if isinstance(read, str):
+                unread[key.backup_id] = read
+            elif read is not None:
+                found.live[key.backup_id] = read
         return unread
+
+    def _read(self, key: SealKey) -> LiveBackup | str | None:
+        """Return what the manifest of a session says, or why it cannot be read; None when there is none."""
+        digest = None
+        with suppress(DataCorrupt):  # the manifest lists what it needs, even without a valid seal
+            sealed = state.read_seal(self._store, *key)
+            if sealed is not None and sealed.is_ok:
+                digest = sealed.seal.manifest_digest
+        try:
+            read = state.read_manifest(self._store, *key, self._keys, sealed_digest=digest)
+        except DataCorrupt as error:
+            return with_ways_out(error, *key.session)
+        except InvalidSpec as error:
+            if error.reason != OTHER_BANK:
+                raise
+            # No key can ever decrypt it in this bank. It needs chunks of its own volume only.
+            return error.message
+        if read is None:
+            return None
+        of = read[0]
+        return LiveBackup(key, of.geometry, of.parts, of.sessions, of.hash_key, is_sealed=digest is not None)
 
     def _never_lent(self, key: SealKey) -> bool:
         """Return True for a session with a tombstone that was discarded and never was a backup."""

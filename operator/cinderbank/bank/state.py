@@ -14,7 +14,7 @@ from cinderbank.bank import manifest as manifests
 from cinderbank.bank.chunk import is_envelope
 from cinderbank.bank.crypto import key_missing
 from cinderbank.bank.keyring import Keyring
-from cinderbank.bank.layout import AttemptRef, SealKey
+from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
 from cinderbank.bank.marks import SEAL_OK, SEAL_VOID, Intent, Seal, Tomb
 from cinderbank.bank.store import MAX_CONTROL_BYTES, DataWithheld, Listed, ObjectStore, delete_or_raise, is_empty
@@ -362,6 +362,25 @@ def listed_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterat
         found = layout.parse_session_object(prefix, row.key)
         if found is not None:
             yield found[1], row
+
+
+def session_chunks(
+    store: ObjectStore, session: SessionRef, first: int = 0, end: int | None = None
+) -> Iterator[tuple[int, int, Listed]]:
+    """Yield attempt, number and row of the chunks of all attempts of a session, in order; of each attempt those from
+    `first` on and below `end`. Sends one LIST for 1000 of them, and one for each run of others that it skips."""
+    prefix, after = layout.session_chunks_prefix(*session), ""
+    while True:
+        for row in store.list_keys(prefix, start_after=after):
+            if (found := layout.parse_session_object(prefix, row.key)) is None:
+                continue
+            attempt, number = found
+            if number < first or (end is not None and number >= end):
+                after = layout.chunk(*session, attempt, first - 1 if number < first else layout.MAX_CHUNK_INDEX)
+                break
+            yield attempt, number, row
+        else:
+            return
 
 
 def sessions_of_volume(store: ObjectStore, site: str, volume_id: VolumeId) -> set[BackupId]:

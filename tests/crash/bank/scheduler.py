@@ -2,6 +2,7 @@
 
 Each actor is a thread. Only one runs at a time, from one of its requests to the next, so a seed always gives the same
 run. An actor that is killed gets `Crash` at its next request, and at every one that it still tries in a `finally`.
+What an actor runs side by side, runs in its thread too, in an order that the seed chooses.
 """
 
 from __future__ import annotations
@@ -9,9 +10,12 @@ from __future__ import annotations
 import random
 import threading
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
 
-from cinderbank.bank.store import Body, DeleteFailure, Listed, joined
+from cinderbank.bank.store import THREADS, Body, DeleteFailure, Listed, joined
 from cinderbank.errors import CinderbankError, Unavailable
 from tests.fakes.object_store import Crash, MemoryStore
 
@@ -34,12 +38,51 @@ class Actor:
     go: threading.Semaphore = field(default_factory=lambda: threading.Semaphore(0))
 
 
+class Shuffled(Executor):
+    """Runs each call at a random moment between its submission and the taking of its result."""
+
+    def __init__(self, chance: random.Random) -> None:
+        self._chance = chance
+        self._waiting: list[tuple[Future[Any], Callable[[], Any]]] = []
+
+    def submit(self, call: Callable[..., Any], /, *args: Any, **options: Any) -> Future[Any]:
+        answer = _Awaited(self.run_one)
+        self._waiting.append((answer, partial(call, *args, **options)))
+        if self._chance.random() < 0.25:
+            self.run_one()
+        return answer
+
+    def run_one(self) -> None:
+        answer, call = self._waiting.pop(self._chance.randrange(len(self._waiting)))
+        try:
+            answer.set_result(call())
+        except Exception as error:
+            answer.set_exception(error)
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        """As in a pool with a thread for each call, all have begun."""
+        while self._waiting:
+            self.run_one()
+
+
+class _Awaited(Future[Any]):
+    def __init__(self, run_one: Callable[[], None]) -> None:
+        super().__init__()
+        self._run_one = run_one
+
+    def result(self, timeout: float | None = None) -> Any:
+        while not self.done():
+            self._run_one()
+        return super().result()
+
+
 class Scheduler:
     """Runs actors on one MemoryStore, one request at a time."""
 
     def __init__(self, store: MemoryStore, seed: int = 0, page_rows: int = 1000) -> None:
         self.store = store
         self.chance = random.Random(seed)
+        self._order = random.Random(seed)
         self.page_rows = page_rows
         self.late: list[Callable[[], object]] = []
         self.late_percent = 0
@@ -56,6 +99,7 @@ class Scheduler:
         return actor
 
     def _live(self, actor: Actor) -> None:
+        THREADS.set(lambda _: Shuffled(self._order))
         try:
             actor.outcome = actor.work(SteppedStore(self, actor))
         except Crash:

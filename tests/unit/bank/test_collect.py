@@ -12,8 +12,9 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank import manifest as manifests
 from cinderbank.bank.collect import CollectReport, CollectRules, collect
-from cinderbank.bank.marks import Intent, Tomb
+from cinderbank.bank.marks import BaseRef, Intent, Tomb
 from cinderbank.facts import BackupId
+from tests.crash.bank.actors import write
 from tests.fakes.backups import (
     BACKUP,
     OTHER_BACKUP,
@@ -43,6 +44,16 @@ def deleted_backup() -> MemoryStore:
     store = MemoryStore()
     back_up(store, CONTENT)
     back_up(store, CONTENT, backup_id=OTHER_BACKUP)
+    store.now += timedelta(days=31)
+    store.put(layout.tomb(SITE, BACKUP), Tomb(VOLUME).dump())
+    return store
+
+
+def deleted_lender() -> MemoryStore:
+    """The same, but OTHER_BACKUP has borrowed the first chunk of BACKUP."""
+    store = MemoryStore()
+    write(store, SITE, BACKUP, sample("trt"))
+    write(store, SITE, OTHER_BACKUP, sample("tss"), (BaseRef(SITE, BACKUP, VOLUME),))
     store.now += timedelta(days=31)
     store.put(layout.tomb(SITE, BACKUP), Tomb(VOLUME).dump())
     return store
@@ -94,14 +105,14 @@ DECISIVE = (layout.manifest(SITE, OTHER_BACKUP, VOLUME), layout.index_part(SITE,
 @pytest.mark.parametrize("key", DECISIVE)
 @pytest.mark.parametrize("damage", [b"{}", b"not json", b""])
 def test_what_can_not_be_read_keeps_its_volume(key: str, damage: bytes) -> None:
-    store = deleted_backup()
+    store = deleted_lender()
     store.spoil(key, damage)
     assert_volume_is_kept(store, OTHER_BACKUP)
 
 
 @pytest.mark.parametrize("key", DECISIVE)
 def test_what_is_lost_keeps_its_volume(key: str) -> None:
-    store = deleted_backup()
+    store = deleted_lender()
     store.lose(key)
     assert_volume_is_kept(store, OTHER_BACKUP)
 
