@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 11667cb31a446605
+    cinderbank.io/schema-hash: 8bf7aebf4637b1e4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -523,8 +523,9 @@ spec:
                       transport:
                         description: How the volume is read. Device attaches a copy of it to a Job. Raw
                           and Vdi copy it into a Glance image of that format; Vdi has only used data.
-                          Glance chooses between these two. Auto uses Device where it can, else Glance;
-                          status.noDevice then says why. Qcow2 is deprecated and means Glance.
+                          Glance chooses between these two. Auto uses Device, unless that is impossible
+                          or Glance is faster; status.noDevice then says why. Qcow2 is deprecated and
+                          means Glance.
                         type: string
                         default: Auto
                         enum:

@@ -2128,7 +2128,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 11667cb31a446605
+    cinderbank.io/schema-hash: 8bf7aebf4637b1e4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2643,8 +2643,9 @@ spec:
                       transport:
                         description: How the volume is read. Device attaches a copy of it to a Job. Raw
                           and Vdi copy it into a Glance image of that format; Vdi has only used data.
-                          Glance chooses between these two. Auto uses Device where it can, else Glance;
-                          status.noDevice then says why. Qcow2 is deprecated and means Glance.
+                          Glance chooses between these two. Auto uses Device, unless that is impossible
+                          or Glance is faster; status.noDevice then says why. Qcow2 is deprecated and
+                          means Glance.
                         type: string
                         default: Auto
                         enum:
@@ -3617,7 +3618,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a317b0b0717b438e
+    cinderbank.io/schema-hash: cb7ead7aaa273dcd
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4047,8 +4048,8 @@ spec:
               transport:
                 description: How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi
                   copy it into a Glance image of that format; Vdi has only used data. Glance chooses between
-                  these two. Auto uses Device where it can, else Glance; status.noDevice then says why.
-                  Qcow2 is deprecated and means Glance.
+                  these two. Auto uses Device, unless that is impossible or Glance is faster; status.noDevice
+                  then says why. Qcow2 is deprecated and means Glance.
                 type: string
                 default: Auto
                 enum:
@@ -4699,7 +4700,7 @@ spec:
                     type: string
                     maxLength: 1024
                   message:
-                    description: What is missing, and what to do about it.
+                    description: What is missing, and what to do about it; or why Glance is faster.
                     type: string
                     maxLength: 32768
               transportReason:
@@ -5225,7 +5226,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5fa226da0fb4172a
+    cinderbank.io/schema-hash: beb33be2c678080f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5769,9 +5770,9 @@ spec:
               transport:
                 description: 'How the volume is written. Device attaches it to a Job. Raw and Qcow2 create
                   it from a Glance image of that format; Qcow2 has only used data. Glance chooses between
-                  these two. Auto uses Device where it can, else Glance; status.noDevice then says why.
-                  A backup whose content looks like a disk image (other than LUKS) needs Device, or Qcow2
-                  and a back end such as Ceph: docs/transport.md.'
+                  these two. Auto uses Device, unless that is impossible or Glance is faster; status.noDevice
+                  then says why. A backup whose content looks like a disk image (other than LUKS) needs
+                  Device, or Qcow2 and a back end such as Ceph: docs/transport.md.'
                 type: string
                 default: Auto
                 enum:
@@ -6304,7 +6305,7 @@ spec:
                     type: string
                     maxLength: 1024
                   message:
-                    description: What is missing, and what to do about it.
+                    description: What is missing, and what to do about it; or why Glance is faster.
                     type: string
                     maxLength: 32768
               transportReason:

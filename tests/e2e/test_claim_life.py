@@ -79,7 +79,7 @@ def test_a_pod_at_b_reads_what_a_pod_at_a_wrote(stage: Stage, a: Running, b: Run
 
     # The Deployment comes first, as from Git, and waits for its claim.
     target = {"persistentVolumeClaim": {"name": "data", "reclaimPolicy": "Delete"}}
-    there.apply(application(stage), restore("data", backup_id=done["backupID"], target=target))
+    there.apply(application(stage), restore("data", backup_id=done["backupID"], target=target, transport="Device"))
     there.wait_phase("vrs", "data", "Completed", seconds=LIMIT_SECONDS)
     assert in_pod(there, f"touch writable; {CHECKSUMS}") == written
 

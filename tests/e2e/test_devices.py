@@ -65,6 +65,14 @@ def source(a: Running) -> Iterator[dict[str, str]]:
     a.site.cloud.delete_volume(volume_id)
 
 
+@pytest.fixture(scope="module")
+def filled(a: Running) -> Iterator[dict[str, str]]:
+    """A volume with so much data that Auto prefers a device for its restore, too."""
+    volume_id = a.site.make_volume("filled", Content(size_gib=1, used_mib=840))
+    yield {"volumeID": volume_id}
+    a.site.cloud.delete_volume(volume_id)
+
+
 def ended(namespace: Namespace, body: Object, phase: str = "Completed") -> Any:
     """Apply the object, and return its status in this phase."""
     namespace.apply(body)
@@ -83,23 +91,36 @@ def assert_same(origin: Running, volume_id: str, target: Running, restored: Any,
 
 def test_from_ceph_to_nfs_and_back(scene: Scene, a: Running, b: Running, source: Any) -> None:
     first = ended(scene.at_a, backup("glance", source=source, transport="Glance"))
-    done = ended(scene.at_a, backup("device", source=source))
+    done = ended(scene.at_a, backup("device", source=source, transport="Device"))
     assert (done["transport"], done["contentHash"]) == ("Device", first["contentHash"])
     assert done["progress"]["bytesStored"] == 0, "it shares all chunks with the backup through Glance"
     drill = restore("drill", backup_id=done["backupID"], drill=True, transport="Device")
     scene.at_a.apply(drill)
-    restored = ended(scene.at_b, restore("there", backup_id=done["backupID"]))
+    restored = ended(scene.at_b, restore("there", backup_id=done["backupID"], transport="Device"))
     back = ended(scene.at_b, backup("back", source={"volumeID": restored["volumeID"]}, transport="Device"))
     assert back["contentHash"] == done["contentHash"]
     assert_same(a, source["volumeID"], b, restored)
     assert ended(scene.at_a, drill)["outcome"]["reason"] == "Verified"
 
 
+def test_auto_takes_glance_once_it_knows_that_the_volume_is_nearly_empty(scene: Scene, a: Running, source: Any) -> None:
+    first, second = (ended(scene.at_a, backup(name, source=source)) for name in ("first", "second"))
+    assert (first["transport"], second["transport"]) == ("Device", "Vdi")
+    assert (second["contentHash"], second["progress"]["bytesStored"]) == (first["contentHash"], 0)
+    restored = ended(scene.at_a, restore("second", backup_id=second["backupID"]))
+    assert second["noDevice"]["reason"] == restored["noDevice"]["reason"] == "GlanceIsFaster"
+    assert_same(a, source["volumeID"], a, restored, "Qcow2")
+
+
 def test_contents_that_look_like_disk_images(scene: Scene, a: Running, b: Running) -> None:
     ids = {name: a.site.make_volume(name, Content(1, 2, head=head(name))) for name in FORMATS}
     backups = {name: backup(name, source={"volumeID": ids[name]}) for name in FORMATS}
     scene.at_a.apply(*backups.values())
-    restores = {name: restore(name, backup_id=ended(scene.at_a, it)["backupID"]) for name, it in backups.items()}
+    asked = dict.fromkeys(FORMATS, "Auto") | {"gpt": "Device", "iso": "Device"}  # Glance does these two no harm
+    restores = {
+        name: restore(name, backup_id=ended(scene.at_a, it)["backupID"], transport=asked[name])
+        for name, it in backups.items()
+    }
     for namespace in (scene.at_a, scene.at_b):
         namespace.apply(*restores.values())
     for name, body in restores.items():
@@ -173,7 +194,9 @@ def test_the_operator_is_killed_after_each_step(scene: Scene, a: Running, source
         return ended(scene.at_a, body)
 
     done = with_kills(backup("backup", source=source, transport="Device"))
-    assert_same(a, source["volumeID"], a, with_kills(restore("restore", backup_id=done["backupID"])))
+    assert_same(
+        a, source["volumeID"], a, with_kills(restore("restore", backup_id=done["backupID"], transport="Device"))
+    )
 
 
 @pytest.mark.parametrize("victim", ["job", "node", "object"])
@@ -201,7 +224,7 @@ def test_a_kill_during_the_transfer(victim: str, scene: Scene, a: Running, sourc
     body = backup("killed", source=source, transport="Device", bankRef={"name": "gated"})
     interrupt(body, "PUT")
     done = ended(here, body)
-    body = restore("killed", backup_id=done["backupID"])
+    body = restore("killed", backup_id=done["backupID"], transport="Device")
     body["spec"]["source"]["bank"]["bankRef"]["name"] = "gated"
     interrupt(body, "GET")
     if victim != "object":
@@ -242,15 +265,15 @@ def broken(a: Running, how: str) -> Iterator[None]:
     ],
 )
 def test_auto_continues_through_glance(
-    how: str, reason: str, words: str, scene: Scene, a: Running, source: Any
+    how: str, reason: str, words: str, scene: Scene, a: Running, filled: Any
 ) -> None:
     timeouts = {"attach": "10s" if how == "slots" else "5m"}
     with broken(a, how):
-        done = ended(scene.at_a, backup("auto", source=source, timeouts=timeouts))
+        done = ended(scene.at_a, backup("auto", source=filled, timeouts=timeouts))
         restored = ended(scene.at_a, restore("auto", backup_id=done["backupID"], timeouts=timeouts))
     for status in (done, restored):
         assert status["noDevice"]["reason"] == reason and words in status["noDevice"]["message"]
-    assert_same(a, source["volumeID"], a, restored, "Qcow2")
+    assert_same(a, filled["volumeID"], a, restored, "Qcow2")
 
 
 def test_a_project_without_nova(stage: Stage, scene: Scene, a: Running, source: Any) -> None:

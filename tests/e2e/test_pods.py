@@ -87,7 +87,9 @@ def test_a_claim_in_use_is_frozen_backed_up_and_restored_through_devices(stage, 
     assert in_pod(home, "data", "cat /data/state") == "thawed"
 
     words = "--claim=data", "--to-claim=copy", "--set=target.persistentVolumeClaim.reclaimPolicy=Delete"
-    [restored] = Person(site, home, tmp_path / "a").items("restore", *words, "--yes", "--wait")
+    [restored] = Person(site, home, tmp_path / "a").items(
+        "restore", *words, "--set=transport=Device", "--yes", "--wait"
+    )
     assert restored["status"]["transport"] == "Device"
     home.apply(pod(stage, "copy"))
     assert in_pod(home, "copy", "cat /data/state; sha256sum /data/table") == f"frozen\n{written}"

@@ -22,6 +22,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | session | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | transport | no transport is chosen yet | ChooseTransport |
 | sealing | the manifest exists and no transfer runs | Seal, or Conclude(Failed) if the manifest is not ours |
+| leaving_glance | Glance was chosen as the faster way, and has failed | CancelTransfer, DeleteImage, Wait, ReturnToDevice |
 | transfer | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, GiveUpDevice, Conclude(Failed) |
 | image_stage | otherwise | the stages image or device, volume and snapshot, from the last one back |
 
@@ -89,9 +90,12 @@ from cinderbank.runs.rules import (
     remove_failed,
     settling,
     transfer_step,
+    undeletable_volume,
     untouched,
     wait_until_settled,
 )
+from cinderbank.runs.shortcut import ReturnToDevice, Weighed, faster_of, is_leaving, weigh
+from cinderbank.runs.speed import BACKUP_COSTS
 from cinderbank.runs.steps import (
     AddFinalizer,
     BackOff,
@@ -283,7 +287,25 @@ def transport(o: BackupObserved) -> Step | None:
         return ChooseTransport(ENCRYPTED_AS_RAW)
     if volume.encrypted:
         require_device(o, volume)
-    return ChooseTransport(device_choice(o) or for_backup(o.request.transport, o.previous))
+    device, glance = device_choice(o), for_backup(o.request.transport, o.previous)
+    if device is None or o.request.transport is not Transport.AUTO:
+        return ChooseTransport(device or glance)
+    return ChooseTransport(faster_of(o, device, glance, weighed(o)))
+
+
+def weighed(o: BackupObserved) -> Weighed:
+    """Which transport Auto prefers. The last backup speaks for the volume unless there is a sign that it is being filled."""
+    volume, previous = known(o.memory.source), o.previous
+    if volume.encrypted:
+        return Weighed(False, "Cinder encrypts it")
+    if previous is None:
+        return Weighed(False, "it is not known yet how much of it is used")
+    if previous.size_bytes != volume.size_gib * GIB:
+        return Weighed(False, "its size has changed since its last backup")
+    if previous.data_bytes == 0:
+        return Weighed(False, "it was blank at its last backup, so it is not known what it is for")
+    members = 1 if o.request.set is None else o.request.set.size  # they join the line one by one
+    return weigh(BACKUP_COSTS, previous, previous.size_bytes, max(o.runs_at_once, members))
 
 
 def sealing(o: BackupObserved) -> Step | None:
@@ -296,6 +318,19 @@ def sealing(o: BackupObserved) -> Step | None:
         message = f"the manifest in the bank describes {o.bank.size_bytes} bytes, but the volume has {size}; it is not committed"
         raise DataCorrupt(message, reason="ManifestSizeMismatch")
     return Seal()
+
+
+def leaving_glance(o: BackupObserved) -> Step | None:
+    """The temporary volume stays, so the device has the same snapshot."""
+    if not is_leaving(o.memory):
+        return None
+    if step := end_transfer(o) or delete_images(o, o.images) or settling(o, intents.IMAGE):
+        return step
+    for volume in o.volumes:
+        if volume.status == "uploading":
+            seconds = poll_seconds(age_seconds(o, intents.IMAGE))
+            return Wait(seconds, "Imaging", undeletable_volume(volume), lacks_timeout=True)
+    return ReturnToDevice((intents.IMAGE,))
 
 
 def transfer(o: BackupObserved) -> Step | None:
@@ -557,6 +592,7 @@ RULES = (
     session,
     transport,
     sealing,
+    leaving_glance,
     transfer,
     image_stage,
 )

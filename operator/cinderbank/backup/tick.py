@@ -8,7 +8,7 @@ from dataclasses import replace
 from cinderbank.backup.adoption import recorded_conditions, with_earlier
 from cinderbank.backup.freeze import holds_freeze, longest_wait_seconds
 from cinderbank.backup.room import with_quota_for, with_quota_to_begin
-from cinderbank.backup.rules import next_step, with_updated_memory
+from cinderbank.backup.rules import next_step, weighed, with_updated_memory
 from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, EncryptedVolumes
 from cinderbank.backup.subject import of_claim, of_volume
@@ -28,11 +28,12 @@ from cinderbank.runs import intents
 from cinderbank.runs.claim import source_problem
 from cinderbank.runs.clean_up import if_readable
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus, stalled
-from cinderbank.runs.device import device_temporaries, with_check, with_device
+from cinderbank.runs.device import device_temporaries, may_have_image, with_check, with_device
 from cinderbank.runs.failure import messages_about
-from cinderbank.runs.record import Phase, Temporary, Transport, known
+from cinderbank.runs.record import Phase, Temporary, known
 from cinderbank.runs.room import with_turn
 from cinderbank.runs.rules import USELESS_SNAPSHOT, first_usable, still_there
+from cinderbank.runs.shortcut import with_glance_checked
 from cinderbank.runs.steps import TickContext
 from cinderbank.runs.tick import Kind
 from cinderbank.runs.upload import failed_uploads
@@ -96,7 +97,7 @@ def _with_resources(
     if cleaning or intents.find(memory, intents.VOLUME):
         seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
         seen = if_readable(seen, lambda o: with_device(o, context, *tag), "volume")
-    if intents.find(memory, intents.IMAGE) or (cleaning and memory.transport is not Transport.DEVICE):
+    if intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.image_name(backup_id)
         seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
     seen = _with_bank(seen, context, backup_id, tolerant=cleaning)
@@ -174,16 +175,19 @@ def _with_claim(seen: BackupObserved, context: TickContext, name: str) -> Backup
 
 
 def _with_transports(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    """Adds what the transport depends on, once the session exists: a device, or else the volume's last backup."""
+    """Adds what the transport depends on, once the session exists: a device, and the volume's last backup."""
     source = seen.memory.source
     if source is None or seen.bank is None or not seen.bank.intent:
         return seen
     if source.encrypted and seen.request.encrypted_volumes is EncryptedVolumes.ESCROW_KEY:
         return seen
     seen = with_check(seen, context, source.availability_zone, is_needed=source.encrypted)
-    if seen.can_attach or not seen.request.transport.allows_any_format:
+    if source.encrypted or not seen.request.transport.allows_any_format:
         return seen
-    return replace(seen, previous=context.bank.previous(known(seen.memory.site), source.id))
+    seen = replace(seen, previous=context.bank.previous(known(seen.memory.site), source.id))
+    if not (seen.can_attach and weighed(seen).is_glance):
+        return seen
+    return with_glance_checked(seen, context, intents.image_name(known(seen.memory.backup_id)))
 
 
 def _with_bank(seen: BackupObserved, context: TickContext, backup_id: BackupId, *, tolerant: bool) -> BackupObserved:
@@ -283,4 +287,5 @@ BACKUP = Kind(
     temporaries=temporaries,
     progress=progress,
     longest_wait_seconds=longest_wait_seconds,
+    may_leave_glance=lambda o, memory: o.bank is not None and not o.bank.manifest,
 )

@@ -296,6 +296,7 @@ class Reconciler(ABC):
             devices=KubeDevices(context, key, cloud, open_nodes),
             ask_quota=partial(context.turns.quota.ask, key),
             take_turn=lambda: context.turns.take(key, raw, at_once),
+            count_runs=lambda: min(context.turns.count(key, raw), at_once),
         )
 
     def context_type(self, key: Key, spec: Any) -> Callable[..., TickContext]:

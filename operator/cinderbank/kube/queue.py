@@ -311,6 +311,11 @@ class Turns:
             self.enter(key, raw, has_turn=True)
             return None
 
+    def count(self, key: Key, raw: Raw) -> int:
+        """The number of objects in the line of this one, with or without their turn."""
+        with self._lock:
+            return len(self._lines.get(_line_of(key, raw), ())) + (key not in self._places)
+
     def older(self, key: Key, raw: Raw) -> dict[Key, int]:
         """The backups in the line of this one that were not created later, with their GiB (0 if not known yet)."""
         created = raw["metadata"].get("creationTimestamp", "")

@@ -18,7 +18,7 @@ from cinderbank.facts import GIB, Device, JobFailed, JobRunning, NoDevice, Volum
 from cinderbank.runs import intents
 from cinderbank.runs.delay import worked_seconds
 from cinderbank.runs.failure import poll_seconds
-from cinderbank.runs.record import M, Observed, Temporary, Transport, TransportChoice, known
+from cinderbank.runs.record import M, Memory, Observed, Temporary, Transport, TransportChoice, known
 from cinderbank.runs.rules import L, age_seconds, counted, delete_volumes, end_transfer, settling
 from cinderbank.runs.steps import Effect, Step, TickContext, Wait, owner_of
 
@@ -49,7 +49,7 @@ def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bo
         if isinstance(error, Retryable) and (is_needed or asked is Transport.DEVICE):
             raise
         return replace(seen, memory=replace(seen.memory, no_device=NoDevice(error.reason, error.message)))
-    return replace(seen, can_attach=True)
+    return replace(seen, can_attach=True, runs_at_once=context.count_runs())
 
 
 def with_device(seen: L, context: TickContext, key: str, value: str) -> L:
@@ -69,6 +69,11 @@ def with_device(seen: L, context: TickContext, key: str, value: str) -> L:
     own = seen.volumes if seen.volumes or moved else context.cinder.volumes_tagged(key, value)
     volumes = [*moved.values(), *(each for each in own if each.id not in moved)]
     return replace(seen, volumes=volumes, moved=frozenset(moved))
+
+
+def may_have_image(memory: Memory) -> bool:
+    """False if the run has no business with Glance: it uses a device, and no earlier request may create an image late."""
+    return memory.transport is not Transport.DEVICE or intents.find(memory, intents.LOST + intents.IMAGE) is not None
 
 
 def device_temporaries(o: Observed) -> tuple[Temporary, ...]:

@@ -95,6 +95,8 @@ class TransportChoice:
     reason: str
     """One stable CamelCase word."""
     message: str
+    no_device: NoDevice | None = field(default=None, kw_only=True)
+    """Why no device is used, if one could be."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -277,6 +279,10 @@ class Observed(Record):
     """Cinder's messages about failed resources since their step began, newest first."""
     can_attach: bool = False
     """True if the volume can be used as a device. Observed only until a transport is chosen."""
+    runs_at_once: int = field(default=1, kw_only=True)
+    """How many runs work together with this one, itself included. Like the next field, observed with `can_attach`."""
+    no_glance: str = field(default="", kw_only=True)
+    """Why Glance cannot be used. Observed only if it would be faster than a device."""
     device: DeviceFacts | None = None
     moved: frozenset[VolumeId] = frozenset()
     """Those of `volumes` that are in the project of the nodes."""

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, ClassVar, Protocol
 
-from cinderbank.errors import CinderbankError, Conflict, Unsupported
+from cinderbank.errors import CinderbankError, Conflict, Retryable, Unsupported
 from cinderbank.facts import ImageId, SnapshotId, VolumeId
 from cinderbank.ports.bank import Bank
 from cinderbank.ports.clock import Clock, Identities
@@ -38,7 +38,15 @@ from cinderbank.runs.record import (
     TransportChoice,
     known,
 )
-from cinderbank.runs.transport import IMAGE_FORMAT_REFUSED, fallback, fallen_back, with_choice, with_way_out
+from cinderbank.runs.transport import (
+    IMAGE_FORMAT_REFUSED,
+    WITH_RAW,
+    fallback,
+    fallen_back,
+    is_shortcut,
+    with_choice,
+    with_way_out,
+)
 
 
 class Records(Protocol):
@@ -93,6 +101,8 @@ class TickContext(Offline):
     """Returns why the object must not create anything in the cloud yet; None once it is its turn."""
     ask_quota: Callable[[Question], Shortage | None] = field(default=ask_alone, kw_only=True)
     """Reserves quota for the object, or returns why it cannot."""
+    count_runs: Callable[[], int] = field(default=lambda: 1, kw_only=True)
+    """Returns how many runs of this kind work at once in the same cloud and bank, this one included."""
     devices: Devices | None = None
     """None without a cluster."""
     nova: Callable[[], Nova] | None = None
@@ -253,6 +263,8 @@ class FallBack(Effect):
     choice: TransportChoice
 
     def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        if is_shortcut(memory):  # a device is better than a raw image, and any error leads there
+            raise Retryable(self.choice.message.removesuffix(WITH_RAW), reason=self.choice.reason)
         context.transfers.forget()
         context.records.event(self.choice.reason, self.choice.message, warning=True)
         return fallen_back(memory, self.choice)

@@ -31,6 +31,7 @@ from cinderbank.runs.conditions import PHASE_MESSAGES, Situation, phase_of
 from cinderbank.runs.delay import WORK_FACTOR, cause_of, is_lasting, overdue, with_delay
 from cinderbank.runs.failure import NO_TRANSFER_SLOT, as_cinderbank_error, recovered, with_error
 from cinderbank.runs.record import Identity, M, Memory, Observed, Phase, Record, Report, Temporary
+from cinderbank.runs.shortcut import leaving, trouble_of
 from cinderbank.runs.steps import (
     BackOff,
     Conclude,
@@ -66,6 +67,8 @@ class Kind(Generic[L]):
     """True if somebody may use what the run has created. Then no delay ends it."""
     longest_wait_seconds: Callable[[Any, datetime], float] = lambda memory, now: math.inf
     """Limits the wait for the next tick, also during a back-off."""
+    may_leave_glance: Callable[[L, Any], bool] = lambda o, memory: False
+    """True if the error in `memory` comes early enough to continue with a device; see runs/shortcut.py."""
 
 
 AFTER_EFFECT_SECONDS = 0.05
@@ -150,6 +153,9 @@ def _run(kind: Kind[L], initial: L, context: Offline) -> TickResult:
             memory = intents.ended(memory, step.intent, context.clock.now(), is_known=is_known)
         seed = initial.identity.uid
         memory = with_error(memory, error, now=now, seed=seed, performing=observed is not None)
+    trouble = trouble_of(initial.memory, memory)
+    if trouble is not None and observed is not None and kind.may_leave_glance(observed, memory):
+        memory = leaving(memory, trouble)
     return _publish(kind, initial, context, memory, observed, step, error)
 
 
@@ -265,7 +271,7 @@ def _is_leaving(identity: Identity, step: Step | None, error: CinderbankError | 
 def _requeue_seconds(memory: Memory, step: Step | None, error: CinderbankError | None, now: datetime) -> float | None:
     if error is not None:
         if memory.next_try_at is None:
-            return 0.0  # concluded
+            return 0.0  # concluded, or it goes on with a device
         return max(0.0, (memory.next_try_at - now).total_seconds())
     if isinstance(step, Wait):
         return max(step.seconds, LEAST_WAIT_SECONDS)

@@ -16,7 +16,8 @@ A restore uses Qcow2, unless the backup has so much data that its qcow2 image wo
 Cinder refuses. Then it uses Raw. A content that looks like a disk image (REFUSED_AS_RAW, which excludes LUKS) is
 restored only if Qcow2 was requested.
 
-All this applies if no device is used (runs/device.py); Glance chooses like Auto. Auto falls back to Raw if the cloud does not support the other format.
+All this applies if no device is used (runs/device.py, runs/shortcut.py); Glance chooses like Auto. Auto falls back to Raw if
+the cloud does not support the other format.
 """
 
 from __future__ import annotations
@@ -27,10 +28,13 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import GIB
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs import intents
-from cinderbank.runs.record import M, Transport, TransportChoice
+from cinderbank.runs.record import M, Memory, Transport, TransportChoice
 
 IMAGE_FORMAT_REFUSED = "ImageFormatRefused"
 """Reason of the error if the cloud refuses to create or upload an image because of its disk_format."""
+
+GLANCE_IS_FASTER = "GlanceIsFaster"
+WITH_RAW = "; continuing with a raw image"
 
 CONVERTED = frozenset({"qcow2", "vdi"})
 """Disk formats of images that Cinder creates with qemu-img."""
@@ -106,7 +110,7 @@ def fallback(asked: Transport, chosen: Transport | None, reason: str, what: str)
     """Raw instead of the format that Auto chose. None if the user requested the format, or if it is Raw already."""
     if not asked.allows_any_format or chosen is None or not chosen.is_sparse:
         return None
-    return TransportChoice(Transport.RAW, reason, f"{what}; continuing with a raw image")
+    return TransportChoice(Transport.RAW, reason, what + WITH_RAW)
 
 
 def fallen_back(memory: M, choice: TransportChoice) -> M:
@@ -117,7 +121,13 @@ def fallen_back(memory: M, choice: TransportChoice) -> M:
 
 
 def with_choice(memory: M, choice: TransportChoice) -> M:
-    return replace(memory, transport=choice.transport, transport_reason=choice.reason)
+    no_device = choice.no_device or memory.no_device
+    return replace(memory, transport=choice.transport, transport_reason=choice.reason, no_device=no_device)
+
+
+def is_shortcut(memory: Memory) -> bool:
+    """True if the run goes through Glance although it could have a device."""
+    return memory.no_device is not None and memory.no_device.reason == GLANCE_IS_FASTER
 
 
 def with_way_out(message: str, asked: Transport) -> str:
