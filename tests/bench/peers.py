@@ -46,7 +46,7 @@ def run(bench: Bench, stage: Stage) -> None:
         for letter, cases in (("a", [*names.ON_CEPH, names.LARGE]), ("b", [*names.ON_NFS])):
             site = stage.site(letter)
             with running_operator(site, on_node=True) as operator:
-                auto = CinderbankJob(site, operator, names.OWN, "Auto")
+                auto = CinderbankJob(site, operator, names.OWN, "Device")
                 glance = CinderbankJob(site, operator, names.OWN_GLANCE, "Glance")
                 peers = [CinderBackupJob(site, compression) for compression in COMPRESSIONS]
                 bench.say(f"site {letter}: backups and a restore that are not measured")
