@@ -18,13 +18,13 @@ from collections.abc import Iterable
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice
+from itertools import groupby, islice
 
 from cinderbank.bank import layout, state, twice
 from cinderbank.bank.chunk import ENCRYPTION_NONE, HEADER_BYTES, EnvelopeKeys, Header
 from cinderbank.bank.index import Entry
-from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.store import Listed, ObjectStore, Peeked, peek, side_by_side
+from cinderbank.bank.layout import AttemptRef, SessionRef
+from cinderbank.bank.store import Listed, ObjectStore, Peeked, for_each, peek, side_by_side
 from cinderbank.errors import CinderbankError, DataCorrupt
 
 INSTANT_CLASSES = frozenset(
@@ -63,18 +63,20 @@ class ChunkListing:
     def __init__(self, store: ObjectStore) -> None:
         self._store = store
         self._pages: dict[AttemptRef, _Page] = {}
+        self._prefetched: set[SessionRef] = set()
         self._has_key: set[AttemptRef] = set()
         self._group_start = 0
         self._peeked: dict[tuple[AttemptRef, int], Peeked | CinderbankError | None] = {}
         """Headers of this group, and those that were read ahead."""
 
-    def prefetch(self, refs: Iterable[AttemptRef]) -> None:
-        """Fetch the first pages of these attempts side by side, unless they were listed before. Raises outages."""
-        new = [ref for ref in dict.fromkeys(refs) if ref not in self._pages]
-        calls = (partial(_Page.first, self._store, ref) for ref in new)
-        with closing(side_by_side(calls, OPEN_LISTINGS)) as pages:
-            for ref, page in zip(new, pages, strict=True):
-                self._pages[ref] = page.result()
+    def prefetch(self, sessions: Iterable[SessionRef]) -> None:
+        """Fetch the first page of each of these sessions, side by side and once. It answers for all attempts on it.
+        Raises outages."""
+        new = [session for session in dict.fromkeys(sessions) if session not in self._prefetched]
+        for pages in for_each(partial(_first_pages, self._store), new, OPEN_LISTINGS):
+            for ref, page in pages.items():
+                self._pages.setdefault(ref, page)
+        self._prefetched.update(new)
 
     def size_of(self, ref: AttemptRef, index: int) -> int | None:
         """Return the size of the stored object in bytes; None when it does not exist."""
@@ -116,7 +118,7 @@ class ChunkListing:
             self._group_start = start
         if ref not in self._pages:
             # From the beginning, wherever the question is: most attempts have one page, which then answers all.
-            self._pages[ref] = _Page.first(self._store, ref)
+            self._pages[ref] = _Page(0).turned_to(self._store, ref, 0)
         page = self._pages[ref]
         if not page.has_group(start):
             page = self._pages[ref] = page.turned_to(self._store, ref, start)
@@ -144,6 +146,14 @@ class ChunkListing:
             return error
 
 
+def _first_pages(store: ObjectStore, session: SessionRef) -> dict[AttemptRef, _Page]:
+    rows, pages = list(islice(state.session_chunks(store, session), PAGE_ROWS)), {}
+    for attempt, of_attempt in groupby(rows, key=lambda row: row[0]):
+        page = pages[AttemptRef(*session, attempt)] = _Page(0)
+        page.extend((row[1:] for row in of_attempt), 0, has_more=len(rows) == PAGE_ROWS and attempt == rows[-1][0])
+    return pages
+
+
 class _Page:
     """Every object of one attempt whose number is at least `start` and below `end`."""
 
@@ -157,10 +167,6 @@ class _Page:
         self.sizes_bytes = array("I")
         self.is_instant = bytearray()
 
-    @classmethod
-    def first(cls, store: ObjectStore, ref: AttemptRef) -> _Page:
-        return cls(0).turned_to(store, ref, 0)
-
     def has_group(self, start: int) -> bool:
         return self.start <= start and (self.end is None or start + GROUP_NUMBERS <= self.end)
 
@@ -173,11 +179,15 @@ class _Page:
             page.is_instant = self.is_instant[at:]
         # The listing is left after one page: while it is open, it holds that page at some 300 bytes a row.
         rows = list(islice(state.listed_chunks(store, ref, first), PAGE_ROWS))
+        page.extend(rows, first, has_more=len(rows) == PAGE_ROWS)
+        return page
+
+    def extend(self, rows: Iterable[tuple[int, Listed]], first: int, *, has_more: bool) -> None:
+        """Add the rows of a listing that began at number `first`."""
         for number, row in rows:
             if number >= first:  # bisection needs the order, whatever the store returns
                 first = number + 1
-                page.numbers.append(number)
-                page.sizes_bytes.append(min(max(row.size_bytes, 0), _MAX_SIZE_BYTES))
-                page.is_instant.append(row.storage_class in INSTANT_CLASSES)
-        page.end = first if len(rows) == PAGE_ROWS and first <= layout.MAX_CHUNK_INDEX else None
-        return page
+                self.numbers.append(number)
+                self.sizes_bytes.append(min(max(row.size_bytes, 0), _MAX_SIZE_BYTES))
+                self.is_instant.append(row.storage_class in INSTANT_CLASSES)
+        self.end = first if has_more and first <= layout.MAX_CHUNK_INDEX else None

@@ -40,7 +40,15 @@ from cinderbank.bank.needs import DEAD_AFTER, ENDED_KEPT, WINDOW_PLACES, Judge, 
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.scrub import MAX_REPORT_BYTES, Report
 from cinderbank.bank.state import REPAIR, Sealed
-from cinderbank.bank.store import ARCHIVED_REASON, MAX_CONTROL_BYTES, DataWithheld, ObjectStore, is_older, side_by_side
+from cinderbank.bank.store import (
+    ARCHIVED_REASON,
+    MAX_CONTROL_BYTES,
+    DataWithheld,
+    ObjectStore,
+    for_each,
+    is_older,
+    side_by_side,
+)
 from cinderbank.bank.writer import decode_part
 from cinderbank.errors import Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
 from cinderbank.facts import BackupId
@@ -435,20 +443,23 @@ class Repair:
     def _read_tombs(self, volumes: Mapping[Volume, set[BackupId]]) -> Iterator[Flaw]:
         """Read the tombstones of backups that still have stored objects; the others are deleted by collections."""
         volume_of = {(site, each): volume_id for (site, volume_id), sessions in volumes.items() for each in sessions}
-        for ref in sorted(self._known.tombs):
-            if ref not in self._known.sessions:
-                continue
-            name = layout.tomb(*ref)
+
+        def read(ref: SessionRef) -> Tomb | DataCorrupt | None:
             try:
-                tomb = state.read_tomb(self._store, *ref)
+                return state.read_tomb(self._store, *ref)
             except DataCorrupt as error:
+                return error
+
+        refs = sorted(self._known.tombs.keys() & self._known.sessions)
+        for ref, found in zip(refs, for_each(read, refs), strict=True):
+            if isinstance(found, DataCorrupt):
                 # Treated as the tombstone of a backup: when its roll is missing, it is written again below.
-                tomb = Tomb(volume_of.get(ref), Cause.DELETED)
+                tomb = self._tombs[ref] = Tomb(volume_of.get(ref), Cause.DELETED)
                 if self.mends:
-                    self._store.put(name, tomb.dump())
-                yield Flaw(Kind.MARK, name, f"{error.message}; {REPAIR} writes it again")
-            if tomb is not None:
-                self._tombs[ref] = tomb
+                    self._store.put(layout.tomb(*ref), tomb.dump())
+                yield Flaw(Kind.MARK, layout.tomb(*ref), f"{found.message}; {REPAIR} writes it again")
+            elif found is not None:
+                self._tombs[ref] = found
 
     def _of_volume(
         self, volume: Volume, sessions: set[BackupId], silent: list[BackupId], judge: Judge
@@ -522,6 +533,7 @@ class Repair:
 
     def _missing(self, key: SealKey, manifest: Manifest) -> str:
         listing, missing = ChunkListing(self._store), 0
+        listing.prefetch(manifest.sessions)
         for entry, ref in self._chunks(key, manifest):
             stored = listing.size_of(ref, entry.index)
             missing += not may_be_chunk(stored, manifest.geometry.chunk_length(entry.index))

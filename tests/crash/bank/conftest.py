@@ -1,0 +1,19 @@
+"""What the bank runs side by side runs in a random order here, the same in each run of a test."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator
+
+import pytest
+
+from cinderbank.bank.store import THREADS
+from tests.crash.bank.scheduler import Shuffled
+
+
+@pytest.fixture(autouse=True)
+def shuffled(request: pytest.FixtureRequest) -> Iterator[None]:
+    chance = random.Random(request.node.name)
+    before = THREADS.set(lambda _: Shuffled(chance))
+    yield
+    THREADS.reset(before)
