@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 6bc7be03b0baec77
+    cinderbank.io/schema-hash: 98754720e807fa7b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -290,6 +290,11 @@ spec:
                 - 4
                 - 8
                 - 16
+              patches:
+                description: 'Stores only the changed blocks of a chunk. Unset: on in a bank that was
+                  created with patches, as all new ones are. Upgrade every site of an older bank before
+                  you set it: earlier releases cannot read such backups. Applies to new backups.'
+                type: boolean
               limits:
                 description: Limits for the transfers of this bank. A change applies to new transfers.
                 type: object

@@ -454,6 +454,10 @@ class BackupBankSpec(ApiModel):
     chunk_size_mib: Annotated[Literal[1, 2, 4, 8, 16], Field(json_schema_extra={"type": "integer"})] = 4
     """Size in MiB of the chunks that a volume is split into (1, 2, 4, 8 or 16). With small chunks more unchanged data
     is found; large ones need fewer requests. Applies to new backups."""
+    patches: bool | None = None
+    """Stores only the changed blocks of a chunk. Unset: on in a bank that was created with patches, as all new ones are.
+    Upgrade every site of an older bank before you set it: earlier releases cannot read such backups. Applies to new
+    backups."""
     limits: Limits = Limits()
     """Limits for the transfers of this bank. A change applies to new transfers."""
     validation: Validation = Validation()

@@ -191,6 +191,8 @@ class StoredBank:
     keks: Sequence[KeyEncryptionKey] = ()
     accepts_plain: bool = False
     newest_data_key: str | None = None
+    patches: bool | None = None
+    """Whether new backups store patches. None: as bank.json says."""
 
     def __post_init__(self) -> None:
         self._heartbeats = Beats(self.store)
@@ -241,6 +243,11 @@ class StoredBank:
                 now_seconds=lambda: self.now().timestamp(),
             )
         return self._keys
+
+    @property
+    def has_patches(self) -> bool:
+        """True if new backups store patches. Opens the bank."""
+        return self.open().has_patches if self.patches is None else self.patches
 
     def writing_keys(self) -> BackupKeys | None:
         """Return the keys that encrypt a new backup; None in a bank without encryption.

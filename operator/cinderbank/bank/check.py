@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import logging
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -28,13 +28,13 @@ from cinderbank.bank import catalog, layout, scrub, state, twice
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import Filter
 from cinderbank.bank.chunk import may_be_chunk
-from cinderbank.bank.index import Entry
+from cinderbank.bank.index import GROUP_CHUNKS, Entry, StoredObject
 from cinderbank.bank.layout import AttemptRef
 from cinderbank.bank.listing import ChunkListing
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.repair import CopiesCompared, Flaw, Kind, Repair
 from cinderbank.bank.scrub import Damage, Ledger, Ranges
-from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, side_by_side
+from cinderbank.bank.store import ARCHIVED_REASON, DataWithheld, side_by_side
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.jobs import CheckProgress
@@ -52,7 +52,7 @@ class Level(StrEnum):
     SAMPLE = "sample"
     """Also reads some of the chunks and compares their hashes."""
     FULL = "full"
-    """Reads all chunks, so every stored byte, once."""
+    """Reads all chunks and packs once. Chunks with patches of the newest backup of each volume are also put together."""
 
 
 class Outcome(StrEnum):
@@ -127,8 +127,28 @@ OPENED_AHEAD = 3
 wait for each of their small objects."""
 
 
+class _Bits:
+    """A set of objects: one bit each, in pages, because an increment has few chunks of many sessions."""
+
+    _PAGE_BITS = 4096
+
+    def __init__(self) -> None:
+        self._pages: dict[tuple[AttemptRef, int], int] = {}
+
+    def has(self, ref: AttemptRef, number: int) -> bool:
+        page, bit = divmod(number, self._PAGE_BITS)
+        return bool(self._pages.get((ref, page), 0) >> bit & 1)
+
+    def add(self, ref: AttemptRef, number: int) -> bool:
+        """Returns True if it is new."""
+        page, bit = divmod(number, self._PAGE_BITS)
+        before = self._pages.get((ref, page), 0)
+        self._pages[ref, page] = before | 1 << bit
+        return not before >> bit & 1
+
+
 class SharedChunks:
-    """The results for the chunks of one volume's backups, so that each chunk is checked once."""
+    """The results for the objects of one volume's backups, so that each is checked once."""
 
     def __init__(self, listing: ChunkListing) -> None:
         self.listing = listing
@@ -137,19 +157,20 @@ class SharedChunks:
         self.withheld = Damage()
         """Chunks that are in an archive, or whose data key none of our keys opens."""
         self.why_withheld: dict[AttemptRef, str] = {}
-        self._seen: dict[tuple[AttemptRef, int], bytearray] = {}
-
-    _PAGE_BITS = 4096
+        self.chosen = _Bits()
+        """Full objects that this check must read."""
+        self.intact = _Bits()
+        """Those that gave the right chunk, alone or with patches."""
+        self.put_together = _Bits()
+        """Chunks that were read, by the attempt of their last object."""
+        self._seen = _Bits()
 
     def is_new(self, ref: AttemptRef, index: int) -> bool:
-        """Return True the first time for each chunk. Stores one bit each, in pages, because an increment has few chunks
-        of many sessions."""
-        page, bit = divmod(index, self._PAGE_BITS)
-        bits = self._seen.setdefault((ref, page), bytearray(self._PAGE_BITS // 8))
-        mask = 1 << bit % 8
-        new = not bits[bit // 8] & mask
-        bits[bit // 8] |= mask
-        return new
+        """Return True the first time for each object."""
+        return self._seen.add(ref, index)
+
+
+Refusals = dict[StoredObject, CinderbankError]
 
 
 @dataclass(slots=True)
@@ -168,10 +189,16 @@ class BackupCheck:
     _pool: ThreadPoolExecutor
     _shared: SharedChunks
     _reader: BackupReader
+    _is_newest: bool = True
 
     def __post_init__(self) -> None:
-        self._reading: deque[tuple[AttemptRef, int, int, Future[Buffer]]] = deque()
-        """Chunks whose bytes are being compared, with their stored size."""
+        self._reading: deque[tuple[Entry, Sequence[StoredObject], Mapping[StoredObject, int], Future[Refusals]]]
+        self._reading = deque()
+        """Chunks, those of their objects that are being read, and the sizes of those that are new."""
+        self._group = self._refused_at = -1
+        """The present group, and the last chunk that is known not to be readable."""
+        self._new_packs: set[StoredObject] = set()
+        """The packs of this group that are read: each of their chunks needs the result."""
         self._lost: defaultdict[str, _Lost] = defaultdict(_Lost)
         """Lost chunks of this backup, as in `SharedChunks.lost`."""
         self._why_withheld = ""
@@ -215,7 +242,7 @@ class BackupCheck:
         """Fill `damage`, and return the missing and the bad chunks. Those whose data key is lost are neither."""
         missing, bad = Ranges(), Ranges()
         for why, lost in self._lost.items():
-            if why not in (MISSING, BAD) and lost.places.count() >= NAMED_BY:
+            if why not in (MISSING, BAD) and sum(each.count() for each in lost.chunks.chunks.values()) >= NAMED_BY:
                 self._why_withheld = why
                 continue
             self.damage.add_all(lost.chunks)
@@ -224,62 +251,101 @@ class BackupCheck:
         return missing, bad
 
     def _chunk(self, entry: Entry) -> None:
-        plan, tally, index = self._checker.plan, self._checker.tally, entry.index
-        ref = self._reader.manifest.owner(entry)
-        suspect = self._checker.ledger.known.has_chunk(ref, index)
+        """Each object is read once. A chunk is put together when its full object is read, and in the newest backup of its
+        volume. Otherwise only its new packs are read: each has a hash of its own."""
+        full, *packs = objects = self._reader.manifest.objects(entry)
+        shared, index, last = self._shared, entry.index, objects[-1].ref
+        if index // GROUP_CHUNKS != self._group:
+            self._group, self._new_packs = index // GROUP_CHUNKS, set()
+        sizes = {each: size for at, each in enumerate(objects) if (size := self._look_up(each, index, is_pack=at > 0))}
+        self._new_packs.update(sizes.keys() - {full})
+        if full in sizes:
+            shared.chosen.add(full.ref, index)
+        is_due = shared.chosen.has(full.ref, index) and not (packs and shared.intact.has(full.ref, index))
+        is_due |= bool(packs) and self._is_newest and self._checker.plan.is_sampled(last, index)
+        is_whole = is_due and index != self._refused_at and shared.put_together.add(last, index)
+        if wanted := [each for each in packs if is_whole or each in self._new_packs] + [full] * is_whole:
+            while len(self._reading) >= 2 * self._checker.plan.workers:
+                self._take(*self._reading.popleft())
+            self._reading.append((entry, wanted, sizes, self._pool.submit(self._read, entry, wanted)))
+
+    def _look_up(self, stored: StoredObject, index: int, *, is_pack: bool) -> int | None:
+        """Note what is known of an object of chunk `index` without reading it. Returns its size if it is new, and is to
+        be read."""
+        plan, (ref, number, stated_bytes) = self._checker.plan, stored
+        suspect = self._checker.ledger.known.has_chunk(ref, number)
         if plan.level is Level.MANIFEST:
             if suspect:
-                self._is_lost(ref, index, BAD)
-            return
-        if not self._shared.is_new(ref, index):
+                self._is_lost(stored, index, BAD)
+            return None
+        if not self._shared.is_new(ref, number):
             for why, chunks in self._shared.lost.items():
-                if chunks.has_chunk(ref, index):
-                    self._is_lost(ref, index, why)
-            if self._shared.withheld.has_chunk(ref, index):
-                self._why_withheld = self._shared.why_withheld[ref]
-            return
-        tally.chunks += 1
-        stored = self._shared.listing.size_of(ref, index)
-        if stored is None:
-            self._is_lost(ref, index, MISSING)
-        elif not may_be_chunk(stored, self._reader.geometry.chunk_length(index)):
-            self._is_lost(ref, index, BAD)
+                if chunks.has_chunk(ref, number):
+                    self._is_lost(stored, index, why)
+            if self._shared.withheld.has_chunk(ref, number):
+                self._why_withheld, self._refused_at = self._shared.why_withheld[ref], index
+            return None
+        self._checker.tally.chunks += 1
+        size_bytes = self._shared.listing.size_of(ref, number)
+        if not may_be_chunk(size_bytes, self._reader.geometry.most_plain_bytes(index, is_pack=is_pack)):
+            self._is_lost(stored, index, MISSING if size_bytes is None else BAD)
         # A size that differs from the index is no proof of damage, but a reason to read the chunk.
-        elif suspect or stored != entry.stored_bytes or plan.is_sampled(ref, index):
-            while len(self._reading) >= 2 * plan.workers:
-                self._take(*self._reading.popleft())
-            self._reading.append((ref, index, stored, self._pool.submit(self._reader.read_chunk, entry)))
-        elif refusal := self._shared.listing.access(ref, index, self._reader.keys).refusal:
-            self._is_refused(ref, index, refusal)
+        elif suspect or size_bytes != stated_bytes or plan.is_sampled(ref, number):
+            return size_bytes
+        elif refusal := self._shared.listing.access(ref, number, self._reader.keys).refusal:
+            self._is_refused(stored, index, refusal)
+        return None
 
-    def _take(self, ref: AttemptRef, index: int, stored: int, result: Future[Buffer]) -> None:
-        tally = self._checker.tally
-        tally.chunks_read += 1
-        try:
-            result.result()
-            tally.bytes_read += stored
-            self._checker.ledger.is_good(ref, index)
-        except (DataCorrupt, InvalidSpec) as error:
-            cause = error.__cause__
-            self._is_refused(ref, index, cause if isinstance(cause, DataWithheld) else error)
+    def _read(self, entry: Entry, objects: Sequence[StoredObject]) -> Refusals:
+        """Read these packs of a chunk; then all of it, if its full object is the last one. Returns no bytes, which would
+        wait in memory for their turn."""
+        full, refusals = self._reader.manifest.objects(entry)[0], Refusals()
+        for each in objects:
+            try:
+                if each != full:
+                    self._reader.read_patches(entry, (each,))
+                elif not refusals:
+                    self._reader.read_chunk(entry)
+            except (DataCorrupt, InvalidSpec) as error:
+                refusals[each] = error.__cause__ if isinstance(error.__cause__, DataWithheld) else error
+        return refusals
 
-    def _is_refused(self, ref: AttemptRef, index: int, error: CinderbankError) -> None:
-        """Record why a listed chunk cannot be read."""
+    def _take(
+        self, entry: Entry, objects: Sequence[StoredObject], sizes: Mapping[StoredObject, int], result: Future[Refusals]
+    ) -> None:
+        checker, shared, refusals = self._checker, self._shared, result.result()
+        full = self._reader.manifest.objects(entry)[0]
+        for each in objects:
+            checker.tally.chunks_read += each in sizes
+            if each in refusals:
+                self._is_refused(each, entry.index, refusals[each])
+            elif each != full or not refusals:
+                checker.tally.bytes_read += sizes.get(each, 0)
+                # A backup that is not checked now may need the blocks that patches hide.
+                if each != full or not entry.packs or checker.plan.covers_all:
+                    checker.ledger.is_good(each.ref, each.number)
+        if full in objects and not refusals:
+            shared.intact.add(full.ref, entry.index)
+
+    def _is_refused(self, stored: StoredObject, index: int, error: CinderbankError) -> None:
+        """Record why a listed object cannot be read."""
         if error.reason == ARCHIVED_REASON or isinstance(error, InvalidSpec):
-            self._shared.withheld.add_chunk(ref, index)
-            self._why_withheld = self._shared.why_withheld.setdefault(ref, error.message)
-            if self._checker.ledger.known.has_chunk(ref, index):
-                self._is_lost(ref, index, BAD)
+            self._shared.withheld.add_chunk(stored.ref, stored.number)
+            self._why_withheld = self._shared.why_withheld.setdefault(stored.ref, error.message)
+            self._refused_at = max(self._refused_at, index)
+            if self._checker.ledger.known.has_chunk(stored.ref, stored.number):
+                self._is_lost(stored, index, BAD)
         elif isinstance(error, DataWithheld):
-            self._is_lost(ref, index, error.message)
+            self._is_lost(stored, index, error.message)
         else:
-            is_there = self._checker.bank.store.head(layout.chunk(*ref, index)) is not None
-            self._is_lost(ref, index, BAD if is_there else MISSING)
+            is_there = self._checker.bank.store.head(stored.key) is not None
+            self._is_lost(stored, index, BAD if is_there else MISSING)
 
-    def _is_lost(self, ref: AttemptRef, index: int, why: str) -> None:
+    def _is_lost(self, stored: StoredObject, index: int, why: str) -> None:
+        self._refused_at = max(self._refused_at, index)
         self._lost[why].places.add(index)
-        self._lost[why].chunks.add_chunk(ref, index)
-        self._shared.lost.setdefault(why, Damage()).add_chunk(ref, index)
+        self._lost[why].chunks.add_chunk(stored.ref, stored.number)
+        self._shared.lost.setdefault(why, Damage()).add_chunk(stored.ref, stored.number)
 
 
 REPORT_AFTER = timedelta(minutes=10)
@@ -326,6 +392,7 @@ class Checker:
         self._backups_total = len(keys)
         # Sorted by volume, oldest first: bases come before the backups that borrow from them.
         keys.sort(key=lambda key: (key.volume_id, key.backup_id))
+        newest = set({(key.site, key.volume_id): key for key in keys}.values())
         self._look_for_flaws(keys)
         readers = side_by_side(
             (partial(BackupReader.open, self._store, *key.session, self.bank.keys, key.volume_id) for key in keys),
@@ -333,7 +400,7 @@ class Checker:
         )
         with ThreadPoolExecutor(self.plan.workers, thread_name_prefix="check") as pool, closing(readers):
             for _, backups in groupby(zip(keys, readers, strict=True), key=lambda row: row[0].volume_id):
-                self._volume(pool, backups)
+                self._volume(pool, backups, newest)
         if not self.bank.read_only:
             covers_all = self.plan.covers_all and self.plan.level is not Level.MANIFEST
             reads_all = self.plan.level is Level.FULL
@@ -378,12 +445,17 @@ class Checker:
         if single:
             log.warning("%d objects of the first release have no second copy yet; maintenance writes them", single)
 
-    def _volume(self, pool: ThreadPoolExecutor, backups: Iterable[tuple[layout.SealKey, Future[BackupReader]]]) -> None:
+    def _volume(
+        self,
+        pool: ThreadPoolExecutor,
+        backups: Iterable[tuple[layout.SealKey, Future[BackupReader]]],
+        newest: Container[layout.SealKey],
+    ) -> None:
         shared, broken = SharedChunks(ChunkListing(self._store)), Damage()
         for key, reader in backups:
             damage = Damage()
             try:
-                backup = BackupCheck(self, pool, shared, reader.result())
+                backup = BackupCheck(self, pool, shared, reader.result(), key in newest)
                 verdict, damage = backup.check(key), backup.damage
             except SourceGone:
                 continue

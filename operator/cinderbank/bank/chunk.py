@@ -12,6 +12,7 @@ from __future__ import annotations
 import os
 import struct
 from dataclasses import dataclass
+from enum import IntEnum
 from typing import Protocol
 
 import zstandard
@@ -23,6 +24,9 @@ from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
 
 MAGIC = b"OSBK"
 VERSION = 1
+VERSION_OF_PATCHES = 2
+"""Of all envelopes that a reader without patches would misunderstand."""
+HASH_BYTES = 32
 COMPRESSION_NONE = 0
 COMPRESSION_ZSTD = 1
 ENCRYPTION_NONE = 0
@@ -40,6 +44,15 @@ SAMPLES = 16
 SAMPLE_BYTES = 4096
 _NO_KEY = bytes(16)
 _NO_NONCE = bytes(12)
+
+
+class Holds(IntEnum):
+    """What an envelope contains, as far as its key does not tell."""
+
+    BY_KEY = 0
+    PATCHES = 1
+    BLOCK_HASHES = 2
+    WIDE_ENTRIES = 3
 
 
 def may_be_chunk(stored_bytes: int | None, plain_bytes: int) -> bool:
@@ -100,23 +113,47 @@ class Envelope:
         """Return the hash of these bytes as index and manifest store it: keyed in an encrypted backup."""
         return digest(plain, None if self._keys is None else self._keys.hash_key)
 
-    def encode(self, plain: Buffer, key: str) -> bytes:
+    def encode(self, plain: Buffer, key: str, holds: Holds = Holds.BY_KEY) -> bytes:
         """Return the object for `plain` (at most MAX_CHUNK_BYTES). It can be decoded only when it is stored at `key`.
         Holds no reference to `plain` afterwards."""
-        return joined(self.pieces(plain, key))
+        return joined(self.pieces(plain, key, holds))
 
-    def pieces(self, plain: Buffer, key: str) -> tuple[Buffer, ...]:
+    def pieces(self, plain: Buffer, key: str, holds: Holds = Holds.BY_KEY) -> tuple[Buffer, ...]:
         """As `encode`, but without a copy: one of the pieces may be `plain` itself, which MUST NOT change until they
         are stored."""
         length = len(plain)
-        compression, payload = self._compressed(plain)
+        compression, payload = (COMPRESSION_NONE, plain) if holds is Holds.PATCHES else self._compressed(plain)
         if self._keys is None:
-            return _header(compression, length), payload
+            return _header(compression, length, holds), payload
         # The nonce is random and never derived from the content: another version of zstd compresses the same plain text
         # to other bytes, and two messages under one nonce can both be decrypted.
         nonce, data_key = os.urandom(NONCE_BYTES), self._keys.current
-        header = _header(compression, length, ENCRYPTION_AES_256_GCM, data_key.id, nonce)
+        header = _header(compression, length, holds, ENCRYPTION_AES_256_GCM, data_key.id, nonce)
         return header, data_key.encrypt(payload, header, nonce, key)
+
+    def with_hash(self, plain: bytes, key: str, holds: Holds) -> tuple[Buffer, ...]:
+        """As `pieces`, for an object whose hash no index has: it ends with its own. That hash has no key, so that it
+        can be compared without the manifest."""
+        return self.pieces(plain + digest(plain), key, holds)
+
+    def hashed(self, body: bytes, most_bytes: int, key: str, holds: Holds) -> Buffer:
+        """Return what `with_hash` was given. Raises as `decode`."""
+        plain = memoryview(self.decode(body, most_bytes, key, may_be_less=True, holds=holds))
+        if digest(plain[:-HASH_BYTES]) != plain[-HASH_BYTES:]:
+            raise DataCorrupt(f"{key}: does not have the hash that it ends with")
+        return plain[:-HASH_BYTES]
+
+    def compress(self, plain: Buffer) -> bytes:
+        """Return an unencrypted envelope, for use inside of another one."""
+        compression, payload = self._compressed(plain)
+        return b"".join((_header(compression, len(plain)), payload))
+
+    def expand(self, body: bytes, plain_bytes: int, key: str) -> Buffer:
+        """Return what `compress` was given. Raises as `decode`."""
+        header = Header.parse(body, key)
+        if (header.plain_bytes, header.encryption, header.holds) != (plain_bytes, ENCRYPTION_NONE, Holds.BY_KEY):
+            raise DataCorrupt(f"{key}: a part of it does not hold {plain_bytes} plain bytes")
+        return self._expanded(header, memoryview(body)[HEADER_BYTES:], key)
 
     def _compressed(self, plain: Buffer) -> tuple[int, Buffer]:
         length = len(plain)
@@ -131,7 +168,9 @@ class Envelope:
             return COMPRESSION_NONE, plain
         return COMPRESSION_ZSTD, payload
 
-    def decode(self, body: bytes, plain_bytes: int, key: str, *, may_be_less: bool = False) -> Buffer:
+    def decode(
+        self, body: bytes, plain_bytes: int, key: str, *, may_be_less: bool = False, holds: Holds = Holds.BY_KEY
+    ) -> Buffer:
         """The plain bytes of the envelope at `key`, which MUST hold exactly `plain_bytes` of them; with
         `may_be_less` at most that many, as only the header states the length.
 
@@ -139,6 +178,8 @@ class Envelope:
         algorithm from the future, InvalidSpec (BankKeyMissing, BankKeyWrong) without the right key.
         """
         header = Header.parse(body, key)
+        if header.holds is not holds:
+            raise DataCorrupt(f"{key}: is an envelope of kind {header.holds:d}, expected {holds:d}")
         if header.plain_bytes > plain_bytes or (header.plain_bytes < plain_bytes and not may_be_less):
             raise DataCorrupt(f"{key}: header says {header.plain_bytes} plain bytes, expected {plain_bytes}")
         payload: Buffer = memoryview(body)[HEADER_BYTES:]
@@ -146,6 +187,9 @@ class Envelope:
             payload = self._decrypted(header, body[:HEADER_BYTES], payload, key)
         elif self._keys is not None:
             raise DataCorrupt(f"{key}: is not encrypted, but its backup is")
+        return self._expanded(header, payload, key)
+
+    def _expanded(self, header: Header, payload: Buffer, key: str) -> Buffer:
         if header.compression == COMPRESSION_ZSTD:
             return self._decompress(payload, header.plain_bytes, key)
         if len(payload) != header.plain_bytes:
@@ -181,11 +225,13 @@ class Envelope:
 def _header(
     compression: int,
     plain_bytes: int,
+    holds: Holds = Holds.BY_KEY,
     encryption: int = ENCRYPTION_NONE,
     data_key_id: bytes = _NO_KEY,
     nonce: bytes = _NO_NONCE,
 ) -> bytes:
-    return HEADER.pack(MAGIC, VERSION, compression, encryption, 0, data_key_id, plain_bytes, nonce)
+    version = VERSION_OF_PATCHES if holds else VERSION
+    return HEADER.pack(MAGIC, version, compression, encryption, holds, data_key_id, plain_bytes, nonce)
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,16 +243,17 @@ class Header:
     data_key_id: bytes
     plain_bytes: int
     nonce: bytes
+    holds: Holds = Holds.BY_KEY
 
     @classmethod
     def parse(cls, body: bytes, key: str) -> Header:
         """Parse the header of an object. Raises DataCorrupt, or Unsupported for a header of a newer version."""
         if len(body) < HEADER_BYTES:
             raise DataCorrupt(f"{key}: {len(body)} bytes are too few for a header")
-        magic, version, compression, encryption, reserved, data_key, length, nonce = HEADER.unpack_from(body)
+        magic, version, compression, encryption, holds, data_key, length, nonce = HEADER.unpack_from(body)
         if magic != MAGIC:
             raise DataCorrupt(f"{key}: magic is not OSBK")
-        if version != VERSION:
+        if version != VERSION and not (version == VERSION_OF_PATCHES and Holds.BY_KEY < holds <= max(Holds)):
             raise Unsupported(f"{key}: envelope version {version} is not known; use a newer cinderbank")
         if encryption not in (ENCRYPTION_NONE, ENCRYPTION_AES_256_GCM) or compression not in (
             COMPRESSION_NONE,
@@ -216,6 +263,6 @@ class Header:
                 f"{key}: compression {compression} or encryption {encryption} is not known; use a newer cinderbank"
             )
         unset = data_key == _NO_KEY and nonce == _NO_NONCE
-        if reserved or (encryption == ENCRYPTION_NONE and not unset):
+        if (holds and version == VERSION) or (encryption == ENCRYPTION_NONE and not unset):
             raise DataCorrupt(f"{key}: key id, nonce or reserved byte is set without encryption")
-        return cls(compression, encryption, data_key, length, nonce)
+        return cls(compression, encryption, data_key, length, nonce, Holds(holds))

@@ -25,17 +25,19 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
+from itertools import groupby
 
 from cinderbank.bank import layout, state, twice
-from cinderbank.bank.index import Entry, Geometry
+from cinderbank.bank.index import GROUP_CHUNKS, Entry, Geometry
 from cinderbank.bank.inventory import read_rolls
 from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.listing import ChunkListing
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
 from cinderbank.bank.marks import SEAL_OK, BaseRef, Intent, Seal, to_json
+from cinderbank.bank.patching import merged_layers, patches_kept
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.scrub import Damage, known_damage
 from cinderbank.bank.store import ObjectStore
@@ -252,23 +254,43 @@ class Base:
     def lent(self) -> Iterator[StoredChunk | None]:
         """Yield, for chunk 0, 1, ..., the stored chunk that can be reused if its bytes are the same; None for holes,
         for lost chunks, and where the length of the chunk has changed."""
+        for _, group in groupby(self._each(), key=lambda each: each[0] // GROUP_CHUNKS):
+            chunks = [chunk for _, chunk in group]
+            merged = merged_layers(pack for each in chunks if each for pack in each.packs)
+            for each in chunks:
+                yield (
+                    replace(each, merges=len(each.packs) - patches_kept(each.packs, merged))
+                    if each and merged
+                    else each
+                )
+
+    def _each(self) -> Iterator[tuple[int, StoredChunk | None]]:
         try:
             for entry in self._reader.entries():
                 if entry.index >= self._geometry.chunk_count:
                     return
-                yield None if entry.is_hole else self._lent(entry)
+                yield entry.index, None if entry.is_hole else self._lent(entry)
         except UNREADABLE as error:
             self.unreadable = error
 
     def _lent(self, entry: Entry) -> StoredChunk | None:
         if self._geometry.chunk_length(entry.index) != self._reader.geometry.chunk_length(entry.index):
             return None
-        whose = self._reader.manifest.owner(entry)
-        if self._damage.has_chunk(whose, entry.index):
+        manifest, has_our_blocks = (
+            self._reader.manifest,
+            self._geometry.block_bytes == self._reader.geometry.block_bytes,
+        )
+        if entry.packs and not has_our_blocks:
             return None
-        if not self._listing.may_lend(whose, entry, self._reader.keys):
-            return None
-        return StoredChunk(whose.session, entry)
+        objects = manifest.objects(entry)
+        for each in objects:
+            if self._damage.has_chunk(each.ref, each.number):
+                return None
+            if not self._listing.may_lend_object(*each, self._reader.keys):
+                return None
+        has_hashes = entry.hashes is not None and has_our_blocks and entry.hashes.number < self._geometry.object_count
+        hashes = manifest.resolved(entry.hashes) if entry.hashes and has_hashes else None
+        return StoredChunk(objects[0].ref.session, entry, objects[1:], hashes)
 
 
 BEAT_NAME = "cinderbank-beat"

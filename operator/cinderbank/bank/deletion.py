@@ -145,7 +145,7 @@ class Planner:
         # Only a backup whose manifest names one of these sessions can need its chunks.
         sessions = {key.session for key in goes}
         backups = [each for each in needs.live.values() if not sessions.isdisjoint(each.sessions)]
-        places = max((backup.geometry.chunk_count for backup in backups), default=0)
+        places = max((backup.geometry.object_count for backup in backups), default=0)
         for start in range(0, max(places, 1), WINDOW_PLACES):
             window = range(start, min(start + WINDOW_PLACES, places))
             live = mark(self._store, self._keys, backups, window)

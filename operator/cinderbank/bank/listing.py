@@ -22,7 +22,7 @@ from itertools import groupby, islice
 
 from cinderbank.bank import layout, state, twice
 from cinderbank.bank.chunk import ENCRYPTION_NONE, HEADER_BYTES, EnvelopeKeys, Header
-from cinderbank.bank.index import Entry
+from cinderbank.bank.index import GROUP_CHUNKS, Entry
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.store import Listed, ObjectStore, Peeked, for_each, peek, side_by_side
 from cinderbank.errors import CinderbankError, DataCorrupt
@@ -34,8 +34,6 @@ INSTANT_CLASSES = frozenset(
 OPEN_LISTINGS = 32
 """The maximum number of listings that are open at the same time. Each holds a page as the store returns it."""
 PAGE_ROWS = 1000
-GROUP_NUMBERS = 64
-"""A group is this many numbers, from a multiple of it on."""
 _MAX_SIZE_BYTES = (1 << 32) - 1
 """Far more than any chunk has."""
 PEEKS_AT_ONCE = 8
@@ -111,7 +109,7 @@ class ChunkListing:
 
     def _find(self, ref: AttemptRef, number: int) -> tuple[_Page, int | None]:
         """Return the page that holds the whole group of this number, and the place of its row there."""
-        start = number - number % GROUP_NUMBERS
+        start = number - number % GROUP_CHUNKS
         if start != self._group_start:
             ahead = self._peeked.items() if start > self._group_start else ()
             self._peeked = {place: found for place, found in ahead if place[1] >= start}
@@ -168,7 +166,7 @@ class _Page:
         self.is_instant = bytearray()
 
     def has_group(self, start: int) -> bool:
-        return self.start <= start and (self.end is None or start + GROUP_NUMBERS <= self.end)
+        return self.start <= start and (self.end is None or start + GROUP_CHUNKS <= self.end)
 
     def turned_to(self, store: ObjectStore, ref: AttemptRef, start: int) -> _Page:
         """Return the page that begins with this group. Rows that this one has of it are not listed again."""

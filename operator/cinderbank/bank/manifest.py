@@ -16,9 +16,9 @@ from typing import Any
 
 from cinderbank.bank import layout
 from cinderbank.bank.chunk import Envelope, EnvelopeKeys, is_envelope
-from cinderbank.bank.index import ENTRY_BYTES, Entry, Geometry
+from cinderbank.bank.index import Entry, Geometry, Named, StoredObject
 from cinderbank.bank.layout import AttemptRef, SessionRef
-from cinderbank.bank.marks import VOLUME_ENCRYPTION, Fields, to_json
+from cinderbank.bank.marks import PATCHES, VOLUME_ENCRYPTION, Fields, to_json
 from cinderbank.errors import BrokenInvariant, DataCorrupt
 from cinderbank.facts import VolumeEncryption
 from cinderbank.ports.bank import BackupDescription
@@ -126,6 +126,13 @@ class Manifest:
         """Return the attempt that stored the chunk of this entry."""
         return AttemptRef(*self.sessions[entry.session], entry.attempt)
 
+    def objects(self, entry: Entry) -> tuple[StoredObject, ...]:
+        """Return all that a chunk needs: its full object, then the packs of its patches."""
+        return StoredObject(self.owner(entry), entry.index, entry.stored_bytes), *map(self.resolved, entry.packs)
+
+    def resolved(self, named: Named) -> StoredObject:
+        return StoredObject(AttemptRef(*self.sessions[named.session], named.attempt), named.number, named.stored_bytes)
+
 
 def object_digest(body: bytes) -> str:
     """Return the digest by which a seal names a manifest: `sha256:<hex>` of the stored object."""
@@ -157,16 +164,19 @@ def dump(manifest: Manifest) -> bytes:
         "sessions": [{"site": s.site, "id": s.backup_id} for s in manifest.sessions],
         "data_keys": [],
         "index": {
-            "entry_bytes": ENTRY_BYTES,
+            "entry_bytes": manifest.geometry.entry_bytes,
             "part_entries": manifest.geometry.part_entries,
             "parts": [{"attempt": p.attempt, "hash": p.hash} for p in manifest.parts],
         },
     }
-    if manifest.escrow is None:
-        body = to_json(fields, NAME)
-    else:
+    required = []
+    if manifest.geometry.block_bytes:
+        content["block_bytes"] = manifest.geometry.block_bytes
+        required.append(PATCHES)
+    if manifest.escrow is not None:
         fields["volume_encryption"] = manifest.escrow.to_fields()
-        body = to_json(fields, NAME, VOLUME_ENCRYPTION)
+        required.append(VOLUME_ENCRYPTION)
+    body = to_json(fields, NAME, *required)
     # Fail now and not at restore, for example for a tag of 5000 characters.
     _parse(body, f"manifest of backup {about['backup_id']}")
     return body
@@ -201,9 +211,10 @@ def _parse(body: bytes, where: str) -> Manifest:
         hash_key = content.checked("hash_key", layout.is_data_key_id, "data key id")
     elif algorithm != HASH_ALGORITHM:
         raise content.bad("chunk_hash", f"not {HASH_ALGORITHM}")
-    if index.integer("entry_bytes") != ENTRY_BYTES:
-        raise index.bad("entry_bytes", f"not {ENTRY_BYTES}")
-    geometry = Geometry(content.integer("size_bytes", 1), content.integer("chunk_bytes"), index.integer("part_entries"))
+    sizes = content.integer("size_bytes", 1), content.integer("chunk_bytes"), index.integer("part_entries")
+    geometry = Geometry(*sizes, content.integer("block_bytes", 1) if PATCHES in document.required else 0)
+    if index.integer("entry_bytes") != geometry.entry_bytes:
+        raise index.bad("entry_bytes", f"not {geometry.entry_bytes}")
     parts = index.objects("parts", geometry.part_count)
     if len(parts) != geometry.part_count:
         raise index.bad("parts", f"{len(parts)} parts, the size needs {geometry.part_count}")

@@ -39,7 +39,9 @@ ENCRYPTION = "encryption"
 VOLUME_ENCRYPTION = "volume-encryption"
 """A required feature of the manifest of an encrypted volume's backup: a reader that does not know it would restore the
 ciphertext without its key, and nobody could ever read that volume."""
-KNOWN_FEATURES = frozenset({ENCRYPTION, VOLUME_ENCRYPTION})
+PATCHES = "patches"
+"""A required feature of a manifest whose index can name patches."""
+KNOWN_FEATURES = frozenset({ENCRYPTION, VOLUME_ENCRYPTION, PATCHES})
 _HEX = re.compile(r"[0-9a-f]*", re.ASCII)
 _SUM = b',"sum":"'
 _SUM_END = re.compile(rb'([0-9a-f]{64})"\} *')
@@ -232,19 +234,23 @@ class BankHeader:
 
     bank_id: str
     created: str
+    has_patches: bool = False
+    """True if backups have patches unless their writer is told otherwise."""
     NAME = "cinderbank"
 
     @classmethod
     def new(cls, now: datetime) -> BankHeader:
-        return cls(str(uuid.uuid4()), now.astimezone(UTC).isoformat(timespec="seconds"))
+        return cls(str(uuid.uuid4()), now.astimezone(UTC).isoformat(timespec="seconds"), has_patches=True)
 
     def dump(self) -> bytes:
-        return to_json({"bank_id": self.bank_id, "created": self.created}, self.NAME)
+        more = {"patches": True} if self.has_patches else {}
+        return to_json({"bank_id": self.bank_id, "created": self.created, **more}, self.NAME)
 
     @classmethod
     def parse(cls, body: bytes, where: str) -> BankHeader:
         document = Fields.parse(body, where, cls.NAME)
-        return cls(document.uuid("bank_id"), document.text("created", 64))
+        has_patches = bool(document.optional("patches", document.boolean))
+        return cls(document.uuid("bank_id"), document.text("created", 64), has_patches)
 
 
 @dataclass(frozen=True, slots=True)

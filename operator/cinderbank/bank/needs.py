@@ -16,7 +16,7 @@ The first release wrote no rolls. Its deletions count as interrupted ones, and g
 Its tombstone beside a VOID seal and a manifest is no deletion: that session counts as pinned (`Inventory.voided`).
 
 A bitmap marks the chunks that live backups name. A chunk has the same number (its place in the volume) in every backup
-that uses it. So all backups of a volume are processed together, one *window* of numbers after the other. Memory holds
+that uses it; packs and block hashes count as chunks. So all backups of a volume are processed together, one *window* of numbers after the other. Memory holds
 one window of one volume: a bit for each number and each attempt that is used there (128 KiB for 4 TiB of volume).
 """
 
@@ -33,7 +33,7 @@ import numpy.typing as npt
 
 from cinderbank.bank import first_release, layout, state
 from cinderbank.bank.crypto import OTHER_BANK
-from cinderbank.bank.index import ENTRY_COLUMNS, FLAG_HOLE, Geometry
+from cinderbank.bank.index import FLAG_HOLE, GROUP_CHUNKS, Geometry, columns, named_objects
 from cinderbank.bank.inventory import Inventory, Volume, make_roll, write_roll
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey, SessionRef
@@ -70,7 +70,11 @@ def mark(store: ObjectStore, keys: Keyring | None, backups: Iterable[LiveBackup]
     live = LiveChunks(window)
     for backup in backups:
         entries = backup.geometry.part_entries
-        for number in range(window.start // entries, -(-window.stop // entries)):
+        first, end = window.start, window.stop
+        if backup.geometry.block_bytes:
+            # Any earlier entry may name block hashes in this window, and any entry of a group its packs.
+            first, end = 0, end + -end % GROUP_CHUNKS
+        for number in range(first // entries, -(-end // entries)):
             if number < len(backup.parts):
                 try:
                     _mark_part(store, keys, live, backup, number)
@@ -85,7 +89,7 @@ def _mark_part(store: ObjectStore, keys: Keyring | None, live: LiveChunks, backu
     opened = None
     if keys is not None and backup.hash_key is not None:
         opened = keys.reading(backup.hash_key)
-    body = read_part_body(store, key, backup.geometry.part_length(number), part, opened)
+    body = read_part_body(store, key, backup.geometry.part_length(number), part, opened, backup.geometry.entry_bytes)
     places, attempts = _entries(body, number * backup.geometry.part_entries, backup, key)
     for owner in np.unique(attempts):
         session = backup.sessions[int(owner) >> 16]
@@ -93,18 +97,18 @@ def _mark_part(store: ObjectStore, keys: Keyring | None, live: LiveChunks, backu
 
 
 def _entries(body: Buffer, first: int, backup: LiveBackup, key: str) -> tuple[Numbers, Numbers]:
-    """Return the numbers of the chunks that are not holes, and `session << 16 | attempt` of each. Raises DataCorrupt,
+    """Return the numbers of the objects that a part names, and `session << 16 | attempt` of each. Raises DataCorrupt,
     Unsupported."""
-    rows = np.frombuffer(body, ENTRY_COLUMNS)
+    rows = columns(body, backup.geometry.entry_bytes)
     if not np.array_equal(rows["index"], np.arange(first, first + len(rows), dtype=np.uint32)):
         raise DataCorrupt(f"{key}: an entry is not at its place")
-    if np.any(rows["flags"] > FLAG_HOLE) or np.any(rows["pack"]) or np.any(rows["reserved"]):
+    has_unknown = not backup.geometry.block_bytes and np.any(rows["pack"] | rows["reserved"])
+    if has_unknown or np.any(rows["flags"] > FLAG_HOLE):
         raise Unsupported(f"{key}: an entry uses a feature that is not known; use a newer cinderbank")
-    rows = rows[rows["flags"] != FLAG_HOLE]
-    if np.any(rows["session"] >= len(backup.sessions)) or not np.all(rows["attempt"]):
+    numbers, owners = named_objects(rows, with_hashes=True)
+    if np.any(owners >> 16 >= len(backup.sessions)) or not np.all(owners & 0xFFFF):
         raise DataCorrupt(f"{key}: an entry names no attempt, or no such session")
-    owners = rows["session"].astype(np.uint32) << np.uint32(16) | rows["attempt"]
-    return rows["index"].astype(np.uint32), owners
+    return numbers, owners
 
 
 class LiveChunks:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 import numpy as np
@@ -12,13 +12,15 @@ import numpy.typing as npt
 
 from cinderbank.bank import chunk, index, layout, scrub, state
 from cinderbank.bank.chunk import Envelope, may_be_chunk
-from cinderbank.bank.index import ContentSummary, Entry, allocation_column, allocation_map
+from cinderbank.bank.index import ContentSummary, Entry, StoredObject, allocation_column, allocation_map
 from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.listing import OPEN_LISTINGS, ChunkListing
 from cinderbank.bank.manifest import Manifest
+from cinderbank.bank.packs import Pack, PackCache
+from cinderbank.bank.patch import Below, Patch, decode_pack, patched
 from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, ObjectStore, OutOfTime
 from cinderbank.bank.writer import read_part_body
-from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Permanent, SourceGone
+from cinderbank.errors import DataCorrupt, InvalidSpec, Permanent, SourceGone, Unsupported
 from cinderbank.facts import BackupId, ChunksFound, VolumeId
 from cinderbank.ports.cloud import Secret
 
@@ -44,20 +46,23 @@ def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyrin
             if entry.is_hole:
                 looked += 1
                 continue
-            ref = reader.manifest.owner(entry)
-            stored = listing.size_of(ref, entry.index)
+            is_doubted = has_other_size = False
+            for at, (ref, number, stated_bytes) in enumerate(reader.manifest.objects(entry)):
+                stored = listing.size_of(ref, number)
+                is_there = may_be_chunk(stored, reader.geometry.most_plain_bytes(entry.index, is_pack=at > 0))
+                refusal = listing.access(ref, number, reader.keys).refusal if is_there else None
+                if isinstance(refusal, DataWithheld | InvalidSpec):
+                    raise refusal
+                is_doubted |= bool(refusal) or damage.has_chunk(ref, number) or not is_there
+                has_other_size |= stored != stated_bytes
             looked += 1
-            is_there = may_be_chunk(stored, reader.geometry.chunk_length(entry.index))
-            refusal = listing.access(ref, entry.index, reader.keys).refusal if is_there else None
-            if isinstance(refusal, DataWithheld | InvalidSpec):
-                raise refusal
-            if refusal or damage.has_chunk(ref, entry.index) or not is_there:
+            if is_doubted:
                 # A listing or a report may be out of date, so neither alone may refuse a restore.
                 with suppress(Permanent):
                     if not missing and reader.read_chunk(entry):
                         continue
                 missing += 1
-            elif stored != entry.stored_bytes:  # no proof of damage, but a reason to read the chunk
+            elif has_other_size:  # no proof of damage, but a reason to read the chunk
                 try:
                     reader.read_chunk(entry)
                 except DataCorrupt:
@@ -71,7 +76,7 @@ def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyrin
 
 
 class BackupReader:
-    """Reads a sealed backup. Memory: its manifest, and one index part at a time."""
+    """Reads a sealed backup. Memory: its manifest, one index part at a time, and some packs (`bank.packs`)."""
 
     def __init__(self, store: ObjectStore, site: str, manifest: Manifest, keys: Keyring | None = None) -> None:
         self._store = store
@@ -82,6 +87,7 @@ class BackupReader:
         self._local = threading.local()
         self.manifest = manifest
         self.geometry = manifest.geometry
+        self._packs = PackCache(self.geometry.chunk_bytes)
 
     @classmethod
     def open(
@@ -168,7 +174,7 @@ class BackupReader:
                 if not salvage:
                     raise
                 continue
-            found = allocation_column(body)
+            found = allocation_column(body, self.geometry.entry_bytes)
             maps[first : first + len(found)] = found
         return maps
 
@@ -181,26 +187,24 @@ class BackupReader:
         about, ref = self.manifest.description, self.manifest.parts[number]
         key = layout.index_part(self._site, about.backup_id, about.volume_id, ref.attempt, number)
         entries = self.geometry.part_length(number)
-        return read_part_body(self._store, key, entries, ref, self._keys), key
+        return read_part_body(self._store, key, entries, ref, self._keys, self.geometry.entry_bytes), key
 
     def read_chunk(self, entry: Entry) -> Buffer:
         """Return the plain bytes of a chunk that is not a hole. Thread-safe. Raises DataCorrupt, naming backup, chunk and
         byte range."""
-        # One for each thread: zstd contexts are not thread-safe.
-        envelope: Envelope | None = getattr(self._local, "envelope", None)
-        if envelope is None:
-            envelope = self._local.envelope = self.envelope()
-        key = layout.chunk(*self.manifest.owner(entry), entry.index)
+        full, *packs = self.manifest.objects(entry)
+        # The packs first: so all threads need each one at about the same time.
+        patches, envelope, key = self.read_patches(entry, packs), self._own_envelope(), full.key
         length = self.geometry.chunk_length(entry.index)
         body = self._store.get(key, chunk.max_object_bytes(length))
         if body is None:
             raise self._corrupt(entry, f"{key} is missing")
-        try:
+        with self._naming(entry):
             plain = envelope.decode(body, length, key)
-        except InvalidSpec:
-            raise  # one of our keys is missing: the chunk may be intact
-        except CinderbankError as error:
-            raise self._corrupt(entry, error.message) from error
+            del body
+            if patches:
+                key = f"{key} with its {len(patches)} patches"
+                plain = patched(envelope, plain, patches, key)
         if envelope.digest(plain) != entry.hash:
             raise self._corrupt(entry, f"{key} does not have the hash that the index states")
         missing = self.geometry.chunk_bytes - len(plain)
@@ -209,6 +213,46 @@ class BackupReader:
         if allocation_map(padded) & ~entry.allocation:
             raise self._corrupt(entry, f"{key} holds data where the index says zeros")
         return plain
+
+    def read_patches(self, entry: Entry, packs: Sequence[StoredObject]) -> list[Patch]:
+        """Return the patches of a chunk in these of its packs, each checked against the entry. Thread-safe. Raises as
+        `read_chunk`."""
+        found, objects = [], self.manifest.objects(entry)
+        for pack, fetched in zip(packs, self._packs.fetched(packs, self._fetch_pack), strict=True):
+            with self._naming(entry):
+                patch, below = fetched.result().get(entry.index), objects[: objects.index(pack, 1)]
+                is_last = pack == objects[-1]
+                if (
+                    patch is None
+                    or patch.below != tuple(map(Below.of, below))
+                    or (is_last and patch.hash != entry.hash)
+                ):
+                    raise DataCorrupt(f"{pack.key} does not have the patch that the index names")
+            found.append(patch)
+        return found
+
+    def _fetch_pack(self, pack: StoredObject) -> Pack:
+        body = self._store.get(pack.key, chunk.max_object_bytes(self.geometry.chunk_bytes))
+        if body is None:
+            raise DataCorrupt(f"{pack.key} is missing")
+        return decode_pack(self._own_envelope(), body, self.geometry.chunk_bytes, pack.key)
+
+    def _own_envelope(self) -> Envelope:
+        """One for each thread: zstd contexts are not thread-safe."""
+        envelope: Envelope | None = getattr(self._local, "envelope", None)
+        if envelope is None:
+            envelope = self._local.envelope = self.envelope()
+        return envelope
+
+    @contextmanager
+    def _naming(self, entry: Entry) -> Iterator[None]:
+        """Add the chunk to an error. Not if one of our keys is missing (InvalidSpec), or the object is in an archive."""
+        try:
+            yield
+        except (DataCorrupt, Unsupported) as error:
+            if error.reason == ARCHIVED_REASON:
+                raise
+            raise self._corrupt(entry, error.message) from error
 
     def _corrupt(self, entry: Entry, why: str) -> DataCorrupt:
         return DataCorrupt(

@@ -32,7 +32,7 @@ from cinderbank.bank.first_release import SingleCopies
 from cinderbank.bank.index import ENTRY_BYTES, MAX_PART_ENTRIES, Entry
 from cinderbank.bank.inventory import Inventory, Volume, make_roll, write_roll
 from cinderbank.bank.keyring import Keyring
-from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.listing import INSTANT_CLASSES, ChunkListing
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
 from cinderbank.bank.marks import MAX_ROLL_BYTES, SEAL_OK, SEAL_VOID, VOID, Cause, Fields, Roll, Seal, Tomb
@@ -277,7 +277,8 @@ class CopiesCompared:
 
         def parse(body: bytes) -> None:
             try:
-                decode_part(body, name, manifest.geometry.part_length(number), manifest.parts[number], opened)
+                sizes, part = manifest.geometry, manifest.parts[number]
+                decode_part(body, name, sizes.part_length(number), part, opened, sizes.entry_bytes)
             except (Unsupported, InvalidSpec) as error:  # see twice.DAMAGE; the hash shows which copy is right
                 raise DataCorrupt(error.message) from error
 
@@ -534,15 +535,16 @@ class Repair:
     def _missing(self, key: SealKey, manifest: Manifest) -> str:
         listing, missing = ChunkListing(self._store), 0
         listing.prefetch(manifest.sessions)
-        for entry, ref in self._chunks(key, manifest):
-            stored = listing.size_of(ref, entry.index)
-            missing += not may_be_chunk(stored, manifest.geometry.chunk_length(entry.index))
+        for entry in self._chunks(key, manifest):
+            most = partial(manifest.geometry.most_plain_bytes, entry.index)
+            sizes = (listing.size_of(each.ref, each.number) for each in manifest.objects(entry))
+            missing += not all(may_be_chunk(size, most(is_pack=at > 0)) for at, size in enumerate(sizes))
         return f"{missing} of its chunks are lost" if missing else ""
 
-    def _chunks(self, key: SealKey, manifest: Manifest) -> Iterator[tuple[Entry, AttemptRef]]:
+    def _chunks(self, key: SealKey, manifest: Manifest) -> Iterator[Entry]:
         for entry in BackupReader(self._store, key.site, manifest, self._keys).entries():
             if not entry.is_hole:
-                yield entry, manifest.owner(entry)
+                yield entry
 
     def _not_kept(self, key: SealKey, manifest: Manifest, needs: Needs) -> str:
         """Return why a collection may delete what the backup has borrowed; empty when none may."""
@@ -563,14 +565,14 @@ class Repair:
                 continue
             members = [needs.live[each] for each in sorted(roll.live) if each in needs.live]
             live: LiveChunks | None = None
-            for entry, ref in self._chunks(key, manifest):
+            for ref, number, _ in (each for entry in self._chunks(key, manifest) for each in manifest.objects(entry)):
                 if ref.backup_id not in roll.over:
                     continue
-                if live is None or entry.index >= live.window.stop:
-                    first = entry.index - entry.index % WINDOW_PLACES
+                if live is None or number not in live.window:
+                    first = number - number % WINDOW_PLACES
                     window = range(first, first + WINDOW_PLACES)
                     live = mark(self._store, self._keys, members, window)
-                place = np.array([entry.index], np.uint32)
+                place = np.array([number], np.uint32)
                 if not live.holds(ref.session, ref.attempt, place).all():
                     return f"it borrows from backup {ref.backup_id}, whose deletion did not know of this one"
         return ""

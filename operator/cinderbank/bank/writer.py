@@ -32,9 +32,12 @@ from cinderbank.bank.index import (
     ContentSummary,
     Entry,
     Geometry,
+    Named,
     PartBuilder,
+    StoredObject,
     own_places,
     pack_entry,
+    part_holds,
     unpack_entry,
 )
 from cinderbank.bank.layout import AttemptRef, SessionRef
@@ -68,11 +71,21 @@ class EncodedChunk:
 class StoredChunk:
     """A chunk that the bank has already, according to an index. It may have the same bytes as the one to store.
 
-    `session` is the one that stored it; the field `entry.session` has no meaning here.
+    `session` is the one that stored it; the positions of sessions in `entry` have no meaning here.
     """
 
     session: SessionRef
     entry: Entry
+    packs: tuple[StoredObject, ...] = ()
+    hashes: StoredObject | None = None
+    merges: int = 0
+    """How many of its newest patches the new backup must not use."""
+
+    @property
+    def objects(self) -> tuple[StoredObject, ...]:
+        """All that it needs: its full object, then its packs."""
+        entry = self.entry
+        return StoredObject(AttemptRef(*self.session, entry.attempt), entry.index, entry.stored_bytes), *self.packs
 
 
 def encode_chunk(
@@ -88,7 +101,7 @@ def encode_chunk(
 class BackupWriter:
     """Writes one attempt at one backup. Its memory holds incomplete index parts and no chunks.
 
-    Each chunk number MUST be passed exactly once, to one of put_chunk, put_holes and reuse. `noted` is called after a
+    Each chunk number MUST be passed exactly once, to one of put_chunk, put_holes, reuse and add. `noted` is called after a
     chunk was stored, in no particular order, from the thread that stored it.
     """
 
@@ -113,17 +126,33 @@ class BackupWriter:
                 if number != self._attempt:
                     self._earlier_parts.setdefault(part, []).append(number)
 
+    @property
+    def store(self) -> ObjectStore:
+        return self._store
+
     def chunk_key(self, index: int) -> str:
         return layout.chunk(*self.session, self._attempt, index)
 
     def put_chunk(self, encoded: EncodedChunk) -> int:
         """Store a chunk and add its index entry; returns the bytes stored."""
-        self._store.put(self.chunk_key(encoded.index), encoded.body)
-        stored = encoded.stored_bytes
-        entry = Entry(encoded.index, encoded.hash, encoded.allocation, stored, 0, self._attempt)
+        self.add(self.store_chunk(encoded))
+        return encoded.stored_bytes
+
+    def store_chunk(self, encoded: EncodedChunk) -> StoredChunk:
+        """Store a chunk without adding it to the index."""
+        stored = self.put_object(encoded.index, encoded.body)
+        entry = Entry(encoded.index, encoded.hash, encoded.allocation, stored.stored_bytes, 0, self._attempt)
         self._noted(entry)
-        self._add(entry)
-        return stored
+        return StoredChunk(self.session, entry)
+
+    def put_object(self, number: int, body: Body) -> StoredObject:
+        self._store.put(self.chunk_key(number), body)
+        return StoredObject(AttemptRef(*self.session, self._attempt), number, body_bytes(body))
+
+    def note_patch(self, index: int, identity: bytes, allocation: int, pack: StoredObject) -> None:
+        """Tell later attempts that this stored pack has a patch whose head has the hash `identity`."""
+        named = Named(0, self._attempt, pack.number, pack.stored_bytes)
+        self._noted(Entry(index, identity, allocation, 0, 0, self._attempt, (named,)))
 
     def put_holes(self, first: int, count: int = 1) -> None:
         """Add index entries for `count` chunks of zeros from `first` on, without a request for each."""
@@ -141,20 +170,39 @@ class BackupWriter:
         Returns False, and adds nothing, when the manifest has no room for one more session. Sends no request: the
         caller that found `known` has made sure that it is not deleted.
         """
-        entry = known.entry
-        with self._lock:
-            position = self._sessions.get(known.session)
-            if position is None:
-                if len(self._sessions) >= MAX_SESSIONS:
-                    return False
-                position = self._sessions[known.session] = len(self._sessions)
-        self._add(Entry(entry.index, entry.hash, allocation, entry.stored_bytes, position, entry.attempt))
+        if not self.makes_room(known):
+            return False
+        self.add(replace(known, entry=replace(known.entry, allocation=allocation)))
         return True
 
-    def _add(self, entry: Entry) -> None:
+    def makes_room(self, known: StoredChunk) -> bool:
+        """Add the sessions that this chunk needs to the manifest. Returns False, and adds none, if they do not fit."""
         with self._lock:
+            return self._has_room(known.session, *(each.ref.session for each in known.packs))
+
+    def _has_room(self, *sessions: SessionRef) -> bool:
+        new = [each for each in dict.fromkeys(sessions) if each not in self._sessions]
+        if len(self._sessions) + len(new) > MAX_SESSIONS:
+            return False
+        for each in new:
+            self._sessions[each] = len(self._sessions)
+        return True
+
+    def add(self, known: StoredChunk) -> None:
+        """Add the index entry of a chunk of this session, or of one for which `makes_room` was true."""
+        with self._lock:
+            hashes = known.hashes if known.hashes and self._has_room(known.hashes.ref.session) else None
+            entry = replace(
+                known.entry,
+                session=self._sessions[known.session],
+                packs=tuple(map(self._named, known.packs)),
+                hashes=self._named(hashes) if hashes else None,
+            )
             complete = self._builder.add(entry)
         self._completed(complete)
+
+    def _named(self, stored: StoredObject) -> Named:
+        return Named(self._sessions[stored.ref.session], stored.ref.attempt, stored.number, stored.stored_bytes)
 
     def _completed(self, complete: tuple[int, bytes] | None) -> None:
         if complete is None:
@@ -163,16 +211,16 @@ class BackupWriter:
         # A new envelope each time: an index part is complete only once in 256 GiB.
         envelope = Envelope(self.keys)
         digest = envelope.digest(plain).hex()
-        entries = len(plain) // ENTRY_BYTES
+        entries, width = self.geometry.part_length(number), self.geometry.entry_bytes
         for attempt in self._earlier_parts.get(number, ()):
             ref = PartRef(attempt, digest)
             with suppress(*twice.DAMAGE):  # other entries, or damaged: stored again
-                read_part_body(self._store, self._part_key(attempt, number), entries, ref, self.keys)
+                read_part_body(self._store, self._part_key(attempt, number), entries, ref, self.keys, width)
                 break
         else:
             ref = PartRef(self._attempt, digest)
             key = self._part_key(self._attempt, number)
-            twice.put(self._store, key, envelope.encode(plain, key))
+            twice.put(self._store, key, envelope.encode(plain, key, part_holds(width)))
         with self._lock:
             self._parts[number] = ref
 
@@ -241,9 +289,9 @@ class BackupWriter:
         try:
             for number, ref in enumerate(parts):
                 key, entries = (self._part_key(ref.attempt, number), self.geometry.part_length(number))
-                body = read_part_body(self._store, key, entries, ref, self.keys)
+                body = read_part_body(self._store, key, entries, ref, self.keys, self.geometry.entry_bytes)
                 summary.add(body)
-                for attempt, places in own_places(body):
+                for attempt, places in own_places(body, self.geometry.entry_bytes):
                     there = np.frombuffer(stored.get(attempt, array("I")), np.uint32)
                     lost = np.setdiff1d(places, there, assume_unique=True)
                     if len(lost):
@@ -272,19 +320,26 @@ def _listed(store: ObjectStore, prefix: str) -> Iterator[tuple[int, int]]:
 
 
 def read_part_body(
-    store: ObjectStore, key: str, entries: int, ref: PartRef, keys: EnvelopeKeys | None = None
+    store: ObjectStore,
+    key: str,
+    entries: int,
+    ref: PartRef,
+    keys: EnvelopeKeys | None = None,
+    entry_bytes: int = ENTRY_BYTES,
 ) -> Buffer:
     """Return the plain bytes of an index part after comparing its hash. Raises DataCorrupt."""
-    max_bytes = chunk.max_object_bytes(entries * ENTRY_BYTES)
-    found = twice.read(store, key, max_bytes, lambda body: decode_part(body, key, entries, ref, keys))
+    max_bytes = chunk.max_object_bytes(entries * entry_bytes)
+    found = twice.read(store, key, max_bytes, lambda body: decode_part(body, key, entries, ref, keys, entry_bytes))
     if found is None:
         raise DataCorrupt(f"{key}: index part is missing")
     return found
 
 
-def decode_part(body: bytes, key: str, entries: int, ref: PartRef, keys: EnvelopeKeys | None) -> Buffer:
+def decode_part(
+    body: bytes, key: str, entries: int, ref: PartRef, keys: EnvelopeKeys | None, entry_bytes: int = ENTRY_BYTES
+) -> Buffer:
     envelope = Envelope(keys)
-    plain = envelope.decode(body, entries * ENTRY_BYTES, key)
+    plain = envelope.decode(body, entries * entry_bytes, key, holds=part_holds(entry_bytes))
     if envelope.digest(plain).hex() != ref.hash:
         raise DataCorrupt(f"{key}: the index part does not have the hash that the manifest states")
     return plain
@@ -339,6 +394,7 @@ class Journal:
     _: KW_ONLY
     most_entries: int = JOURNAL_ENTRIES
     clock: Callable[[], float] = time.monotonic
+    entry_bytes: int = ENTRY_BYTES
 
     def __post_init__(self) -> None:
         if not 1 <= self.most_entries <= JOURNAL_ENTRIES:
@@ -358,7 +414,8 @@ class Journal:
             entries, self._entries = sorted(self._entries, key=lambda each: each.index), []
             self._told_at = self.clock()
         fields = {"source": self._source.digest(), "entries": len(entries)}
-        packed = b"".join(map(pack_entry, entries)).ljust(JOURNAL_ENTRIES * ENTRY_BYTES, b"\0")
+        width = self.entry_bytes
+        packed = b"".join(pack_entry(each, width) for each in entries).ljust(JOURNAL_ENTRIES * width, b"\0")
         plain = to_json(fields, JOURNAL_NAME).ljust(JOURNAL_HEADER_BYTES) + packed
         key = layout.journal(*self._session, self._attempt, entries[0].index)
         self._store.put(key, Envelope(self._keys).encode(plain, key))
@@ -393,7 +450,8 @@ class Resumption:
         """The number of journal objects that were damaged, of a newer version, or of another source."""
 
     def at(self, index: int) -> list[StoredChunk]:
-        """Return the stored chunks that can replace chunk `index`, if their bytes are the same; mostly none or one."""
+        """Return the stored chunks that can replace chunk `index`, if their bytes are the same; mostly none or one.
+        One with a pack stands for a patch: see `BackupWriter.note_patch`."""
         while self._coming and self._coming[-1][0] <= index:
             self._ahead = {place: each for place, each in self._ahead.items() if place >= index}
             first, attempt = self._coming.pop()
@@ -406,17 +464,14 @@ class Resumption:
             if len(self._ends) < OPEN_AT_MOST:
                 self._ends.append(entries[-1].index)
                 for entry in entries:
-                    known = StoredChunk(self._session, entry)
+                    packs = tuple(StoredObject(AttemptRef(*self._session, attempt), *it[2:]) for it in entry.packs)
+                    known = StoredChunk(self._session, entry, packs)
                     self._ahead.setdefault(entry.index, []).append(known)
         return self._ahead.pop(index, [])
 
     def usable_at(self, index: int) -> list[StoredChunk]:
         """As `at`, without chunks that were lost, cut short or archived since. Sends one LIST for 1000 of them."""
-        return [
-            each
-            for each in self.at(index)
-            if self._listing.may_lend(AttemptRef(*self._session, each.entry.attempt), each.entry, self._keys)
-        ]
+        return [each for each in self.at(index) if self._listing.may_lend_object(*each.objects[-1], self._keys)]
 
     @cached_property
     def _listing(self) -> ChunkListing:
@@ -424,19 +479,22 @@ class Resumption:
 
     def _read(self, first: int, attempt: int) -> list[Entry]:
         key = layout.journal(*self._session, attempt, first)
-        body = self._store.get(key, max_object_bytes(JOURNAL_BYTES))
+        width = self._geometry.entry_bytes
+        plain_bytes = JOURNAL_HEADER_BYTES + JOURNAL_ENTRIES * width
+        body = self._store.get(key, max_object_bytes(plain_bytes))
         if body is None:
             raise DataCorrupt(f"{key}: was listed, but does not exist any more")
-        plain = bytes(self._envelope.decode(body, JOURNAL_BYTES, key))
+        plain = bytes(self._envelope.decode(body, plain_bytes, key))
         document = Fields.parse(plain[:JOURNAL_HEADER_BYTES], key, JOURNAL_NAME)
         if document.hex("source", 64) != self._source.digest():
             raise DataCorrupt(f"{key}: is of another source")
         entries: list[Entry] = []
         for number in range(document.integer("entries", 1, JOURNAL_ENTRIES)):
-            offset = JOURNAL_HEADER_BYTES + number * ENTRY_BYTES
+            offset = JOURNAL_HEADER_BYTES + number * width
             entry = unpack_entry(plain, offset, self._geometry, 1, key)
             is_next = entry.index > entries[-1].index if entries else entry.index == first
-            if not is_next or entry.is_hole or (entry.session, entry.attempt) != (0, attempt):
+            owners = {(entry.session, entry.attempt), *(each[:2] for each in entry.packs)}
+            if not is_next or entry.is_hole or owners != {(0, attempt)} or len(entry.packs) > 1:
                 raise DataCorrupt(f"{key}: entry of chunk {entry.index} is not at its place")
             entries.append(entry)
         return entries

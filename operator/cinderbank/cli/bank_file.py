@@ -49,6 +49,7 @@ class BankFile(BaseModel):
     key_files: list[str] = []
     plain_backups: bool = False
     newest_data_key_id: str | None = None
+    patches: bool | None = None
     _folder: Path = PrivateAttr(default=Path())
 
     @field_validator("site")
@@ -124,6 +125,7 @@ class BankFile(BaseModel):
             keks=tuple(bank.keks),
             newest_data_key=self.newest_data_key_id,
             accepts_plain=self.plain_backups,
+            patches=self.patches,
         )
 
     def _access(self) -> tuple[S3Location, S3Credentials]:
@@ -161,6 +163,7 @@ class BankFile(BaseModel):
             ),
             accepts_plain=self.plain_backups,
             newest_data_key=self.newest_data_key_id,
+            patches=self.patches,
         )
 
 

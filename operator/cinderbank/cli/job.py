@@ -245,4 +245,5 @@ def _open_bank(
         keks=bank.keks,
         accepts_plain=bank.accepts_plain,
         newest_data_key=bank.newest_data_key,
+        patches=bank.patches,
     )

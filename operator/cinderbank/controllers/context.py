@@ -302,6 +302,7 @@ class OpenBank:
             accepts_plain=self.bank.accepts_plain,
             bandwidth_bytes_per_second=bandwidth_share(limits, slots),
             concurrent_transfers=limits.concurrent_transfers,
+            patches=self.spec.patches,
         )
 
 
@@ -479,6 +480,7 @@ def _bank_in(store: S3Store, spec: BackupBankSpec, access: BankAccess, bank_id: 
         keks=access.keks,
         accepts_plain=spec.encryption is not None and spec.encryption.plain_backups is PlainBackups.READABLE,
         newest_data_key=access.newest_data_key,
+        patches=spec.patches,
     )
     return OpenBank(bank, store, spec, access, bank_id)
 

@@ -84,6 +84,8 @@ class JobBank:
     concurrent_transfers: int | None = None
     """The maximum number of concurrent transfers with this bank, in addition to the slots of the runner; None for no
     limit."""
+    patches: bool | None = None
+    """Whether new backups store patches. None: as bank.json says."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,6 +12,7 @@ from cinderbank.bank.index import Geometry
 from cinderbank.bank.keyring import BackupKeys
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.manifest import EscrowedKey, Manifest, SourceHash
+from cinderbank.bank.patching import geometry_for
 from cinderbank.bank.writer import existing_manifest, sweep_journal
 from cinderbank.errors import BrokenInvariant, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import Device, ImageFacts, VolumeEncryption
@@ -61,7 +62,7 @@ def run_backup(
         _already_done(transfer, done, meter, keys)
         sweep_journal(store, session)
         return done.description.content_hash
-    geometry = geometry or Geometry(transfer.size_bytes)
+    geometry = geometry_for(geometry or Geometry(transfer.size_bytes), has_patches=bank.has_patches)
     about, source = _description(transfer), transfer.image
 
     def begin(about: BackupDescription, read: tuple[str, str | None, str | None], limits: Limits | None) -> Attempt:

@@ -27,6 +27,7 @@ from cinderbank.bank.index import Geometry
 from cinderbank.bank.keyring import BackupKeys
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.manifest import Manifest
+from cinderbank.bank.patching import geometry_for
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import ObjectStore
 from cinderbank.bank.writer import existing_manifest, sweep_journal
@@ -162,7 +163,11 @@ class _Copy:
 
     def _copied(self) -> Manifest:
         original, store = self._original, self._target.store
-        geometry = Geometry(original.geometry.size_bytes, original.geometry.chunk_bytes)
+        geometry = geometry_for(
+            Geometry(original.geometry.size_bytes, original.geometry.chunk_bytes),
+            has_patches=self._target.has_patches,
+            block_bytes=original.geometry.block_bytes,
+        )
         about = replace(original.description, backup_id=self._session.backup_id)
         source = f"{self._source_bank_id} {original.description.backup_id}", "content", about.content_hash
         number = fresh_attempt(store, self._session, about.volume_id)

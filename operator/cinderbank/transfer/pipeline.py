@@ -10,19 +10,23 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC
+from functools import partial
 from itertools import islice
 from queue import SimpleQueue
 from typing import NamedTuple
 
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.block_hashes import Row, row_of_full
 from cinderbank.bank.chunk import Envelope
 from cinderbank.bank.commit import open_base
-from cinderbank.bank.index import Geometry, allocation_map
+from cinderbank.bank.groups import Group, Patched
+from cinderbank.bank.index import GROUP_CHUNKS, Geometry, StoredObject, allocation_map
 from cinderbank.bank.keyring import BackupKeys
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.manifest import EscrowedKey, Manifest, SourceHash
 from cinderbank.bank.marks import Intent
-from cinderbank.bank.store import Buffer
+from cinderbank.bank.patching import patch_for
+from cinderbank.bank.store import Body, Buffer
 from cinderbank.bank.writer import (
     JOURNAL_ENTRIES,
     BackupWriter,
@@ -45,7 +49,7 @@ log = logging.getLogger(__name__)
 # The pipeline: one thread reads, as many threads as there are cores compute, and the others upload (`UploadSlots`).
 #
 #     extents ─► cut into chunks (the caller's thread) ─► queue ─► one of N threads for each chunk:
-#                                                     compute slot: zero? BLAKE3, known? zstd, AES
+#                                                     compute slot: zero? BLAKE3, known? patch? zstd, AES
 #                                                     upload slot:  PUT
 #                                                     BackupWriter: index parts, in any order
 #
@@ -116,7 +120,7 @@ class Pipeline:
     def __post_init__(self) -> None:
         self._geometry = self._writer.geometry
         self._room = threading.Semaphore(self._limits.in_flight)
-        self._queue: SimpleQueue[tuple[Chunk | Unread, Sequence[StoredChunk]] | None]
+        self._queue: SimpleQueue[tuple[Chunk | Unread, Sequence[StoredChunk], Group | None] | None]
         self._queue = SimpleQueue()
         # Each of these is a slot to compute: their zstd contexts take memory and serve one thread.
         self._envelopes: SimpleQueue[Envelope] = SimpleQueue()
@@ -156,25 +160,40 @@ class Pipeline:
             self._failure = self._failure or error
 
     def _read(self, pieces: Iterable[Chunk | Unread | Holes]) -> None:
+        group: Group | None = None
         for piece in pieces:
             if isinstance(piece, Holes):
                 self._holes(piece)
                 continue
             known = self._known(piece.index)
-            if self._named_unread(piece, known):
+            group = self._group_of(piece.index, group)
+            if self._named_unread(piece, known, group):
                 continue
             self._room.acquire()
             if self._failure is not None:
                 return
-            self._queue.put((piece, known))
+            if group:
+                group.enter()
+            self._queue.put((piece, known, group))
+        if group:
+            group.leave()
 
-    def _named_unread(self, piece: Chunk | Unread, known: Sequence[StoredChunk]) -> bool:
+    def _group_of(self, index: int, last: Group | None) -> Group | None:
+        """Return the group of this chunk; None in a backup without patches."""
+        number = index // GROUP_CHUNKS
+        if not self._geometry.block_bytes or (last and last.number == number):
+            return last
+        if last:
+            last.leave()
+        return Group(number, self._writer, self._put, lambda stored: self._count(0, stored=stored))
+
+    def _named_unread(self, piece: Chunk | Unread, known: Sequence[StoredChunk], group: Group | None) -> bool:
         """Return True when a chunk need not even be read: hash and bitmap match a stored one."""
         if isinstance(piece, Chunk) or piece.hash is None:
             return False
         wanted = piece.hash, piece.allocation
         same = [each for each in known if (each.entry.hash, each.entry.allocation) == wanted]
-        return self._reused(same, piece.allocation, piece.length)
+        return self._reused(same, piece.allocation, piece.length, group, None)
 
     def _holes(self, holes: Holes) -> None:
         self._writer.put_holes(holes.first, holes.count)
@@ -186,55 +205,103 @@ class Pipeline:
         while (item := self._queue.get()) is not None:
             try:
                 if self._failure is None:
-                    piece, known = item
+                    piece, known, group = item
                     chunk = piece if isinstance(piece, Chunk) else Chunk(piece.index, piece.read())
-                    encoded = self._prepared(chunk, known)
-                    length = len(chunk.plain)
-                    del item, piece, chunk  # frees the memory: `encoded` may hold another copy
-                    if encoded is not None:
-                        self._upload(encoded, length)
-                        del encoded
+                    store = self._prepared(chunk, known, group)
+                    del item, piece, chunk  # frees the memory: `store` may hold another copy
+                    if store is not None:
+                        store()
+                        del store
+                    if group and self._failure is None:
+                        group.leave()
+                    del group
             # Every error must reach the caller's thread.
             except BaseException as error:  # noqa: BLE001
                 self._fail(error)
             self._room.release()
 
-    def _prepared(self, chunk: Chunk, known: Sequence[StoredChunk]) -> EncodedChunk | None:
-        """Return the encoded chunk; None when it is all zeros, or stored already and added to the index."""
+    @contextmanager
+    def _computing(self) -> Iterator[Envelope]:
         envelope = self._envelopes.get()
         try:
-            allocation = allocation_map(self._padded(chunk.plain))
+            yield envelope
+        finally:
+            self._envelopes.put(envelope)
+
+    def _prepared(self, chunk: Chunk, known: Sequence[StoredChunk], group: Group | None) -> Callable[[], None] | None:
+        """Return what stores the encoded chunk or its patch; None when it is all zeros, or stored already."""
+        with self._computing() as envelope:
+            padded, length = self._padded(chunk.plain), len(chunk.plain)
+            allocation = allocation_map(padded)
             if not allocation:
                 self._holes(Holes(chunk.index, 1))
                 return None
             digest = envelope.digest(chunk.plain)
-            same = [each for each in known if each.entry.hash == digest]
-            if self._reused(same, allocation, len(chunk.plain)):
+            if self._reused([each for each in known if each.entry.hash == digest], allocation, length, group, padded):
                 return None
-            key = self._writer.chunk_key(chunk.index)
-            return encode_chunk(envelope, chunk.index, chunk.plain, allocation, key, digest)
-        finally:
-            self._envelopes.put(envelope)
+            base = next((each for each in known if each.hashes), None)
+            if group is None or base is None:
+                return self._in_full(envelope, chunk, allocation, digest, group)
+        old = group.old_row(base)  # a request, which must not keep others from computing
+        base = replace(base, packs=base.packs[: len(base.packs) - base.merges])
+        with self._computing() as envelope:
+            made = old and patch_for(envelope, chunk.index, digest, padded, old, base.objects)
+            if not made or not self._writer.makes_room(base):
+                return self._in_full(envelope, chunk, allocation, digest, group)
+        noted = [each for each in known if each.session == self._writer.session and each.packs]
+        return partial(self._add_patch, group, Patched(*made, base, allocation), noted, length)
 
-    def _upload(self, encoded: EncodedChunk, length: int) -> None:
+    def _in_full(
+        self, envelope: Envelope, chunk: Chunk, allocation: int, digest: bytes, group: Group | None
+    ) -> Callable[[], None]:
+        row = row_of_full(self._padded(chunk.plain), self._geometry.block_bytes) if group else None
+        encoded = encode_chunk(
+            envelope, chunk.index, chunk.plain, allocation, self._writer.chunk_key(chunk.index), digest
+        )
+        return partial(self._upload, encoded, len(chunk.plain), group, row)
+
+    def _upload(self, encoded: EncodedChunk, length: int, group: Group | None, row: Row | None) -> None:
         with self._uploads.slot():
-            if self._failure is None:
-                self._count(length, stored=self._writer.put_chunk(encoded))
+            if self._failure is not None:
+                return
+            stored = self._writer.store_chunk(encoded)
+            if group:
+                group.add_with_row(stored, row)
+            else:
+                self._writer.add(stored)
+            self._count(length, stored=encoded.stored_bytes)
+
+    def _add_patch(self, group: Group, patched: Patched, noted: Sequence[StoredChunk], length: int) -> None:
+        group.add_patch(patched, noted)
+        self._count(length, reused=max(0, length - patched.patch.plain_bytes))
+
+    def _put(self, number: int, body: Body) -> StoredObject:
+        with self._uploads.slot():
+            stored = self._writer.put_object(number, body)
+        self._count(0, stored=stored.stored_bytes)
+        return stored
 
     def _padded(self, plain: Buffer) -> Buffer:
         missing = self._geometry.chunk_bytes - len(plain)
         return b"".join((plain, bytes(missing))) if missing else plain
 
-    def _reused(self, same: Sequence[StoredChunk], allocation: int, length: int) -> bool:
+    def _reused(
+        self, same: Sequence[StoredChunk], allocation: int, length: int, group: Group | None, padded: Buffer | None
+    ) -> bool:
         """Add one of these stored chunks to the index; returns False when none could be added."""
-        for candidate in same:
-            if self._writer.reuse(candidate, allocation):
-                if candidate.session == self._writer.session:
-                    self._count(length, stored=candidate.entry.stored_bytes)
-                else:
-                    self._count(length, reused=length)
-                return True
-        return False
+        found = next((each for each in same if not each.merges and self._writer.makes_room(each)), None)
+        if found is None:
+            return False
+        found = replace(found, entry=replace(found.entry, allocation=allocation))
+        if group:
+            group.add_stored(found, padded)
+        else:
+            self._writer.add(found)
+        if found.session == self._writer.session:
+            self._count(length, stored=found.entry.stored_bytes)
+        else:
+            self._count(length, reused=length)
+        return True
 
     def _count(self, length: int, stored: int = 0, zero: int = 0, reused: int = 0) -> None:
         with self._lock:
@@ -312,7 +379,9 @@ class Attempt:
         moment, hash_key = about.snapshot_at.astimezone(UTC).isoformat(), None if keys is None else keys.hash_key_id
         source = SourceIdentity(about.volume_id, moment, geometry.size_bytes, geometry.chunk_bytes, *image, hash_key)
         limits = limits or limits_for(geometry.chunk_bytes)
-        journal = Journal(store, session, number, source, keys, most_entries=limits.journal_entries)
+        journal = Journal(
+            store, session, number, source, keys, most_entries=limits.journal_entries, entry_bytes=geometry.entry_bytes
+        )
         self._about = about
         self._bank_id = bank.open().bank_id
         self._intent = intent

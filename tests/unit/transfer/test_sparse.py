@@ -67,8 +67,8 @@ def test_1_tib_with_5_mib_in_it() -> None:
     bank, meter = back_up(store, glance)
     pieces = sum(allocation.bit_count() for allocation in USED.values())
     chunks = [key for verb, key in store.requests if verb == "PUT" and "/chunks/" in key]
-    assert len(chunks) == len(USED)
-    assert len(store.requests) < 70, "4 index parts, a manifest, marks; nothing for holes"
+    assert len(chunks) == 2 * len(USED), "each is alone in its group, and has the hashes of its blocks"
+    assert len(store.requests) < 90, "8 index parts, a manifest, marks; nothing for holes"
     assert meter.now().bytes_processed == TIB
     about = BackupReader.open(store, SITE, BACKUP).manifest.description
     assert about.data_bytes == pieces * CLUSTER
@@ -81,6 +81,6 @@ def test_1_tib_with_5_mib_in_it() -> None:
     run_restore(RestoreTransfer(SITE, BACKUP, 1, IMAGE, TIB), bank, glance.api(), meter)
     assert glance.images[IMAGE].data == expected
     assert len(expected) < pieces * CLUSTER + 8 * MIB
-    assert sorted(key for verb, key in store.requests if "/chunks/" in key) == sorted(chunks)
+    assert sorted(key for verb, key in store.requests if "/chunks/" in key) == sorted(chunks)[: len(USED)]
     assert meter.now().bytes_processed == TIB
     assert meter.now().bytes_zero == TIB - len(USED) * CHUNK

@@ -1,0 +1,86 @@
+"""The hashes of the blocks of chunks, by which a backup finds what has changed without reading the old data.
+
+They are only a hint: no restore reads them, and a chunk whose row is lost is stored in full at its next change. But a wrong
+row would make a wrong patch. So the object ends with a hash, and each row names the exact objects that it describes.
+
+A block's hash is its GMAC under a random key of the row: as good as 128 random bits to whoever does not know that key, in
+little more than half the time of BLAKE3 for so small a piece.
+"""
+
+from __future__ import annotations
+
+import os
+import struct
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from cinderbank.bank.chunk import HASH_BYTES, Envelope, Holds, digest
+from cinderbank.bank.index import GROUP_CHUNKS, MOST_PATCHES, Geometry, StoredObject
+from cinderbank.bank.store import Body, Buffer
+from cinderbank.errors import DataCorrupt
+
+BLOCK_HASH_BYTES = 16
+_HEAD = struct.Struct(f"<{HASH_BYTES}s16s{MOST_PATCHES}I")
+_NONCE = bytes(12)
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """The blocks of one stored chunk, padded with zeros to the full size."""
+
+    key: bytes
+    hashes: bytes
+    layers: bytes
+    """For each block the last patch that has it, from 1; 0 for the full chunk."""
+    patch_bytes: tuple[int, ...] = ()
+    """The stored size of each patch."""
+
+
+def hash_blocks(key: bytes, padded: Buffer, block_bytes: int) -> bytes:
+    tag, view = AESGCM(key).encrypt, memoryview(padded)
+    return b"".join([tag(_NONCE, b"", view[at : at + block_bytes]) for at in range(0, len(view), block_bytes)])
+
+
+def row_of_full(padded: Buffer, block_bytes: int) -> Row:
+    """Return the row of a chunk without patches."""
+    key = os.urandom(16)
+    return Row(key, hash_blocks(key, padded, block_bytes), bytes(len(padded) // block_bytes))
+
+
+def name_of(chunk_hash: bytes, objects: Sequence[StoredObject]) -> bytes:
+    """Return the name of the row for a chunk with this hash that consists of these objects."""
+    return digest(chunk_hash + " ".join(each.key for each in objects).encode("ascii"))
+
+
+def most_bytes(geometry: Geometry) -> int:
+    """Return the greatest plain size of an object with rows."""
+    return GROUP_CHUNKS * _row_bytes(geometry) + HASH_BYTES
+
+
+def _row_bytes(geometry: Geometry) -> int:
+    return _HEAD.size + geometry.chunk_blocks * (BLOCK_HASH_BYTES + 1)
+
+
+def encode_rows(envelope: Envelope, rows: Mapping[bytes, Row], key: str) -> Body:
+    """Return the object with these rows, which are given by name."""
+    packed = (
+        _HEAD.pack(name, row.key, *(*row.patch_bytes, *[0] * MOST_PATCHES)[:MOST_PATCHES]) + row.hashes + row.layers
+        for name, row in rows.items()
+    )
+    return envelope.with_hash(b"".join(packed), key, Holds.BLOCK_HASHES)
+
+
+def decode_rows(envelope: Envelope, body: bytes, geometry: Geometry, key: str) -> dict[bytes, Row]:
+    """Return the rows by name. Raises as `Envelope.decode`."""
+    plain, step = bytes(envelope.hashed(body, most_bytes(geometry), key, Holds.BLOCK_HASHES)), _row_bytes(geometry)
+    if len(plain) % step:
+        raise DataCorrupt(f"{key}: {len(plain)} bytes are no rows of {step}")
+    rows = {}
+    for start in range(0, len(plain), step):
+        name, row_key, *sizes = _HEAD.unpack_from(plain, start)
+        layers_at = start + step - geometry.chunk_blocks
+        hashes, layers = plain[start + _HEAD.size : layers_at], plain[layers_at : start + step]
+        rows[name] = Row(row_key, hashes, layers, tuple(filter(None, sizes)))
+    return rows
