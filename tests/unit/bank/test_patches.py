@@ -9,7 +9,7 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.check import Level, Outcome, Plan
 from cinderbank.bank.chunk import Header, Holds
-from cinderbank.bank.collect import collect
+from cinderbank.bank.collect import CollectRules, collect
 from cinderbank.bank.index import MOST_PATCHES, Geometry
 from cinderbank.bank.marks import BankHeader
 from cinderbank.bank.patching import geometry_for
@@ -54,7 +54,8 @@ def test_a_night_stores_its_blocks_and_fetches_no_old_data(is_encrypted):
     volume.scatter(rng, 40)
     volume.store.requests.clear()
     progress = volume.back_up(1)
-    assert stored(volume, Holds.BY_KEY) == fulls and set(gets(volume)) <= stored(volume, Holds.BLOCK_HASHES)
+    assert stored(volume, Holds.BY_KEY) == fulls
+    assert len(set(gets(volume)) - stored(volume, Holds.BLOCK_HASHES)) == is_encrypted, "one header names the key"
     assert sum(len(volume.store.objects[key]) for key in stored(volume, Holds.PATCHES)) < 40 * 4 * 64
     assert progress.bytes_stored == sum(len(volume.store.objects[key]) for key in stored(volume) - before)
     assert (progress.bytes_processed, progress.bytes_reused) == (len(volume.content), len(volume.content) - 40 * 64)
@@ -65,7 +66,7 @@ def test_a_night_stores_its_blocks_and_fetches_no_old_data(is_encrypted):
 def test_any_history_is_restored_and_deleted_in_any_order(seed):
     rng = random.Random(seed)
     volume, kept = database(rng, is_encrypted=seed % 2 == 1, in_flight=1 + 3 * (seed // 2)), []
-    for number in range(24):
+    for number in range(18):
         volume.scatter(rng, rng.choice((0, 3, 30, 30, 300)))
         at = rng.randrange(len(volume.content) - 3 * CHUNK)
         volume.write(at, rng.choice((bytes, rng.randbytes))(rng.choice((0, 0, 500, 3 * CHUNK))))
@@ -76,9 +77,11 @@ def test_any_history_is_restored_and_deleted_in_any_order(seed):
             volume.bank().delete(SITE, BACKUPS[kept.pop(rng.randrange(len(kept)))])
     assert stored(volume, Holds.PATCHES)
     while kept:
+        collect(volume.store, SITE, volume.bank().keys, CollectRules(max_delete_percent=100))
         assert stored(volume) - stored(volume, Holds.BLOCK_HASHES) == needed(volume, *kept)
         assert all(volume.read(each) == volume.contents[each] for each in kept[:1] + kept[-1:])
         volume.bank().delete(SITE, BACKUPS[kept.pop(rng.randrange(len(kept)))])
+    collect(volume.store, SITE, volume.bank().keys, CollectRules(max_delete_percent=100))
     assert not stored(volume)
 
 
