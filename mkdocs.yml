@@ -94,4 +94,5 @@ nav:
     - adr/0030-the-bank-remembers-for-the-cluster.md
     - adr/0032-swapping-the-volume-of-a-claim.md
     - adr/0033-searching-a-large-bank.md
+    - adr/0034-patches.md
     - adr/0034-auto-takes-the-faster-transport.md

@@ -392,7 +392,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 98754720e807fa7b
+    cinderbank.io/schema-hash: 35b062305fde98e2
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -974,6 +974,9 @@ spec:
                 type: integer
                 format: int64
                 minimum: 0
+              patches:
+                description: True if new backups store only the changed blocks of a chunk; see spec.patches.
+                type: boolean
               counts:
                 description: Contents of the bank, of all sites.
                 type: object

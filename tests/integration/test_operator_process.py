@@ -101,7 +101,7 @@ def test_a_bank_says_what_it_is(site: Site, home: Namespace, operator: OperatorP
     ready = home.wait("bank", "main", lambda o: condition(o, "Ready")["status"] == "True", seconds=LIMIT_SECONDS)
     status = ready["status"]
     assert status["bankID"]
-    assert status["formatVersion"] == 1
+    assert (status["formatVersion"], status["patches"]) == (1, True)
     assert status["encryption"] == {"encrypted": False, "keyIDs": [], "removedKeyIDs": []}
     nothing = {"backups": 0, "storedBytes": 0, "stored": "0 B"}
     assert status["counts"] == status["siteCounts"] == nothing

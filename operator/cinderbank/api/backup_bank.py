@@ -248,6 +248,8 @@ class BackupBankStatus(ApiModel):
     it, so that two banks are never mixed."""
     format_version: Count | None = None
     """Version of the bank's format, for example 1."""
+    patches: bool | None = None
+    """True if new backups store only the changed blocks of a chunk; see spec.patches."""
     counts: Counts | None = None
     """Contents of the bank, of all sites."""
     site_counts: Counts | None = None
@@ -536,6 +538,7 @@ class BankFound:
     """Other operators that write with our site name."""
     full: str | None = None
     """The error message of a store that is full; None if it accepted our writes."""
+    has_patches: bool = False
 
 
 @dataclass(frozen=True, slots=True)

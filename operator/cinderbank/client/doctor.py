@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from cinderbank.api.backup_bank import AccessMode
 from cinderbank.api.crds import HASH_ANNOTATION, schema_hash
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import BackupBank
@@ -125,6 +126,16 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
             bank = BackupBank(raw)
             how = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
             yield Finding("ok", "bank", f"{title(raw)} is ready: {bank.spec.access_mode}, {how}.")
+            if (
+                bank.status.patches is False
+                and bank.spec.patches is None
+                and bank.spec.access_mode != AccessMode.READ_ONLY
+            ):
+                text = (
+                    f"{title(raw)} stores whole chunks, which for a database is most of a full backup each night. Once every"
+                    " site that uses this bank runs this release, set spec.patches: true (docs/banks.md#patches)."
+                )
+                yield Finding("note", "bank", text)
     if reserved := [title(raw) for raw in objects if is_reserved(raw)]:
         yield Finding("note", "restore", f"{_some(reserved)}: the volume is reserved, and waits for its claim.")
     for (level, word, _), found in by_reason.items():

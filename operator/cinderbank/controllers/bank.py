@@ -181,6 +181,7 @@ class BankReconciler:
             changes |= {
                 "bank_id": found.bank_id,
                 "format_version": FORMAT_MAJOR,
+                "patches": found.has_patches,
                 "counts": _counts(found.counts, before.counts),
                 "site_counts": _counts(found.site_counts, before.site_counts),
                 "encryption": EncryptionStatus(

@@ -368,6 +368,7 @@ class Banks:
             keys=replace(keys, removed_kek_ids=tuple(sorted({*access.removed_key_ids, *keys.removed_kek_ids}))),
             others=others,
             full=full,
+            has_patches=opened.bank.has_patches,
         )
 
     def _check_health(

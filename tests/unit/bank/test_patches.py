@@ -14,12 +14,15 @@ from cinderbank.bank.index import MOST_PATCHES, Geometry
 from cinderbank.bank.marks import BankHeader
 from cinderbank.bank.patching import geometry_for
 from cinderbank.bank.reader import BackupReader
+from cinderbank.client.doctor import examine_objects
+from cinderbank.client.specs import merged
 from cinderbank.errors import DataCorrupt, Unavailable
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, NOW, SITE
 from tests.fakes.volumes import BACKUPS, database
+from tests.ui import samples
 from tests.unit.bank.test_check import check_with
 
 either = pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
@@ -268,3 +271,17 @@ def test_an_outage_while_a_pack_is_fetched_is_not_remembered():
 def test_every_chunk_size_of_a_bank_has_blocks_of_8_kib(chunk_mib):
     geometry = geometry_for(Geometry(1 << 40, chunk_mib << 20), has_patches=True)
     assert (geometry.block_bytes, geometry.part_entries * geometry.entry_bytes) == (8192, 4 << 20)
+
+
+@pytest.mark.parametrize(
+    ("has_them", "spec", "is_suggested"),
+    [
+        (False, {}, True),
+        (True, {}, False),
+        (False, {"patches": False}, False),
+        (False, {"accessMode": "ReadOnly"}, False),
+    ],
+)
+def test_the_doctor_suggests_them_to_whoever_writes_to_an_older_bank(has_them, spec, is_suggested):
+    findings = examine_objects([merged(samples.bank(patches=has_them), {"spec": spec})])
+    assert [each.level for each in findings] == ["ok"] + ["note"] * is_suggested

@@ -61,6 +61,7 @@ def _document(manifest: Manifest, degraded: bool) -> dict[str, Any]:
             "contentFormat": about.content_format,
             "transport": about.transport,
             "chunkBytes": manifest.geometry.chunk_bytes,
+            **({"blockBytes": manifest.geometry.block_bytes} if manifest.geometry.block_bytes else {}),
             "chunks": manifest.geometry.chunk_count,
             "sourceHash": None
             if source.value is None
