@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: cb7ead7aaa273dcd
+    cinderbank.io/schema-hash: a0e687de77d6066f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -836,7 +836,8 @@ spec:
                     format: int64
                     minimum: 0
                   etaSeconds:
-                    description: Estimated seconds until the transfer is done.
+                    description: Estimated seconds until the transfer is done. Set only while the speed
+                      has been steady for a while.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1580,7 +1581,8 @@ spec:
                           format: int64
                           minimum: 0
                         etaSeconds:
-                          description: Estimated seconds until the transfer is done.
+                          description: Estimated seconds until the transfer is done. Set only while the
+                            speed has been steady for a while.
                           type: integer
                           format: int64
                           minimum: 0

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: beb33be2c678080f
+    cinderbank.io/schema-hash: 2fc74f0eac216bfe
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -833,7 +833,8 @@ spec:
                     format: int64
                     minimum: 0
                   etaSeconds:
-                    description: Estimated seconds until the transfer is done.
+                    description: Estimated seconds until the transfer is done. Set only while the speed
+                      has been steady for a while.
                     type: integer
                     format: int64
                     minimum: 0

@@ -20,6 +20,10 @@ class FakeDevices:
     refusal: CinderbankError | None = None
     attach_problem: str = ""
     """If set, no Pod starts."""
+    attach_seconds: float = field(default=0.0, kw_only=True)
+    """How long a Pod waits for its volume."""
+    release_seconds: float = field(default=0.0, kw_only=True)
+    """How long a volume stays in use after its Pod has ended."""
     objects: dict[str, bool] = field(default_factory=dict)
     """The kinds that exist, and whether each is being deleted."""
     volume_id: str = ""
@@ -75,5 +79,7 @@ class FakeDevices:
     def detach(self) -> None:
         """The Pod has ended."""
         volume = self.cloud.volumes.get(self.volume_id)
-        if volume is not None and volume.status == "in-use":
-            volume.status, volume.next = "detaching", [(self.cloud.after(DETACH_SECONDS), "available")]
+        if volume is not None and volume.status == "in-use" and not volume.next:
+            stages = ((self.release_seconds, "detaching"), (self.release_seconds + DETACH_SECONDS, "available"))
+            volume.next = [(self.cloud.after(seconds), status) for seconds, status in stages]
+            self.cloud.settle()

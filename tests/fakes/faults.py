@@ -26,6 +26,7 @@ class Faults:
     _failures: list[tuple[str, BaseException, When]] = field(default_factory=list)
     tried: list[str] = field(default_factory=list)
     """Like `effects`, but includes the failed ones."""
+    reads: list[str] = field(default_factory=list)
 
     @property
     def begun(self) -> int:
@@ -36,6 +37,7 @@ class Faults:
         self._failures += [(verb, error, when)] * times
 
     def read(self, verb: str) -> None:
+        self.reads.append(verb)
         self._raise(verb, "before")
 
     @contextmanager

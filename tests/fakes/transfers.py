@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from cinderbank.errors import Conflict
 from cinderbank.facts import (
@@ -66,6 +66,8 @@ class FakeTransfers:
         transfer, ends_at = self._running
         if self.devices and self.devices.attach_problem and device_in(transfer):
             return JobRunning(None, waiting=self.devices.attach_problem)
+        if self.cloud.clock.now() < ends_at - timedelta(seconds=self.seconds) and self._attach_seconds(transfer):
+            return JobRunning(None, waiting="its Pod is ContainerCreating", is_starting=True)
         progress = TransferProgress(transfer.size_bytes, transfer.size_bytes // 2)
         if self.cloud.clock.now() < ends_at or self.stalls:
             return JobRunning(progress, moved_at=self.cloud.after(0) if not self.stalls else ends_at)
@@ -82,7 +84,7 @@ class FakeTransfers:
                 self.attempts.append(transfer.attempt)
             if self.devices and (device := device_in(transfer)):
                 self.devices.attach(device.volume_id)
-            self._running = (transfer, self.cloud.after(self.seconds))
+            self._running = (transfer, self.cloud.after(self._attach_seconds(transfer) + self.seconds))
             session = self.bank.sessions.get(transfer.backup_id)
             self._finds_nothing = session is None or session.has_tombstone
             self._ended = JobAbsent()
@@ -91,6 +93,9 @@ class FakeTransfers:
         with self.cloud.faults.effect("transfer.cancel"):
             self._interrupt()
             self._ended = JobAbsent()
+
+    def _attach_seconds(self, transfer: Transfer) -> float:
+        return self.devices.attach_seconds if self.devices and device_in(transfer) else 0.0
 
     def _interrupt(self) -> None:
         if self.devices:

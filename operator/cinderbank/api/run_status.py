@@ -103,7 +103,7 @@ class Progress(ApiModel):
     rate_bytes_per_second: Count
     """Current speed in bytes of the volume per second. 0 if no transfer runs."""
     eta_seconds: Count | None = None
-    """Estimated seconds until the transfer is done."""
+    """Estimated seconds until the transfer is done. Set only while the speed has been steady for a while."""
 
 
 class VolumeEncryption(ApiModel):

@@ -26,11 +26,11 @@ from cinderbank.facts import (
 )
 from cinderbank.runs import intents
 from cinderbank.runs.claim import source_problem
-from cinderbank.runs.clean_up import if_readable
+from cinderbank.runs.clean_up import IN_ORDER_SECONDS, cleaning_seconds, if_readable
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus, stalled
 from cinderbank.runs.device import device_temporaries, may_have_image, with_check, with_device
 from cinderbank.runs.failure import messages_about
-from cinderbank.runs.record import Phase, Temporary, known
+from cinderbank.runs.record import Memory, Phase, Temporary, known
 from cinderbank.runs.room import with_turn
 from cinderbank.runs.rules import USELESS_SNAPSHOT, first_usable, still_there
 from cinderbank.runs.shortcut import with_glance_checked
@@ -92,14 +92,16 @@ def _with_resources(
     seen = if_readable(seen, lambda o: replace(o, transfer=context.transfers.observe()))
     tag = (intents.BACKUP_TAG, backup_id)
     # Nothing exists before its intent. Not asking for it saves a sixth of all requests to the cloud.
-    if cleaning or intents.find(memory, intents.SNAPSHOT):
-        seen = if_readable(seen, lambda o: replace(o, snapshots=context.cinder.snapshots_tagged(*tag)), "snapshot")
     if cleaning or intents.find(memory, intents.VOLUME):
         seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
         seen = if_readable(seen, lambda o: with_device(o, context, *tag), "volume")
+    if (cleaning or intents.find(memory, intents.SNAPSHOT)) and not _snapshot_rests(seen):
+        seen = if_readable(seen, lambda o: replace(o, snapshots=context.cinder.snapshots_tagged(*tag)), "snapshot")
     if intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.image_name(backup_id)
         seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
+    if is_committed(memory) and seen.device is not None:
+        return seen  # it waits until the device is gone, and the bank has nothing new meanwhile
     seen = _with_bank(seen, context, backup_id, tolerant=cleaning)
     if cleaning:
         return seen
@@ -112,6 +114,15 @@ def _with_resources(
         seen = _with_given(seen, context)
     seen = with_updated_memory(replace(seen, messages=messages_about(_suspects(seen), memory, context.cinder)))
     return with_quota_for(next_step(seen), seen, context)
+
+
+def _snapshot_rests(o: BackupObserved) -> bool:
+    """True while no rule needs the snapshot: its volume exists, and is deleted before it."""
+    return bool(o.volumes) and o.memory.snapshot_taken_at is not None and cleaning_seconds(o) < IN_ORDER_SECONDS
+
+
+def is_committed(memory: Memory) -> bool:
+    return memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
 
 
 def _with_given(seen: BackupObserved, context: TickContext) -> BackupObserved:
@@ -216,11 +227,12 @@ def _suspects(seen: BackupObserved) -> Sequence[tuple[SnapshotFacts | VolumeFact
 def temporaries(o: BackupObserved) -> tuple[Temporary, ...]:
     taken = intents.find(o.memory, intents.SNAPSHOT)
     is_unread = holds_freeze(o.memory) or (o.memory.outcome is None and (o.set or o.no_room))
-    if taken and taken.resource_id and is_unread and not o.snapshots:
-        # The member of a set waits without a request to the cloud.
-        return (Temporary("snapshot", taken.resource_id, intents.snapshot_name(known(o.memory.backup_id))),)
+    snapshots = [Temporary("snapshot", each.id, each.name) for each in o.snapshots]
+    if taken and taken.resource_id and (is_unread or _snapshot_rests(o)) and not snapshots:
+        # It was not listed. The member of a set even waits without any request to the cloud.
+        snapshots = [Temporary("snapshot", taken.resource_id, intents.snapshot_name(known(o.memory.backup_id)))]
     return (
-        *(Temporary("snapshot", each.id, each.name) for each in o.snapshots),
+        *snapshots,
         *(Temporary("volume", each.id, each.name) for each in o.volumes),
         *(Temporary("image", each.id, each.name) for each in still_there(o.images)),
         *device_temporaries(o),

@@ -30,6 +30,7 @@ from cinderbank.kube.queue import Work
 from cinderbank.model import seconds_left
 from cinderbank.runs.failure import NO_TRANSFER_SLOT, jittered
 from cinderbank.runs.record import known
+from cinderbank.runs.rules import is_silent
 from cinderbank.transfer.copy import refuse_wrong_pair
 
 DELETE_TRIES = 12
@@ -126,6 +127,8 @@ class BackupCopies:
             if job.moved_at is None or backup.now - job.moved_at < patience:
                 seen, last = job.progress and progress_of(job.progress), copy.progress
                 is_news = seen and (last is None or abs(seen.percent - last.percent) >= PROGRESS_STEP_PERCENT)
+                if last is not None and job.moved_at is not None and is_silent(job.moved_at, backup.now):
+                    is_news, last = False, at_rest(last, completed=False)
                 told = (NOT_STARTED, not_started(job)) if job.obstacle else ("Copying", "the copy is being made")
                 return backup.moved(copy, "Copying", *told, progress=seen if is_news else last)
             job = JobFailed("NoProgress", f"no data was transferred for {patience}", retryable=True)

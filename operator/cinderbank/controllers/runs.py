@@ -22,7 +22,7 @@ from cinderbank.backup.room import backup_standings
 from cinderbank.backup.set_rules import SetContext
 from cinderbank.backup.sets import Stage
 from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy
-from cinderbank.backup.tick import BACKUP, has_turn
+from cinderbank.backup.tick import BACKUP, has_turn, is_committed
 from cinderbank.bank.layout import is_backup_id, is_site, is_uuid
 from cinderbank.controllers.backup_origins import earlier_of, home_of, maker_tags
 from cinderbank.controllers.context import Cloud, Context, OpenBank, claims_refusal, sharing_transfers
@@ -136,6 +136,8 @@ class Reconciler(ABC):
             stays = stays or has_created
         if stays:
             self._context.turns.enter(key, raw, has_turn=has_created)
+            if is_committed(memory) and memory.transport is Transport.DEVICE:
+                self._context.turns.detaches(key)
         else:
             self._context.turns.leave(key)
 

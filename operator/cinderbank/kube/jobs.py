@@ -35,7 +35,7 @@ from signal import Signals
 from typing import Any, Protocol
 
 from cinderbank.errors import CinderbankError, Conflict, Permanent, Unavailable
-from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning
+from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning, TransferProgress
 from cinderbank.jobs.job import Events, Job, JobAccess, Kind, ObjectJobs, Request, Running, Slots, refuse_start
 from cinderbank.jobs.processes import KEPT_LINES, TERM_SECONDS, TUNING, describe_end
 from cinderbank.kube.client import KubeApi
@@ -65,6 +65,9 @@ ENDED = 130
 """Exit code of `cinderbank job` after SIGTERM (cli/job.py)."""
 
 WATCH_SECONDS = 2.0
+CLOSE_SECONDS = 60.0
+"""Kubernetes reports the end of a Job some seconds after that of its container. So the Pods are watched, too, and twice as
+often, while a Job is younger than this, or expected to end within it."""
 LOG_LINES = 20
 """More than one, because the container runtime splits lines of more than 16 KiB."""
 START_SECONDS = 600.0
@@ -108,17 +111,27 @@ class _Seen:
     """A failure that the job did not report itself."""
     pending: JobRunning[Any] = field(default_factory=lambda: JobRunning(None))
     """The answer until the container runs."""
+    told: frozenset[str] = frozenset()
+    """The state of the container for which `on_end` was called last."""
 
     @property
     def answer(self) -> Any:
         return self.ended or (self.pending if self.events is None else self.events.facts)
 
+    def is_close(self, now: float) -> bool:
+        """True if its container may start or end soon."""
+        answer = self.answer
+        if not isinstance(answer, JobRunning):
+            return False
+        eta_seconds = answer.progress.eta_seconds if isinstance(answer.progress, TransferProgress) else None
+        return now - self.since < CLOSE_SECONDS or (eta_seconds is not None and eta_seconds < CLOSE_SECONDS)
+
 
 class KubeJobs:
     """All Jobs of one kind, as many at once as `Slots` allows. Thread-safe. The Jobs continue after `close`.
 
-    `on_end` is called with the key of an object whose Job has ended, and of an object that waits for a slot once one is
-    free. It is called from another thread and must not block.
+    `on_end` is called with the key of an object whose Job has started or ended, and of an object that waits for a slot once
+    one is free. It is called from another thread and must not block.
     """
 
     def __init__(
@@ -367,11 +380,12 @@ class KubeJobs:
     def _watch(self) -> None:
         """Call `on_end` until `close`. It decides nothing: the tick of the object observes the Job itself."""
         is_first = True
-        while not self._closed.wait(WATCH_SECONDS):
+        while not self._closed.wait(WATCH_SECONDS / 2 if self._close() else WATCH_SECONDS):
             seen = {key: each.uid for key, each in self._seen.copy().items() if isinstance(each.answer, JobRunning)}
             if not seen and not self._slots.waiting and not is_first:
                 continue
             try:
+                self._tell_of_containers()
                 with self._lock:
                     jobs = self._unfinished()
                     notified = self._slots.offer(_running(jobs))
@@ -388,6 +402,23 @@ class KubeJobs:
                 is_first = False
             for each in (*ended, *notified):
                 self._on_end(each)
+
+    def _close(self) -> dict[str, tuple[Key, _Seen]]:
+        """The Jobs whose container may start or end soon, by their uid."""
+        now = self._clock()
+        return {each.uid: (key, each) for key, each in self._seen.copy().items() if each.is_close(now)}
+
+    def _tell_of_containers(self) -> None:
+        """Call `on_end` once for each container that has started, and once when it has ended. One request serves all."""
+        if not (close := self._close()):
+            return
+        for pod in self._api.list_all(self._path("pods"), f"{KIND_LABEL}={self._kind.name}"):
+            if (found := close.get(pod["metadata"]["labels"].get("batch.kubernetes.io/controller-uid"))) is None:
+                continue
+            (key, seen), state = found, frozenset(_state(pod).keys() & {"running", "terminated"})
+            if state and state != seen.told:
+                seen.told = state
+                self._on_end(key)
 
     def _name(self, key: Key) -> str:
         return f"{self._kind.name}-{key.uid}"

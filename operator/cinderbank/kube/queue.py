@@ -268,6 +268,9 @@ class Turns:
 
     The members of a set that hold their snapshots come before all others that wait, and one that waits for `quota` keeps
     its position but not its turn. So whoever holds quota gets a turn, and frees it.
+
+    For each backup that only waits until its volume is detached, one more gets a turn, so that the kubelet's waits overlap.
+    That at most doubles the number of those that have resources.
     """
 
     def __init__(self, slots: int, wake: Callable[[Key], None]) -> None:
@@ -277,6 +280,7 @@ class Turns:
         self._lines: dict[Hashable, list[_Place]] = {}
         self._places: dict[Key, _Place] = {}
         self._sizes_gib: dict[Key, int] = {}
+        self._detaching: set[Key] = set()
         self._arrivals = itertools.count()
         self._lock = threading.RLock()
 
@@ -296,7 +300,7 @@ class Turns:
             place = self._places[key] = _Place(not has_turn, holds_nothing, created, arrival, key, name)
             insort(line := self._lines.setdefault(name, []), place)
             if old is not None and place.waits:
-                for each in line[: self._slots]:
+                for each in line[: self._slots + self._spare(line)]:
                     if each.waits and not each.holds_nothing:
                         self._wake(each.key)
 
@@ -305,11 +309,19 @@ class Turns:
         with self._lock:
             self.enter(key, raw)
             place = self._places[key]
-            position = bisect_left(self._lines[place.line], place) + 1 - at_once
+            line = self._lines[place.line]
+            position = bisect_left(line, place) + 1 - at_once - min(self._spare(line), at_once)
             if place.waits and position > 0:
                 return no_slot(TRANSFER, position, f"{at_once} run at once; nothing is created in the cloud meanwhile")
             self.enter(key, raw, has_turn=True)
             return None
+
+    def detaches(self, key: Key) -> None:
+        """Notes that an object with its turn has no work left but its clean-up, and wakes the next ones."""
+        with self._lock:
+            if key in self._places and key not in self._detaching:
+                self._detaching.add(key)
+                self._wake_next(self._lines[self._places[key].line])
 
     def count(self, key: Key, raw: Raw) -> int:
         """The number of objects in the line of this one, with or without their turn."""
@@ -328,9 +340,17 @@ class Turns:
         with self._lock:
             if key in self._places:
                 del self._sizes_gib[key]
-                for each in self._remove(self._places.pop(key))[: self._slots + CURRENT_POSITIONS]:
-                    if each.waits:
-                        self._wake(each.key)
+                self._detaching.discard(key)
+                self._wake_next(self._remove(self._places.pop(key)))
+
+    def _wake_next(self, line: list[_Place]) -> None:
+        for each in line[: self._slots + self._spare(line) + CURRENT_POSITIONS]:
+            if each.waits:
+                self._wake(each.key)
+
+    def _spare(self, line: list[_Place]) -> int:
+        """How many of those that have their turn only detach."""
+        return sum(each.key in self._detaching for each in itertools.takewhile(lambda each: not each.waits, line))
 
     def _remove(self, place: _Place) -> list[_Place]:
         """Returns the rest of its line."""

@@ -19,13 +19,15 @@ from cinderbank.runs import intents
 from cinderbank.runs.delay import worked_seconds
 from cinderbank.runs.failure import poll_seconds
 from cinderbank.runs.record import M, Memory, Observed, Temporary, Transport, TransportChoice, known
-from cinderbank.runs.rules import L, age_seconds, counted, delete_volumes, end_transfer, settling
+from cinderbank.runs.rules import POLL_SECONDS, L, age_seconds, counted, delete_volumes, end_transfer, settling
 from cinderbank.runs.steps import Effect, Step, TickContext, Wait, owner_of
 
 ATTACHED = frozenset({"reserved", "attaching", "in-use", "detaching"})
 OFFERED = "awaiting-transfer"
 NOT_MOVED = "an encrypted volume is not moved into the project of the nodes"
 SLOW_DETACH_SECONDS = 20.0
+DETACH_POLL_SECONDS = 1.0
+"""A detach waits for the kubelet's report, which comes every 10 s. More frequent looks would only load the cloud."""
 RELEASE_SECONDS = 600.0
 """How long a run waits for the end of its PersistentVolume if Cinder shows the volume as detached. Kubernetes itself
 waits six minutes for a lost node."""
@@ -220,7 +222,8 @@ def not_attached(o: Observed, step: str, *, is_needed: bool) -> Step | None:
         return None
     age = age_seconds(o, step)
     if age <= limit.total_seconds():
-        return Wait(max(poll_seconds(age), 1.0), "Attaching", f"the Job has not started yet: {job.waiting}")
+        # The runner wakes the run when the Job starts.
+        return Wait(max(poll_seconds(age), POLL_SECONDS), "Attaching", f"the Job has not started yet: {job.waiting}")
     message = f"the Job has not started within {limit} (see spec.timeouts.attach): {job.waiting}"
     if is_needed or o.request.transport is Transport.DEVICE:
         return counted(o, Retryable(message, reason="AttachFailed"))
@@ -240,6 +243,7 @@ def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
     if (is_awaited or (found is not None and o.memory.transport is Transport.DEVICE)) and (step := end_transfer(o)):
         return step
     left = [f"volume {each.id} is {each.status}" for each in volumes if each.status in ATTACHED]
+    is_attached = any(each.status == "in-use" for each in volumes)
     left += [f"{each.kind} {each.name} still exists" for each in device_temporaries(o) if is_awaited]
     if left:
         message = f"waiting until the volume is detached: {', '.join(left)}"
@@ -250,7 +254,8 @@ def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
             )
         if o.memory.no_device is not None:
             message += f". The device was given up: {o.memory.no_device.message}"
-        return Wait(poll_seconds(age or age_seconds(o, intents.VOLUME)), "Detaching", message)
+        seconds = poll_seconds(age or age_seconds(o, intents.VOLUME))
+        return Wait(max(seconds, DETACH_POLL_SECONDS) if is_attached else seconds, "Detaching", message)
     offered = (WithdrawOffer(each) for each in volumes if each.status == OFFERED)
     return settling(o, intents.MOVE) or next(offered, None)
 

@@ -46,11 +46,12 @@ namespace is being deleted is released earlier (controllers/left.py).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import TypeVar
 
 from cinderbank.errors import CinderbankError, Forbidden, ResourceFailed, Retryable, Unavailable
-from cinderbank.facts import ImageFacts, JobAbsent, JobFailed, JobRunning, SnapshotFacts, VolumeFacts
+from cinderbank.facts import ImageFacts, JobAbsent, JobFailed, JobRunning, SnapshotFacts, TransferProgress, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.failure import NO_TRANSFER_SLOT, again_seconds, poll_seconds
 from cinderbank.runs.record import Memory, Observed, Outcome, Phase
@@ -212,16 +213,14 @@ def transfer_step(o: Observed) -> Step | None:
         case JobRunning(waiting=waiting) as job if waiting:
             reason = "JobSuspended" if job.is_suspended else "Starting" if job.is_starting else "PodNotStarted"
             return Wait(POLL_SECONDS, reason, f"the Job has not started yet: {waiting}")
-        case JobRunning(progress=progress, moved_at=moved_at):
+        case JobRunning(moved_at=moved_at):
             if moved_at is not None and o.now - moved_at > o.request.timeouts.no_progress:
                 message = (
                     f"the transfer made no progress since {moved_at:%Y-%m-%dT%H:%M:%SZ}, longer than "
                     "spec.timeouts.noProgress; it was stopped"
                 )
                 return counted(o, Retryable(message, reason="NoProgress"))
-            # Kubernetes reports the end of a Job some seconds after that of its container, so look when that is expected.
-            left = POLL_SECONDS if progress is None or progress.eta_seconds is None else progress.eta_seconds
-            return Wait(min(max(left, 0.5), POLL_SECONDS), "Transferring", _movement(moved_at, o.now))
+            return Wait(POLL_SECONDS, "Transferring", _movement(moved_at, o.now))  # the runner wakes it at the end
         case JobFailed(reason=reason, message=message, retryable=retryable):
             if reason in MENDABLE:
                 return ForgetTransfer(Forbidden(message, reason=reason), counts=False)
@@ -237,9 +236,23 @@ def transfer_step(o: Observed) -> Step | None:
 def _movement(moved_at: datetime | None, now: datetime) -> str:
     if moved_at is None:
         return "the Job runs, but its progress is not known: the log of its Pod cannot be read"
-    if (now - moved_at).total_seconds() > SILENT_SECONDS:
+    if is_silent(moved_at, now):
         return f"the transfer waits for the cloud or the bank: no data has moved since {moved_at:%Y-%m-%dT%H:%M:%SZ}"
     return "data is being transferred"
+
+
+def as_shown(progress: TransferProgress, o: Observed) -> TransferProgress:
+    """The progress without what only the operator knows to be misleading. A job that stalls reports nothing more, and one
+    that repeats the way of an earlier attempt may be much faster there than later."""
+    job = o.transfer
+    if not isinstance(job, JobRunning) or job.moved_at is None or is_silent(job.moved_at, o.now):
+        return replace(progress, rate_bytes_per_second=0.0, eta_seconds=None)
+    is_repeating = progress.bytes_processed < (o.memory.furthest_bytes or 0)
+    return replace(progress, eta_seconds=None) if is_repeating else progress
+
+
+def is_silent(moved_at: datetime, now: datetime) -> bool:
+    return (now - moved_at).total_seconds() > SILENT_SECONDS
 
 
 def counted(o: Observed, error: CinderbankError) -> ForgetTransfer:

@@ -31,6 +31,7 @@ from cinderbank.runs.conditions import PHASE_MESSAGES, Situation, phase_of
 from cinderbank.runs.delay import WORK_FACTOR, cause_of, is_lasting, overdue, with_delay
 from cinderbank.runs.failure import NO_TRANSFER_SLOT, as_cinderbank_error, recovered, with_error
 from cinderbank.runs.record import Identity, M, Memory, Observed, Phase, Record, Report, Temporary
+from cinderbank.runs.rules import as_shown
 from cinderbank.runs.shortcut import leaving, trouble_of
 from cinderbank.runs.steps import (
     BackOff,
@@ -78,6 +79,12 @@ wait of one second after each, a small one took 18 s, 12 of them waiting. If the
 
 LEAST_WAIT_SECONDS = 0.1
 """A remaining wait that is rounded to zero would never end, because clocks count in microseconds."""
+
+POLLS_OF_THE_CLOUD = frozenset({"Cloning", "Imaging", "CreatingVolume", "CleaningUp"})
+"""Reasons of waits that are spaced out among runs. Not that for a snapshot: an application may be frozen meanwhile."""
+SPACING_SECONDS, WIDEST_SPACING_SECONDS = 0.125, 2.0
+"""Such a wait takes at least SPACING_SECONDS for each run that works at once. Otherwise the polls of eight runs use up the
+requests that a cloud allows, and every effect queues behind them."""
 
 MADE_OF_TEMPORARIES = (intents.VOLUME, intents.IMAGE, intents.DRILL_IMAGE)
 """Steps that begin when a temporary snapshot, volume or image already exists."""
@@ -196,6 +203,8 @@ def _report(kind: Kind[L], initial: L, memory: Memory, observed: L | None, waiti
         is_observed=observed is not None,
     )
     progress = None if observed is None else kind.progress(observed, memory)
+    if observed is not None and progress is not None:
+        progress = as_shown(progress, observed)
     return Report(phase, kind.conditions(situation, initial.request), progress, left)
 
 
@@ -234,6 +243,8 @@ def _publish(
     except CinderbankError as not_stored:
         return _not_stored(kind, initial, context, step, not_stored)
     if seconds := _requeue_seconds(memory, step, error, initial.now):
+        if waiting is not None and waiting.reason in POLLS_OF_THE_CLOUD and isinstance(context, TickContext):
+            seconds = max(seconds, min(context.count_runs() * SPACING_SECONDS, WIDEST_SPACING_SECONDS))
         seconds = min(seconds, kind.longest_wait_seconds(memory, initial.now))
     return TickResult(memory, report, seconds, name, error)
 

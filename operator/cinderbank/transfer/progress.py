@@ -1,20 +1,60 @@
-"""Reports the progress of a transfer."""
+"""Reports the progress of a transfer, and the time that is left once that can be estimated."""
 
 from __future__ import annotations
 
 import threading
 import time
-from collections import deque
-from collections.abc import Callable
+from bisect import bisect_right
+from collections.abc import Callable, Sequence
+from itertools import pairwise
 
 from cinderbank.facts import TransferProgress
 
 PROGRESS_INTERVAL_SECONDS = 0.5
 RATE_WINDOW_SECONDS = 15.0
 
+LEAST_SPAN_SECONDS = 6.0
+"""An estimate is made from the later half of the time since the first byte, which must be at least this long. So it forgets
+a slow start, and the chunks that a resumed attempt has only compared."""
+PARTS, STEADY_FACTOR = 3, 2.0
+"""There is none unless each part of that span was within this factor of its mean rate. A run of holes or of unchanged
+chunks, or a stall, says nothing about the rest."""
+EARLY_SECONDS, EARLY_SHARE = 60.0, 0.1
+"""Nor is there one within this time, unless this share is done: the beginning of a volume often has most of its data."""
+MOST_SAMPLES = 256
+
+Sample = tuple[float, int]
+"""A time, and the bytes that were processed by then."""
+
+
+def eta_seconds(samples: Sequence[Sample], bytes_total: int) -> float | None:
+    """The seconds that are left after the last sample; None unless they mean something. The first is of the first byte."""
+    (began, _), (now, processed) = samples[0], samples[-1]
+    if processed >= bytes_total:
+        return 0.0
+    span = (now - began) / 2
+    if span < LEAST_SPAN_SECONDS or (now - began < EARLY_SECONDS and processed < EARLY_SHARE * bytes_total):
+        return None
+    marks = [_before(samples, now - span * part / PARTS) for part in range(PARTS, -1, -1)]
+    mean = _rate(marks[0], marks[-1])
+    is_steady = all(mean / STEADY_FACTOR <= _rate(*pair) <= mean * STEADY_FACTOR for pair in pairwise(marks))
+    return (bytes_total - processed) / mean if mean > 0 and is_steady else None
+
+
+def _before(samples: Sequence[Sample], moment: float) -> Sample:
+    """The last sample that is not later than `moment`, or else the first one."""
+    return samples[max(bisect_right(samples, moment, key=lambda each: each[0]) - 1, 0)]
+
+
+def _rate(earlier: Sample, later: Sample) -> float:
+    return (later[1] - earlier[1]) / (later[0] - earlier[0]) if later[0] > earlier[0] else 0.0
+
 
 class ProgressMeter:
-    """Counts bytes from many threads, and calls `emit` with the progress now and then. Thread-safe."""
+    """Counts bytes from many threads, and calls `emit` with the progress now and then. Thread-safe.
+
+    The time before the first byte counts for neither the rate nor the estimate.
+    """
 
     def __init__(
         self, bytes_total: int, emit: Callable[[TransferProgress], None], clock: Callable[[], float] = time.monotonic
@@ -24,8 +64,8 @@ class ProgressMeter:
         self._clock = clock
         self._lock = threading.Lock()
         self._processed = self._stored = self._zero = self._reused = 0
-        self._samples = deque([(clock(), 0)], maxlen=64)
-        self._told_at = clock() - PROGRESS_INTERVAL_SECONDS
+        self._samples: list[Sample] = []
+        self._told_at = clock()
 
     def add(self, processed: int, stored: int = 0, zero: int = 0, reused: int = 0) -> None:
         with self._lock:
@@ -34,13 +74,11 @@ class ProgressMeter:
             self._zero += zero
             self._reused += reused
             now = self._clock()
-            if now - self._told_at < PROGRESS_INTERVAL_SECONDS:
+            if self._samples and now - self._told_at < PROGRESS_INTERVAL_SECONDS:
                 return
             self._told_at = now
-            self._samples.append((now, self._processed))
-            while now - self._samples[0][0] > RATE_WINDOW_SECONDS and len(self._samples) > 2:
-                self._samples.popleft()
             progress = self._snapshot(now)
+            self._keep((now, self._processed))
         self._emit(progress)
 
     def restart(self) -> None:
@@ -48,12 +86,21 @@ class ProgressMeter:
         with self._lock:
             self._processed = self._stored = self._zero = self._reused = 0
             self._samples.clear()
-            self._samples.append((self._clock(), 0))
+
+    def _keep(self, sample: Sample) -> None:
+        """Older samples are thinned out to even distances, so that their number does not grow with the time."""
+        samples = self._samples
+        samples.append(sample)
+        if len(samples) > MOST_SAMPLES:
+            (began, _), recent = samples[0], MOST_SAMPLES // 4
+            step = (sample[0] - began) / recent
+            older = dict.fromkeys(_before(samples[:-recent], began + step * number) for number in range(recent))
+            self._samples = [*older, *samples[-recent:]]
 
     def _snapshot(self, now: float) -> TransferProgress:
-        then, before = self._samples[0]
-        rate = (self._processed - before) / (now - then) if now > then else 0.0
-        eta = (self._total - self._processed) / rate if rate > 0 else None
+        samples = [*self._samples, (now, self._processed)]
+        rate = _rate(_before(samples, now - RATE_WINDOW_SECONDS), samples[-1])
+        eta = eta_seconds(samples, self._total)
         return TransferProgress(self._total, self._processed, self._stored, self._zero, self._reused, rate, eta)
 
     def now(self) -> TransferProgress:

@@ -58,7 +58,7 @@ class Cluster(FakeKube):
 
     def pod(self, phase: str, state: dict[str, Any] | None = None, **status: Any) -> None:
         job = self.objects[JOB]
-        labels = {"batch.kubernetes.io/controller-uid": job["metadata"]["uid"]}
+        labels = {**job["metadata"]["labels"], "batch.kubernetes.io/controller-uid": job["metadata"]["uid"]}
         metadata = {"name": "pod", "labels": labels, "creationTimestamp": "2026-11-22T20:00:00Z"}
         containers = [] if state is None else [{"name": "job", "state": state}]
         told = {"phase": phase, "containerStatuses": containers, **status}
@@ -187,6 +187,20 @@ def test_a_new_operator_looks_at_the_objects_of_all_running_jobs(
     following.forget(KEY)
     following.close()
     assert JOB not in cluster.objects
+
+
+def test_an_object_is_woken_by_its_container_before_its_job_has_ended(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(runner, "WATCH_SECONDS", 0.01)
+    woken: SimpleQueue[Any] = SimpleQueue()
+    jobs = KubeJobs(TRANSFER, cluster, "here", 1, lambda key: woken.put(jobs.observe(key, ACCESS)), clock=lambda: 0.0)
+    jobs.of(KEY, ACCESS).start(REQUEST)
+    cluster.pod("Running", RUNS)
+    started = woken.get(timeout=60)
+    cluster.pod("Running", ended(0, DONE))
+    assert (started.waiting, woken.get(timeout=60)) == ("", DONE)
+    jobs.close()
 
 
 @pytest.mark.parametrize(

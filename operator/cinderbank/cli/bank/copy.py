@@ -70,7 +70,7 @@ def _copy(
     def tell(progress: TransferProgress) -> None:
         share = 100 * progress.bytes_processed / progress.bytes_total
         rate = shown_bytes(int(progress.rate_bytes_per_second))
-        bar.tell(share, f"{about.backup_id}  {rate}/s")
+        bar.tell(share, f"{about.backup_id}  {rate}/s" if progress.rate_bytes_per_second else about.backup_id)
 
     copy_id = UlidMint(SystemClock()).mint_backup_id() if arguments.new_id else about.backup_id
     transfer = CopyTransfer(about.site, about.backup_id, BackupId(copy_id), about.size_bytes, arguments.allow_plain)
