@@ -122,9 +122,11 @@ NAMED_BY = 2
 """When at least this many chunks name a missing data key, the key was lost. A single chunk may be damaged instead: one
 changed bit in its header names another key, which may never have existed."""
 
-OPENED_AHEAD = 3
+OPENED_AHEAD = 8
 """The number of backups that are opened while another one is checked: a bank with many small backups would otherwise
 wait for each of their small objects."""
+INDEX_AHEAD_BYTES = 2 << 20
+"""The index of such a backup is read ahead too, up to this size."""
 
 
 class _Bits:
@@ -394,13 +396,10 @@ class Checker:
         keys.sort(key=lambda key: (key.volume_id, key.backup_id))
         newest = set({(key.site, key.volume_id): key for key in keys}.values())
         self._look_for_flaws(keys)
-        readers = side_by_side(
-            (partial(BackupReader.open, self._store, *key.session, self.bank.keys, key.volume_id) for key in keys),
-            OPENED_AHEAD,
-        )
+        readers = side_by_side((partial(self._open, key) for key in keys), OPENED_AHEAD)
         with ThreadPoolExecutor(self.plan.workers, thread_name_prefix="check") as pool, closing(readers):
-            for _, backups in groupby(zip(keys, readers, strict=True), key=lambda row: row[0].volume_id):
-                self._volume(pool, backups, newest)
+            for _, of_volume in groupby(keys, key=lambda key: key.volume_id):
+                self._volume(pool, list(of_volume), readers, newest)
         if not self.bank.read_only:
             covers_all = self.plan.covers_all and self.plan.level is not Level.MANIFEST
             reads_all = self.plan.level is Level.FULL
@@ -410,6 +409,15 @@ class Checker:
         self.tally.percent = 100.0
         self.on_progress(self.tally)
         return self.tally
+
+    def _open(self, key: layout.SealKey) -> BackupReader:
+        reader = BackupReader.open(self._store, *key.session, self.bank.keys, key.volume_id)
+        reader.read_ahead(INDEX_AHEAD_BYTES)
+        return reader
+
+    def _prefetch(self, shared: SharedChunks, sessions: Iterable[layout.SessionRef]) -> None:
+        if self.plan.level is not Level.MANIFEST:
+            shared.listing.prefetch(sessions)
 
     def _keys(self) -> list[layout.SealKey]:
         wanted = self.plan.backup_id
@@ -448,13 +456,16 @@ class Checker:
     def _volume(
         self,
         pool: ThreadPoolExecutor,
-        backups: Iterable[tuple[layout.SealKey, Future[BackupReader]]],
+        keys: Sequence[layout.SealKey],
+        readers: Iterator[Future[BackupReader]],
         newest: Container[layout.SealKey],
     ) -> None:
         shared, broken = SharedChunks(ChunkListing(self._store)), Damage()
-        for key, reader in backups:
+        self._prefetch(shared, (key.session for key in keys))
+        for key, reader in zip(keys, readers, strict=False):
             damage = Damage()
             try:
+                self._prefetch(shared, reader.result().manifest.sessions)
                 backup = BackupCheck(self, pool, shared, reader.result(), key in newest)
                 verdict, damage = backup.check(key), backup.damage
             except SourceGone:

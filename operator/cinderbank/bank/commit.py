@@ -230,7 +230,9 @@ def open_base(
         if (manifest.geometry.chunk_bytes, manifest.hash_key) != ours:
             return None
         reader = BackupReader(store, ref.site, manifest, None if keys is None else keys.ring)
-        return Base(reader, geometry, known_damage(store, frozenset(manifest.sessions)), ChunkListing(store))
+        listing = ChunkListing(store)
+        listing.prefetch(manifest.sessions)
+        return Base(reader, geometry, known_damage(store, frozenset(manifest.sessions)), listing)
     except UNREADABLE as error:
         log.warning("backup %s cannot be a base: %s", ref.backup_id, error.message)
         return None
@@ -238,7 +240,7 @@ def open_base(
 
 @dataclass(eq=False, repr=False)
 class Base:
-    """A backup whose chunks a new one may reuse. Memory: one index part and 32 pages of listings. NOT thread-safe."""
+    """A backup whose chunks a new one may reuse. Memory: one index part and a ChunkListing. NOT thread-safe."""
 
     _reader: BackupReader
     _geometry: Geometry

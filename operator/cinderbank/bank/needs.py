@@ -23,6 +23,7 @@ one window of one volume: a bit for each number and each attempt that is used th
 from __future__ import annotations
 
 import logging
+import threading
 from collections.abc import Callable, Iterable, Set
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
@@ -48,6 +49,9 @@ from cinderbank.facts import BackupId
 log = logging.getLogger(__name__)
 
 WINDOW_PLACES = 1 << 20
+PARTS_AT_ONCE = 16
+PARTS_AT_ONCE_BYTES = 32 << 20
+"""The limits for the index parts that are read side by side."""
 Numbers = npt.NDArray[np.uint32]
 
 
@@ -67,19 +71,23 @@ class LiveBackup:
 def mark(store: ObjectStore, keys: Keyring | None, backups: Iterable[LiveBackup], window: range) -> LiveChunks:
     """Return the chunks of one window that these backups name. Raises DataCorrupt for an index part that is lost in
     both copies, Unsupported for one of a newer version."""
-    live = LiveChunks(window)
+    live, parts, largest_bytes = LiveChunks(window), list[tuple[LiveBackup, int]](), 1
     for backup in backups:
         entries = backup.geometry.part_entries
         first, end = window.start, window.stop
         if backup.geometry.block_bytes:
             # Any earlier entry may name block hashes in this window, and any entry of a group its packs.
             first, end = 0, end + -end % GROUP_CHUNKS
-        for number in range(first // entries, -(-end // entries)):
-            if number < len(backup.parts):
-                try:
-                    _mark_part(store, keys, live, backup, number)
-                except DataCorrupt as error:
-                    raise DataCorrupt(with_ways_out(error, *backup.key.session)) from error
+        parts += [(backup, number) for number in range(first // entries, min(-(-end // entries), len(backup.parts)))]
+        largest_bytes = max(largest_bytes, min(entries, backup.geometry.chunk_count) * backup.geometry.entry_bytes)
+
+    def mark_part(part: tuple[LiveBackup, int]) -> None:
+        try:
+            _mark_part(store, keys, live, *part)
+        except DataCorrupt as error:
+            raise DataCorrupt(with_ways_out(error, *part[0].key.session)) from error
+
+    for_each(mark_part, parts, min(PARTS_AT_ONCE, PARTS_AT_ONCE_BYTES // largest_bytes))
     return live
 
 
@@ -117,16 +125,18 @@ class LiveChunks:
     def __init__(self, window: range) -> None:
         self.window = window
         self._bits: dict[tuple[SessionRef, int], npt.NDArray[np.uint8]] = {}
+        self._lock = threading.Lock()
 
     def add(self, session: SessionRef, attempt: int, places: Numbers) -> None:
-        """Mark chunks; numbers outside of the window are ignored."""
+        """Mark chunks; numbers outside of the window are ignored. Thread-safe."""
         inside = self._inside(places)
         if not len(inside):
             return
-        bits = self._bits.get((session, attempt))
-        if bits is None:
-            bits = self._bits[(session, attempt)] = np.zeros(len(self.window) // 8 + 1, np.uint8)
-        np.bitwise_or.at(bits, inside >> 3, np.uint8(1) << (inside & 7).astype(np.uint8))
+        with self._lock:
+            bits = self._bits.get((session, attempt))
+            if bits is None:
+                bits = self._bits[(session, attempt)] = np.zeros(len(self.window) // 8 + 1, np.uint8)
+            np.bitwise_or.at(bits, inside >> 3, np.uint8(1) << (inside & 7).astype(np.uint8))
 
     def holds(self, session: SessionRef, attempt: int, places: Numbers) -> npt.NDArray[np.bool_]:
         """Return for each number whether it is marked; outside of the window none is."""

@@ -40,6 +40,7 @@ def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyrin
     listing = ChunkListing(store)
     try:
         damage = scrub.known_damage(store, reader.manifest.sessions, skips_unreadable=True)
+        listing.prefetch(reader.manifest.sessions)
         for entry in reader.entries():
             if looked == MAX_LOOKED:
                 break
@@ -85,6 +86,7 @@ class BackupReader:
             self._keys = keys.reading(manifest.hash_key)
         self._site = site
         self._local = threading.local()
+        self._read_ahead: dict[int, tuple[Buffer, str]] = {}
         self.manifest = manifest
         self.geometry = manifest.geometry
         self._packs = PackCache(self.geometry.chunk_bytes)
@@ -178,12 +180,20 @@ class BackupReader:
             maps[first : first + len(found)] = found
         return maps
 
+    def read_ahead(self, most_bytes: int) -> None:
+        """Read the index now, for its next use, if it is one part of at most this size. Raises outages only."""
+        if len(self.manifest.parts) == 1 and self.geometry.chunk_count * self.geometry.entry_bytes <= most_bytes:
+            with suppress(DataCorrupt, Unsupported, InvalidSpec):  # its user meets them again
+                self._read_ahead[0] = self._body(0)
+
     def _part(self, number: int) -> Iterator[Entry]:
         body, key = self._body(number)
         yield from index.read_part(body, self.geometry, number, len(self.manifest.sessions), key)
 
     def _body(self, number: int) -> tuple[Buffer, str]:
         """Return the plain bytes of an index part, and its key."""
+        if (found := self._read_ahead.pop(number, None)) is not None:
+            return found
         about, ref = self.manifest.description, self.manifest.parts[number]
         key = layout.index_part(self._site, about.backup_id, about.volume_id, ref.attempt, number)
         entries = self.geometry.part_length(number)

@@ -82,8 +82,8 @@ def test_a_slow_bank_is_looked_at_as_far_as_the_time_goes(store: MemoryStore) ->
     bank = bank_on(store, now=clock.now)
     bank.open()
     store.after_request = lambda count, verb, key: clock.advance(35 if "/index/" in key else 0)
-    # Two of the three index parts were read; what is in the first was looked for.
-    assert bank.find_chunks(SITE, BACKUP) == ChunksFound(total=7, looked=3, missing=0)
+    # Two of the three index parts were read; what is in them was looked for.
+    assert bank.find_chunks(SITE, BACKUP) == ChunksFound(total=7, looked=6, missing=0)
 
 
 def test_a_folder_full_of_others_is_looked_through_as_far_as_the_time_goes(store: MemoryStore) -> None:
