@@ -11,13 +11,14 @@ from __future__ import annotations
 import base64
 import hashlib
 import hmac
+import io
 import json
 import re
 import struct
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import zstandard
 from blake3 import blake3
@@ -28,6 +29,8 @@ SITE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 ULID = re.compile(r"[0-7][0-9A-HJKMNP-TV-Z]{25}")
 UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 MAX_JSON = 16 << 20
+PACK, WIDE_INDEX = 1, 3
+GROUP = 64
 
 
 class Refused(Exception):
@@ -43,6 +46,37 @@ def derive(key: bytes, purpose: str) -> bytes:
     return hmac.digest(key, b"cinderbank/1 " + purpose.encode() + b"\x01", "sha256")
 
 
+class Patch(NamedTuple):
+    result: bytes
+    below: list[tuple[str, int, int]]
+    blocks: list[int]
+    envelope: bytes
+
+
+def parse_pack(key: str, plain: bytes, chunk_bytes: int, block_bytes: int) -> dict[int, Patch]:
+    """The patches of a pack by their chunk index."""
+    need(blake3(plain[:-32]).digest() == plain[-32:], f"{key}: hash of the pack")
+    rest, count = io.BytesIO(plain[:-32]), chunk_bytes // block_bytes
+    patches: dict[int, Patch] = {}
+
+    def take(length: int) -> bytes:
+        taken = rest.read(length)
+        need(len(taken) == length, f"{key} ends within a patch")
+        return taken
+
+    while rest.tell() < len(plain) - 32:
+        at, result, chunk_log, block_log, depth = struct.unpack("<I32sBBB", take(39))
+        need((1 << chunk_log, 1 << block_log) == (chunk_bytes, block_bytes), f"{key}: other sizes than the manifest")
+        need(1 <= depth <= 8 and at not in patches, f"{key}: patch of chunk {at}")
+        below = [(name.decode(), *numbers) for name, *numbers in struct.iter_unpack("<26sHI", take(32 * depth))]
+        bitmap = int.from_bytes(take(count // 8), "little")
+        need(bitmap, f"{key}: the patch of chunk {at} has no block")
+        envelope = take(int.from_bytes(take(4), "little"))
+        patches[at] = Patch(result, below, [block for block in range(count) if bitmap >> block & 1], envelope)
+    need(1 <= len(patches) <= GROUP, f"{key} has {len(patches)} patches")
+    return patches
+
+
 class Bank:
     """A directory whose files are the objects; `keks` are the 32 byte keys that we hold."""
 
@@ -51,6 +85,7 @@ class Bank:
         self.volume_key: bytes | None = None
         self.keks = {derive(kek, "key id")[:8].hex(): kek for kek in keks}
         self.data_keys: dict[str, bytes] = {}
+        self.packs: dict[str, dict[int, Patch]] = {}
         header = self.mark(self.get("bank.json", 65536), "bank.json", "cinderbank")
         need(UUID.fullmatch(header["bank_id"]), "bank.json: no bank id")
         self.bank_id: str = header["bank_id"]
@@ -69,7 +104,7 @@ class Bank:
         document: dict[str, Any] = json.loads(body)
         stamp = document["format"]
         need(stamp["name"] == name and stamp["major"] == 1, f"{key} is no {name} of format 1")
-        unknown = set(stamp["required"]) - {"encryption", "volume-encryption"}
+        unknown = set(stamp["required"]) - {"encryption", "volume-encryption", "patches"}
         need(not unknown, f"{key} needs {unknown}")
         return document
 
@@ -94,11 +129,11 @@ class Bank:
             return secret
         raise Refused(f"no key of ours opens data key {name}")
 
-    def open_envelope(self, key: str, body: bytes, length: int | None, encrypted: bool) -> bytes:
+    def open_envelope(self, key: str, body: bytes, length: int | None, encrypted: bool, kind: int = 0) -> bytes:
         """The plain bytes; `length` is how many there must be (None: the header may say)."""
         need(len(body) >= 40, f"{key} is too short")
-        magic, version, packing, encryption, reserved, name, plain, nonce = struct.unpack("<4sBBBB16sI12s", body[:40])
-        need(magic == b"OSBK" and version == 1 and reserved == 0, f"{key} is no envelope")
+        magic, version, packing, encryption, holds, name, plain, nonce = struct.unpack("<4sBBBB16sI12s", body[:40])
+        need(magic == b"OSBK" and (version, holds) == (2 if kind else 1, kind), f"{key} is no envelope of kind {kind}")
         need(packing in (0, 1) and encryption in (0, 1), f"{key} is of a newer writer")
         need(encryption == encrypted, f"{key}: encrypted is {encryption}")
         need(plain == length if length is not None else plain <= MAX_JSON, f"{key}: plain length")
@@ -159,16 +194,23 @@ class Bank:
             hash_key = derive(self.data_key(content["hash_key"]), f"chunk hash {self.bank_id}")
         count, data = -(-size // step), 0
         need(len(index["parts"]) == -(-count // per_part), "too many or too few index parts")
+        patched = "patches" in found["format"]["required"]
+        width = index["entry_bytes"]
+        need(width == (128 if patched else 64), f"entries of {width} bytes")
+        need(not patched or per_part <= 32768, f"parts of {per_part} entries")
+        need(not patched or content["block_bytes"] in [step >> n for n in range(3, 13)], "no such size of a block")
         base = f"sites/{site}/backups/{found['backup']['volume_id']}/{backup}"
         for number, part in enumerate(index["parts"]):
             first = number * per_part
-            length = 64 * min(per_part, count - first)
+            length = width * min(per_part, count - first)
             key = f"{base}/index/{part['attempt']:04x}/{number:08x}"
-            body = self.open_envelope(key, self.get(key, length + 56), length, encrypted)
+            body = self.open_envelope(key, self.get(key, length + 56), length, encrypted, WIDE_INDEX * patched)
             need(blake3(body, key=hash_key).hexdigest() == part["hash"], f"{key}: hash")
-            for position in range(length // 64):
+            for position in range(length // width):
                 at = first + position
-                entry = struct.unpack_from("<32sQIIHHHHII", body, position * 64)
+                entry = struct.unpack_from(f"<32sQIIHHHH8s{width - 64}s", body, position * width)
+                if at % GROUP == 0:
+                    self.packs.clear()
                 whole.update(entry[0])
                 data += self.data_bytes(entry[1], at * step, step // 64, size)
                 yield self.chunk(found, entry, at, min(step, size - at * step), hash_key)
@@ -181,20 +223,53 @@ class Bank:
         return sum(min(piece, size - start) for start in starts)
 
     def chunk(self, found: dict[str, Any], entry: Any, at: int, length: int, hash_key: bytes | None) -> bytes:
-        digest, _, own, _, session, attempt, reserved, flags, offset, reserved2 = entry
+        digest, _, own, _, session, attempt, reserved, flags, block_hashes, slots = entry
         need(own == at, f"entry {at} says it is {own}")
-        need(not (reserved or offset or reserved2 or flags & ~1), f"entry {at}: newer writer")
+        need(not (reserved or flags & ~1) and (slots or not any(block_hashes)), f"entry {at}: newer writer")
         if flags & 1:
-            need(not any(digest), f"entry {at} is a hole with a hash")
+            need(not any(digest + block_hashes + slots), f"entry {at} is a hole with a hash or a patch")
             return bytes(length)
-        need(session < len(found["sessions"]) and attempt, f"entry {at}: no such session")
-        owner = found["sessions"][session]
-        need(SITE.fullmatch(owner["site"]) and ULID.fullmatch(owner["id"]), "bad session")
-        key = f"sites/{owner['site']}/chunks/{owner['id']}/{attempt:04x}/{at:08x}"
-        body = self.get(key, length + 56)
-        plain = self.open_envelope(key, body, length, hash_key is not None)
+        key, name = self.place(found, session, attempt, at)
+        plain = self.open_envelope(key, self.get(key, length + 56), length, hash_key is not None)
+        packs = list(struct.iter_unpack("<HHB3s", slots))
+        while packs and packs[-1] == (0, 0, 0, bytes(3)):
+            packs.pop()
+        below = [name]
+        for session, attempt, place, _ in packs:
+            need(place < GROUP, f"entry {at} names a pack of another group")
+            key, name = self.place(found, session, attempt, at - at % GROUP + place)
+            plain = self.patched(found["content"], key, at, plain, below, hash_key)
+            below.append(name)
         need(blake3(plain, key=hash_key).digest() == digest, f"{key}: hash")
         return plain
+
+    @staticmethod
+    def place(found: dict[str, Any], session: int, attempt: int, number: int) -> tuple[str, tuple[str, int, int]]:
+        """The key of an object, and how a patch names it."""
+        need(session < len(found["sessions"]) and attempt, f"object {number}: no such session")
+        owner = found["sessions"][session]
+        need(SITE.fullmatch(owner["site"]) and ULID.fullmatch(owner["id"]), "bad session")
+        return f"sites/{owner['site']}/chunks/{owner['id']}/{attempt:04x}/{number:08x}", (owner["id"], attempt, number)
+
+    def patched(
+        self, content: dict[str, Any], key: str, at: int, plain: bytes, below: list[Any], hash_key: bytes | None
+    ) -> bytes:
+        """The chunk after its patch in the pack `key`. What a patch repeats of the index must be true as well."""
+        step, block = content["chunk_bytes"], content["block_bytes"]
+        if key not in self.packs:
+            pack = self.open_envelope(key, self.get(key, step + 56), None, hash_key is not None, PACK)
+            need(len(pack) <= step, f"{key} is larger than a chunk")
+            self.packs[key] = parse_pack(key, pack, step, block)
+        need(at in self.packs[key], f"{key} has no patch of chunk {at}")
+        patch = self.packs[key][at]
+        need(patch.below == below, f"{key}: the patch of chunk {at} is for other objects")
+        blocks = self.open_envelope(key, patch.envelope, len(patch.blocks) * block, False)
+        chunk = bytearray(plain.ljust(step, b"\0"))
+        for position, number in enumerate(patch.blocks):
+            chunk[number * block : (number + 1) * block] = blocks[position * block : (position + 1) * block]
+        result = bytes(chunk[: len(plain)])
+        need(blake3(result, key=hash_key).digest() == patch.result, f"{key}: hash of chunk {at} after its patch")
+        return result
 
 
 def read_key(path: Path) -> bytes:

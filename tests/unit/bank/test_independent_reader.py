@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import hashlib
 import os
+import random
 import subprocess
 import sys
 from dataclasses import replace
@@ -32,6 +33,8 @@ from tests.fakes.backups import (
 )
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import MemoryStore
+from tests.fakes.volumes import BACKUPS, database
+from tests.independent_reader import read_bank
 
 READER = Path(__file__).parents[2] / "independent_reader" / "read_bank.py"
 KEK = KeyEncryptionKey(os.urandom(32))
@@ -141,3 +144,27 @@ def test_it_refuses_damage(tmp_path: Path, keks: list[KeyEncryptionKey]) -> None
         done = restore(directory, tmp_path / "out", *files)
         assert done.returncode == 1
         assert done.stderr.startswith("refused: ")
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
+def test_it_applies_patches_and_refuses_a_damaged_pack(tmp_path: Path, is_encrypted: bool) -> None:
+    rng = random.Random(1)
+    volume = database(rng, is_encrypted=is_encrypted)
+    for number in range(12):
+        volume.scatter(rng, 20)
+        # The short last chunk is patched, and grows.
+        volume.write(len(volume.content) - 1, rng.randbytes({3: 500, 6: 2 * CHUNK}.get(number, 1)))
+        volume.write(number * CHUNK, bytes(CHUNK))
+        volume.back_up(number)
+    directory = dump(volume.store, tmp_path)
+
+    def read(number: int) -> bytes:
+        return b"".join(read_bank.Bank(directory, [bytes(range(32))]).read(SITE, BACKUPS[number]))
+
+    assert all(read(number) == content for number, content in volume.contents.items())
+    deepest = max(volume.objects(11), key=len)
+    assert len(deepest) > 3
+    pack = directory / deepest[1].key
+    pack.write_bytes(pack.read_bytes()[:-1] + bytes([pack.read_bytes()[-1] ^ 1]))
+    with pytest.raises(read_bank.Refused, match=deepest[1].key):
+        read(11)
