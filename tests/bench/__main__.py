@@ -11,9 +11,10 @@ import signal
 import sys
 import traceback
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
-from tests.bench import backups, far, growth, jobs, memory, path, peers, policies, report, search
+from tests.bench import backups, far, growth, jobs, memory, nights, path, peers, policies, report, search
 from tests.bench.bench import Bench
 from tests.bench.ground import ground
 from tests.bench.measurement import PartResult
@@ -24,6 +25,7 @@ from tests.rig.progress import Progress
 QUICK_RESULTS = CLONE / ".bench" / "quick"
 DOCS = CLONE / "docs"
 RUN: dict[str, Callable[[Bench, Any], None]] = {
+    "nights": nights.run,
     "far": far.run,
     "peers": peers.run,
     "path": path.run,
@@ -56,11 +58,16 @@ def main(words: list[str]) -> int:
 def _run(options: Options, progress: Progress) -> list[str]:
     """The parts that did not come to their end."""
     failed = []
+
+    def save(result: PartResult) -> None:
+        _report(options, progress, {result.part: result})
+
     with ground(options) as stage:
         for name in options.parts:
             progress.say(f"part {name} begins")
             began = progress.seconds
-            bench = Bench(name, options, progress, lambda result: _report(options, progress, {result.part: result}))
+            earlier = report.read(_target(options)).get(name)
+            bench = Bench(name, options, progress, save, earlier.measurements if earlier else ())
             try:
                 RUN[name](bench, stage)
             except Exception:
@@ -71,9 +78,13 @@ def _run(options: Options, progress: Progress) -> list[str]:
     return failed
 
 
-def _report(options: Options, progress: Progress, new: dict[str, PartResult]) -> None:
+def _target(options: Options) -> Path:
     """A quick run is a rehearsal: its report stays out of docs/."""
-    target = options.into or (QUICK_RESULTS if options.quick else DOCS)
+    return options.into or (QUICK_RESULTS if options.quick else DOCS)
+
+
+def _report(options: Options, progress: Progress, new: dict[str, PartResult]) -> None:
+    target = _target(options)
     report.write(target, new)
     if "growth" in new or not new:
         from tests.bench import plots  # only this needs matplotlib

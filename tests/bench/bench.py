@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -36,9 +36,15 @@ class Bench:
     """Collects the measurements of a part."""
 
     def __init__(
-        self, part: str, options: Options, progress: Progress, save: Callable[[PartResult], None] = lambda _: None
+        self,
+        part: str,
+        options: Options,
+        progress: Progress,
+        save: Callable[[PartResult], None] = lambda _: None,
+        earlier: Iterable[Measurement] = (),
     ) -> None:
         self._save = save
+        self._earlier = earlier
         self.part = part
         self.options = options
         self.say = progress.say
@@ -84,6 +90,14 @@ class Bench:
         self.say(f"{_named(about)}: {seconds:.1f} s, {row.mover_cpu_seconds} s CPU, {row.peak_mib} MiB")
         return True
 
+    def count(self, counts: Mapping[str, int]) -> None:
+        """What was counted of the last measurement."""
+        self._rows[-1] = replace(self._rows[-1], counts=counts)
+
+    def keep(self, is_kept: Callable[[Measurement], bool]) -> None:
+        """Takes over those of the measurements of this part's last run."""
+        self._rows += filter(is_kept, self._earlier)
+
     def confirm(self, check: Callable[[], object]) -> None:
         """If the check raises, the last measurement has failed after all, and the part ends."""
         try:
@@ -113,7 +127,8 @@ class Bench:
     def note(self, row: Measurement) -> None:
         """What was measured in another way."""
         self._rows.append(row)
-        self.say(f"{_named(row)}: {row.seconds} s, {row.peak_mib} MiB, {row.error or 'done'}")
+        told = f"{row.seconds} s, {row.peak_mib} MiB" if row.seconds is not None else dict(row.counts)
+        self.say(f"{_named(row)}: {row.error or told}")
 
     def result(self) -> PartResult:
         self.calibrate()

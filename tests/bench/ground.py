@@ -17,6 +17,7 @@ from tests.stage.site import Site, Stage
 
 SITE = "a"
 GROUPS = {
+    "nights": (),
     "far": (),
     "peers": ("openstack", "kubernetes", "s3", "peers"),
     "growth": ("openstack", "kubernetes", "s3"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import subprocess
 import tempfile
@@ -11,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.bench.relay import LOOPBACK
-from tests.rig import conda
+from tests.rig import conda, loopback
 from tests.rig.paths import cache
 from tests.rig.s3 import BUCKET, Store
 from tests.rig.s3_servers import MINIO, ROOT_KEYS
@@ -44,6 +45,13 @@ class LocalStore:
         found = self.bucket.client.list_objects(BUCKET, prefix=prefix, recursive=True)
         return {item.object_name or "": item.size or 0 for item in found}
 
+    def requests(self) -> int:
+        """How many S3 requests it has answered, by its own count."""
+        text = loopback.request("GET", f"{self.endpoint}/minio/metrics/v3/api/requests").body.decode()
+        return round(
+            sum(float(each) for each in re.findall(r"^minio_api_requests_total\{.*\} (.*)", text, re.MULTILINE))
+        )
+
 
 @contextmanager
 def local_store() -> Iterator[LocalStore]:
@@ -57,6 +65,7 @@ def local_store() -> Iterator[LocalStore]:
             "MINIO_ROOT_PASSWORD": ROOT_KEYS.secret_key,
             "MINIO_BROWSER": "off",
             "MINIO_UPDATE": "off",
+            "MINIO_PROMETHEUS_AUTH_TYPE": "public",
             "HOME": folder,
         }
         words = [str(minio), "server", "--quiet", "--address", f"{LOOPBACK}:{port}", f"{folder}/minio"]

@@ -41,6 +41,17 @@ CHECK, EXPORT = "full check", "export"
 FAR, NEAR = "80 ms", "loopback"
 """The cases of part `far`."""
 
+WORKLOADS = ("pg_light", "pg_zipf", "pg_heavy", "system", "deleted", "trimmed")
+PG_LIGHT, PG_ZIPF, PG_HEAVY, SYSTEM, DELETED, TRIMMED = WORKLOADS
+"""The cases of part `nights`. The `round` of a measurement is its night; night 0 has the first backup."""
+NIGHT, YEAR, YEAR_FIRST = "night", "restore, in a year of nights", "restore of a first backup of the same content"
+YEAR_NIGHTS = 365
+CHANGED_BYTES, STORED_BYTES, OBJECTS = "bytes changed", "bytes stored", "objects stored"
+REQUESTS, FETCHED_BYTES = "requests", "bytes fetched"
+"""What part `nights` counts."""
+FLEET = "twelve volumes"
+"""The case of part `fleet`."""
+
 PROCESS_BEGAN, PROCESS_ENDED = "process began", "process ended"
 """Stages beside the phases: when the transfer's process was first and last seen."""
 

@@ -7,10 +7,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-PARTS = ("far", "peers", "path", "growth", "memory", "policies", "backups", "jobs", "search")
+from tests.bench.names import WORKLOADS
+
+PARTS = ("nights", "far", "peers", "path", "growth", "memory", "policies", "backups", "jobs", "search")
 """In the order in which they run."""
 
-ONLY = ("own", "encrypted", "rclone", "restic", "first")
+ONLY = (*WORKLOADS, "own", "encrypted", "rclone", "restic", "first")
 REPORT = "report"
 ROUNDS = 2
 

@@ -1,0 +1,41 @@
+"""Runs cinder-backup's driver on a disk that is a file, without the services around it, and counts what it stores."""
+
+from __future__ import annotations
+
+import subprocess
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.bench.cinder_backup_job import PeerFailed
+from tests.rig.openstack import installation
+from tests.rig.rig import Rig
+
+PROGRAM = Path(__file__).with_name("cinder_driver_program.py")
+
+
+def install(rig: Rig) -> str:
+    """Cinder's version."""
+    installation.prepare(rig)
+    [found] = installation.folder(rig).glob("lib/*/site-packages/cinder-*.dist-info")
+    return found.stem.removeprefix("cinder-")
+
+
+@contextmanager
+def cinder_driver(rig: Rig, disk: Path) -> Iterator[Callable[[], list[int]]]:
+    """A function that makes the next backup, and returns the sizes of its objects. Raises PeerFailed."""
+    with tempfile.TemporaryDirectory(dir=disk.parent) as folder, open(Path(folder, "log"), "w+") as log:
+        words = [installation.program(rig, "python"), "-I", "-Wignore", PROGRAM, disk, folder]
+        with subprocess.Popen(words, env={}, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log) as driver:
+
+            def back_up() -> list[int]:
+                assert driver.stdin is not None and driver.stdout is not None
+                driver.stdin.write(b"\n")
+                driver.stdin.flush()
+                if not (objects := driver.stdout.readline().decode().strip()):
+                    log.seek(0)
+                    raise PeerFailed(log.read()[-400:])
+                return [path.stat().st_size for path in Path(objects).iterdir()]
+
+            yield back_up

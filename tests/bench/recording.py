@@ -1,0 +1,59 @@
+"""Keeps the blocks of a disk that changed in each night, so that every tool and every run gets the same bytes."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import NamedTuple
+
+import numpy as np
+import zstandard
+from numpy.typing import NDArray
+
+DISK_BYTES = 1 << 30
+BLOCK_BYTES = 4096
+WORDS = BLOCK_BYTES // 8
+BLOCKS_AT_ONCE = 1024
+
+
+class Changes(NamedTuple):
+    """Of one night."""
+
+    numbers: NDArray[np.int64]
+    blocks: NDArray[np.uint64]
+    """One row for each number."""
+
+    def write(self, disk: Path) -> None:
+        begins = np.flatnonzero(np.diff(self.numbers, prepend=-2) != 1)
+        with open(disk, "r+b") as file:
+            for begin, end in zip(begins, [*begins[1:], len(self.numbers)], strict=False):
+                file.seek(int(self.numbers[begin]) * BLOCK_BYTES)
+                file.write(self.blocks[begin:end].data)
+            file.flush()
+            os.fsync(file.fileno())
+
+
+class Recorder:
+    """Compares a disk with what it was at the last `note`; at first with zeros."""
+
+    def __init__(self, disk: Path, folder: Path) -> None:
+        self._folder = folder
+        self._now = np.asarray(np.memmap(disk, np.uint64, "r")).reshape(-1, WORDS)
+        self._before = np.zeros(self._now.shape, np.uint64)
+
+    def note(self, night: int) -> None:
+        numbers = []
+        with zstandard.open(self._folder / f"{night}.zst", "wb", zstandard.ZstdCompressor(level=1)) as file:
+            for first in range(0, len(self._now), BLOCKS_AT_ONCE):
+                piece = slice(first, first + BLOCKS_AT_ONCE)
+                changed = first + np.flatnonzero((self._now[piece] != self._before[piece]).any(axis=1))
+                self._before[changed] = blocks = self._now[changed]
+                file.write(blocks.tobytes())
+                numbers.append(changed)
+        np.save(self._folder / f"{night}.npy", np.concatenate(numbers))
+
+
+def changes(folder: Path, night: int) -> Changes:
+    with zstandard.open(folder / f"{night}.zst", "rb") as file:
+        blocks = np.frombuffer(file.read(), np.uint64).reshape(-1, WORDS)
+    return Changes(np.load(folder / f"{night}.npy"), blocks)

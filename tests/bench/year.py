@@ -1,0 +1,105 @@
+"""What a restore costs after a year of nights, beside that of a first backup of the same content.
+
+The product's own backup and restore run in this process, on one group of chunks, with the store in memory. Groups share
+nothing but the index. After the recorded nights their changes come again, each month moved to other blocks of the
+same chunks: in their old places they would change nothing.
+"""
+
+from __future__ import annotations
+
+import filecmp
+import tempfile
+from pathlib import Path
+
+import numpy as np
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
+from cinderbank.facts import BackupId
+from cinderbank.process import SystemClock, UlidMint
+from cinderbank.transfer.backup import run_backup
+from cinderbank.transfer.progress import ProgressMeter
+from cinderbank.transfer.restore import run_restore
+from tests.bench import names, recording
+from tests.bench.bench import Bench
+from tests.bench.disk_tools import backup_of, restore_into
+from tests.bench.measurement import Measurement
+from tests.bench.own_transfer import SITE, VOLUME
+from tests.bench.recording import BLOCK_BYTES, Changes
+from tests.fakes.object_store import MemoryStore
+
+WORKLOADS = (names.PG_LIGHT, names.PG_ZIPF, names.PG_HEAVY)
+QUICK_NIGHTS = 12
+RESTORE_EACH_NIGHTS = 28
+GROUP_BYTES = 64 * DEFAULT_CHUNK_BYTES
+CHUNK_BLOCKS, GROUP_BLOCKS = DEFAULT_CHUNK_BYTES // BLOCK_BYTES, GROUP_BYTES // BLOCK_BYTES
+MOVED_BLOCKS = 202
+"""Each month by so many more: whole pages of 8 KiB, and no place twice."""
+
+
+def run(bench: Bench, workload: str, folder: Path, recorded_nights: int) -> None:
+    first, *month = _busiest_group([recording.changes(folder, night) for night in range(recorded_nights + 1)])
+    nights = QUICK_NIGHTS if bench.options.quick else names.YEAR_NIGHTS
+    with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="cinderbank-bench-") as work:
+        disk = Path(work, "disk")
+        with open(disk, "wb") as file:
+            file.truncate(GROUP_BYTES)
+        first.write(disk)
+        aged = _Bank(disk)
+        aged.back_up()
+        for night in range(1, nights + 1):
+            months, day = divmod(night - 1, len(month))
+            moved(month[day], months * MOVED_BLOCKS).write(disk)
+            aged.back_up()
+            if (nights - night) % RESTORE_EACH_NIGHTS == 0:
+                fresh = _Bank(disk)
+                fresh.back_up()
+                for action, bank in ((names.YEAR, aged), (names.YEAR_FIRST, fresh)):
+                    bench.note(Measurement(action, names.OWN, workload, night, counts=bank.restore()))
+
+
+def moved(changes: Changes, blocks: int) -> Changes:
+    """Each block so much later in its chunk, which is a ring."""
+    chunks, places = np.divmod(changes.numbers, CHUNK_BLOCKS)
+    return Changes(chunks * CHUNK_BLOCKS + (places + blocks) % CHUNK_BLOCKS, changes.blocks)
+
+
+def _busiest_group(nights: list[Changes]) -> list[Changes]:
+    """The changes of the group in which chunks change most often, as those of a disk of its own."""
+    chunks = np.concatenate([np.unique(each.numbers // CHUNK_BLOCKS) for each in nights[1:]])
+    group = np.bincount(chunks * CHUNK_BLOCKS // GROUP_BLOCKS).argmax()
+    inside = [each.numbers // GROUP_BLOCKS == group for each in nights]
+    return [Changes(each.numbers[at] % GROUP_BLOCKS, each.blocks[at]) for each, at in zip(nights, inside, strict=True)]
+
+
+class _Bank:
+    """A new bank that keeps only the last backup of a disk."""
+
+    def __init__(self, disk: Path) -> None:
+        self._disk = disk
+        self._store = MemoryStore()
+        self._bank = StoredBank(self._store, SITE)
+        self._mint = UlidMint(SystemClock())
+        self._last: BackupId | None = None
+
+    def back_up(self) -> None:
+        backup_id = self._mint.mint_backup_id()
+        self._bank.open_session(SITE, backup_id, VOLUME)
+        run_backup(backup_of(self._disk, backup_id), self._bank, None, ProgressMeter(GROUP_BYTES, lambda _: None))
+        self._bank.seal(SITE, backup_id, VOLUME)
+        if self._last is not None:
+            self._bank.delete(SITE, self._last)
+        self._last = backup_id
+
+    def restore(self) -> dict[str, int]:
+        """What it took, with a bank that is newly opened. Raises ValueError if the bytes differ."""
+        assert self._last is not None
+        target, store = self._disk.with_name("restored"), self._store
+        store.requests.clear()
+        transfer = restore_into(target, GROUP_BYTES, self._last)
+        run_restore(transfer, StoredBank(store, SITE), None, ProgressMeter(GROUP_BYTES, lambda _: None))
+        filecmp.clear_cache()
+        if not filecmp.cmp(self._disk, target, shallow=False):
+            raise ValueError("other bytes were restored")
+        fetched_bytes = sum(len(store.objects.get(key, b"")) for verb, key in store.requests if verb == "GET")
+        return {names.REQUESTS: len(store.requests), names.FETCHED_BYTES: fetched_bytes}
