@@ -11,10 +11,11 @@ import signal
 import sys
 import traceback
 from collections.abc import Callable
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from tests.bench import backups, far, growth, jobs, memory, nights, path, peers, policies, report, search
+from tests.bench import backups, far, fleet, growth, jobs, memory, nights, path, peers, policies, report, search
 from tests.bench.bench import Bench
 from tests.bench.ground import ground
 from tests.bench.measurement import PartResult
@@ -27,6 +28,7 @@ DOCS = CLONE / "docs"
 RUN: dict[str, Callable[[Bench, Any], None]] = {
     "nights": nights.run,
     "far": far.run,
+    "fleet": fleet.run,
     "peers": peers.run,
     "path": path.run,
     "growth": growth.run,
@@ -86,10 +88,12 @@ def _target(options: Options) -> Path:
 def _report(options: Options, progress: Progress, new: dict[str, PartResult]) -> None:
     target = _target(options)
     report.write(target, new)
-    if "growth" in new or not new:
-        from tests.bench import plots  # only this needs matplotlib
+    if find_spec("matplotlib"):
+        from tests.bench import plots
 
         plots.write(target / "benchmarks", report.read(target))
+    else:
+        progress.say("the plots were not drawn: that needs matplotlib, which `make bench` installs")
     progress.say(f"the report: {target / 'benchmarks.md'}")
 
 

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Any
 
 from tests.bench.bench import Done
@@ -40,27 +43,25 @@ class CinderBackupJob:
         self._volume_id = volume_id
 
     def full(self) -> Done:
-        return self._backup(incremental=False)
+        return self._backup([self._volume_id], incremental=False)
 
     def incremental(self) -> Done:
-        return self._backup(incremental=True)
+        return self._backup([self._volume_id], incremental=True)
 
     def restore(self) -> Done:
         """Of the full backup, into a new volume."""
-        body = {"restore": {"name": "bench-peer-back"}}
-        answer = self._call("POST", f"/backups/{self._backups[0]}/restore", body)
-        volume_id = str(answer["restore"]["volume_id"])
-        self._restored.append(volume_id)
+        return self._restore(self._backups[:1])
 
-        def is_there() -> bool:
-            status = self._cloud.volume(volume_id).status
-            if status.startswith("error"):
-                raise PeerFailed(f"the restored volume is in {status}")
-            return bool(status == "available")
+    def back_up_all(self, volume_ids: Sequence[str]) -> Done:
+        """Full backups, all ordered before the first is waited for."""
+        return self._backup(volume_ids, incremental=False)
 
-        poll(is_there, f"restored volume {volume_id}")
-        self._await_backup(self._backups[0])
-        return Done()
+    def restore_all(self) -> Done:
+        return self._restore(self._backups)
+
+    @property
+    def restored_volumes(self) -> Sequence[str]:
+        return self._restored
 
     @property
     def restored_volume(self) -> str:
@@ -92,17 +93,33 @@ class CinderBackupJob:
 
         until(works, 120, f"{self.tool} known to the scheduler")
 
-    def _backup(self, incremental: bool) -> Done:
-        wanted = {
-            "volume_id": self._volume_id,
-            "name": "bench",
-            "incremental": incremental,
-            "availability_zone": self._zone,
-        }
-        backup_id = str(self._call("POST", "/backups", {"backup": wanted})["backup"]["id"])
-        self._backups.append(backup_id)
-        self._await_backup(backup_id)
+    def _backup(self, volume_ids: Sequence[str], incremental: bool) -> Done:
+        wanted = {"name": "bench", "incremental": incremental, "availability_zone": self._zone}
+        for volume_id in volume_ids:
+            answer = self._call("POST", "/backups", {"backup": {**wanted, "volume_id": volume_id}})
+            self._backups.append(str(answer["backup"]["id"]))
+        for backup_id in self._backups[-len(volume_ids) :]:
+            self._await_backup(backup_id)
         return Done()
+
+    def _restore(self, backup_ids: Sequence[str]) -> Done:
+        def order(backup_id: str) -> str:
+            answer = self._call("POST", f"/backups/{backup_id}/restore", {"restore": {"name": "bench-peer-back"}})
+            return str(answer["restore"]["volume_id"])
+
+        # Cinder answers only once it has made the new volume, so one order after the other would hold it back.
+        with ThreadPoolExecutor(len(backup_ids)) as pool:
+            self._restored.extend(pool.map(order, backup_ids))
+        for backup_id, volume_id in zip(backup_ids, self._restored[-len(backup_ids) :], strict=True):
+            poll(partial(self._is_restored, volume_id), f"restored volume {volume_id}")
+            self._await_backup(backup_id)
+        return Done()
+
+    def _is_restored(self, volume_id: str) -> bool:
+        status = self._cloud.volume(volume_id).status
+        if status.startswith("error"):
+            raise PeerFailed(f"the restored volume is in {status}")
+        return bool(status == "available")
 
     def _await_backup(self, backup_id: str) -> None:
         def is_there() -> bool:

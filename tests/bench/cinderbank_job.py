@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from typing import Any
 
@@ -22,7 +23,7 @@ LIMIT_SECONDS = 1800
 
 
 class JobFailed(Exception):
-    """The custom resource did not complete, or used another transport."""
+    """The custom resource did not complete."""
 
 
 class CinderbankJob:
@@ -36,7 +37,7 @@ class CinderbankJob:
         transport: str,
         around: Callable[[], AbstractContextManager[object]] = nullcontext,
     ) -> None:
-        """The transport Auto must choose Device. `around`: what holds from `begin` to `end`."""
+        """`around`: what holds from `begin` to `end`."""
         self.tool = tool
         self._transport = transport
         self._around = around
@@ -47,6 +48,7 @@ class CinderbankJob:
         self._prefix = ""
         self._volume_id = ""
         self._backup_id = ""
+        self._backup_ids: list[str] = []
         self._restored: list[str] = []
 
     def warm_up(self, volume_id: str) -> None:
@@ -90,6 +92,23 @@ class CinderbankJob:
         self._restored.append(status["volumeID"])
         return done
 
+    def back_up_all(self, volume_ids: Sequence[str]) -> Done:
+        """First backups, ordered by one `kubectl apply`."""
+        bodies = [backup(f"full-{number}", source={"volumeID": each}) for number, each in enumerate(volume_ids)]
+        done, statuses = self._run_all(bodies)
+        self._backup_ids = [status["backupID"] for status in statuses]
+        return done
+
+    def restore_all(self) -> Done:
+        bodies = [restore(f"back-{number}", backup_id=each) for number, each in enumerate(self._backup_ids)]
+        done, statuses = self._run_all(bodies)
+        self._restored += [status["volumeID"] for status in statuses]
+        return done
+
+    @property
+    def restored_volumes(self) -> Sequence[str]:
+        return self._restored
+
     @property
     def restored_volume(self) -> str:
         return self._restored[-1]
@@ -99,7 +118,7 @@ class CinderbankJob:
         with self._held:
             delete_volumes(self._site.cloud, self._restored)
             for kind in ("vrs", "vbk", "bank"):
-                self._here.run("delete", kind, "--all", "--wait=true", "--timeout=50s")
+                self._here.run("delete", kind, "--all", "--wait=true", "--timeout=200s")
             bucket = Bucket(self._site.stage.environment)
             remove_all(bucket, f"{self._prefix}/")
 
@@ -126,9 +145,23 @@ class CinderbankJob:
         status = self._here.wait(kind, name, has_ended, seconds=LIMIT_SECONDS)["status"]
         if status["phase"] != "Completed":
             raise JobFailed(f"{kind} {name} is {status['phase']}: {status.get('outcome')}")
-        if self._transport == "Auto" and status["transport"] != "Device":
-            raise JobFailed(f"{kind} {name} used no device: {status.get('noDevice')}")
         return Done(stages), status
+
+    def _run_all(self, bodies: Sequence[Object]) -> tuple[Done, list[Object]]:
+        """Counts the transports, and returns the final statuses."""
+        kind, wanted = bodies[0]["kind"], [body["metadata"]["name"] for body in bodies]
+        completed: dict[str, Object] = {}
+        self._here.apply(*({**body, "spec": {**body["spec"], "transport": self._transport}} for body in bodies))
+        with self._here.watched(kind, f"--field-selector=metadata.namespace={self._here.name}") as states:
+            while not all(name in completed for name in wanted):
+                found = states.get(timeout=LIMIT_SECONDS)
+                name, phase = found["metadata"]["name"], phase_of(found)
+                if phase == "Completed":
+                    completed[name] = found["status"]
+                elif phase in TERMINAL:
+                    raise JobFailed(f"{kind} {name} is {phase}: {found['status'].get('outcome')}")
+        statuses = [completed[name] for name in wanted]
+        return Done(counts=dict(Counter(f"as {status['transport']}" for status in statuses))), statuses
 
 
 def _has(pid: int, name: str, text: str) -> bool:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from statistics import median
+from functools import partial
+from statistics import mean, median
 from typing import Any
 
 from tests.bench import names
@@ -31,7 +32,7 @@ _TRANSPORTS = (
     ("_glance", names.OWN_GLANCE, names.BY_HAND, names.ON_CEPH | names.ON_NFS),
     ("_on_ceph", names.OWN_ON_CEPH, names.BY_HAND_ON_CEPH, names.ON_CEPH),
 )
-"""A name without a transport is that of Auto. Auto chooses Device, so one measurement serves both."""
+"""A name without a transport is that of Device, which Auto chooses for a volume that it does not know."""
 
 RATIOS: dict[str, Ratio] = {
     **{
@@ -50,6 +51,9 @@ RATIOS: dict[str, Ratio] = {
         for transport, own, by_hand, _ in _TRANSPORTS
         for case in names.ON_CEPH
     },
+    "fleet_backup_vs_cinder_backup_zstd": Ratio("fleet", names.FULL, names.FLEET, names.ZSTD),
+    "fleet_restore_vs_cinder_backup_zstd": Ratio("fleet", names.RESTORE, names.FLEET, names.ZSTD),
+    "first_backup_vs_without_patches": Ratio("far", names.FULL, names.NEAR, names.OWN_WITHOUT_PATCHES),
     "far_backup_vs_rclone": Ratio("far", names.FULL, names.FAR, names.RCLONE_32),
     "far_restore_vs_rclone": Ratio("far", names.RESTORE, names.FAR, names.RCLONE_32),
     "far_backup_vs_restic": Ratio("far", names.FULL, names.FAR, names.RESTIC, names.OWN_ENCRYPTED),
@@ -70,31 +74,80 @@ RATIOS: dict[str, Ratio] = {
     },
 }
 PEAK_RSS = "transfer_peak_rss_mib"
-"""The one figure that is better when it is smaller."""
-
-HEADLINES = ("data_path_vs_curl", "data_path_vs_restic", "data_path_vs_borg", PEAK_RSS)
-"""What the report begins with, after the ratios against cinder-backup. The other figures are in the JSON."""
 
 NOT_RUN = "part {} has not been run"
+
+Figure = Callable[[Results], float | str]
+"""Returns the value, or why there is none."""
+
+
+def _figures() -> dict[str, Figure]:
+    """A figure with `_vs_` in its name is better when it is larger, every other when it is smaller."""
+    return {
+        **{
+            f"night_{workload}_vs_{short}": partial(_stored_ratio, workload, peer)
+            for workload in names.WORKLOADS
+            for short, peer in (("cinder_backup", names.ZSTD), ("restic", names.RESTIC))
+        },
+        "restore_after_365_nights_requests_times_first": partial(_after_a_year, names.REQUESTS),
+        "restore_after_365_nights_bytes_times_first": partial(_after_a_year, names.FETCHED_BYTES),
+        **{name: partial(_ratio, ratio) for name, ratio in RATIOS.items()},
+        PEAK_RSS: partial(_peak_rss, "memory"),
+        "night_job_peak_rss_mib": partial(_peak_rss, "nights"),
+        "far_job_peak_rss_mib": partial(_peak_rss, "far"),
+    }
 
 
 def figures(results: Results) -> tuple[dict[str, float | None], dict[str, str]]:
     """Every figure by name, None for what is missing; and why, for those."""
-    values: dict[str, float | None] = {}
-    missing: dict[str, str] = {}
-    for name, ratio in RATIOS.items():
-        found = _ratio(results, ratio)
-        values[name] = found if isinstance(found, float) else None
-        if isinstance(found, str):
-            missing[name] = found
-    peak = _peak_rss(results)
-    values[PEAK_RSS] = peak if isinstance(peak, float) else None
-    if isinstance(peak, str):
-        missing[PEAK_RSS] = peak
-    return values, missing
+    found = {name: figure(results) for name, figure in _figures().items()}
+    missing = {name: each for name, each in found.items() if isinstance(each, str)}
+    return {name: None if isinstance(each, str) else each for name, each in found.items()}, missing
 
 
-def _ratio(results: Results, ratio: Ratio) -> float | str:
+def nightly(rows: Iterable[Measurement], workload: str, tool: str, counted: str) -> list[int]:
+    """What was counted in each night, beginning with the first backup. Empty unless our last night was restored."""
+    own = [row for row in rows if row.case == workload and not row.error]
+    if not any(row.action == names.RESTORE for row in own):
+        return []
+    return [row.counts[counted] for row in own if (row.action, row.tool) == (names.NIGHT, tool)]
+
+
+def aging(rows: Iterable[Measurement], workload: str, counted: str) -> dict[int, float]:
+    """By night: what a restore took, as a multiple of what that of a first backup took."""
+    found = {(row.action, row.round): row.counts for row in rows if row.case == workload}
+    return {
+        night: found[names.YEAR, night][counted] / first[counted]
+        for (action, night), first in found.items()
+        if action == names.YEAR_FIRST
+    }
+
+
+def _stored_ratio(workload: str, peer: str, results: Results) -> float | str:
+    """Of the means of the nights after the first backup, as a peer may have run fewer."""
+    if "nights" not in results:
+        return NOT_RUN.format("nights")
+    rows = results["nights"].measurements
+    theirs, ours = (nightly(rows, workload, tool, names.STORED_BYTES)[1:] for tool in (peer, names.OWN))
+    if not (theirs and ours):
+        return why_missing(rows, names.RESTORE, names.OWN, workload)
+    return round(mean(theirs) / mean(ours), DIGITS)
+
+
+def _after_a_year(counted: str, results: Results) -> float | str:
+    """The worst of the workloads."""
+    if "nights" not in results:
+        return NOT_RUN.format("nights")
+    found = []
+    for workload in names.YEAR_WORKLOADS:
+        times = aging(results["nights"].measurements, workload, counted).get(names.YEAR_NIGHTS)
+        if times is None:
+            return f"{workload}: night {names.YEAR_NIGHTS} was not reached"
+        found.append(times)
+    return round(max(found), DIGITS)
+
+
+def _ratio(ratio: Ratio, results: Results) -> float | str:
     """The ratio of the medians, or why there is none."""
     if ratio.part not in results:
         return NOT_RUN.format(ratio.part)
@@ -109,10 +162,12 @@ def _ratio(results: Results, ratio: Ratio) -> float | str:
     return round(peer / own, DIGITS) if own > 0 else f"{ratio.own} took no time that can be seen"
 
 
-def _peak_rss(results: Results) -> float | str:
-    if "memory" not in results:
-        return NOT_RUN.format("memory")
-    rows = results["memory"].measurements
+def _peak_rss(part: str, results: Results) -> float | str:
+    """Of our Jobs."""
+    if part not in results:
+        return NOT_RUN.format(part)
+    no_jobs = (names.EXPORT, names.YEAR, names.YEAR_FIRST)
+    rows = [row for row in results[part].measurements if row.tool.startswith(names.OWN) and row.action not in no_jobs]
     for row in rows:
         if row.peak_mib is None:
             return f"{row.case}: {row.error or 'no peak was seen'}"

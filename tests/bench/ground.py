@@ -19,6 +19,7 @@ SITE = "a"
 GROUPS = {
     "nights": (),
     "far": (),
+    "fleet": ("openstack", "kubernetes", "s3", "peers"),
     "peers": ("openstack", "kubernetes", "s3", "peers"),
     "growth": ("openstack", "kubernetes", "s3"),
     "path": ("openstack", "s3"),
@@ -28,7 +29,7 @@ GROUPS = {
     "search": (),
     "jobs": ("kubernetes",),
 }
-# Only `peers` measures there, and two cores are few.
+# Only `peers` measures there, and two cores are few. The nodes of `fleet` need both sites.
 IDLE = ("site-b.", "cluster-b.")
 
 
@@ -45,7 +46,7 @@ def ground(options: Options) -> Iterator[Stage | None]:
         words = [word for group in groups for word in ("--only", group)]
         _rig("up", *words)
         rig = Rig.open()
-        if not was_up and "peers" not in options.parts:
+        if not was_up and "peers" not in groups:
             _stop_idle(rig)
         yield Stage(rig)
     finally:

@@ -26,7 +26,7 @@ AS_PROCESSES, AS_JOBS = "as processes", "as Kubernetes Jobs"
 
 OWN = "cinderbank"
 OWN_GLANCE = "cinderbank, Glance"
-"""Part `peers`, where OWN is `transport: Auto` and must choose Device."""
+"""Part `peers`, where OWN is `transport: Device`."""
 OWN_ENCRYPTED = "cinderbank, encrypted"
 ZLIB, ZSTD = "cinder-backup zlib", "cinder-backup zstd"
 BY_HAND = "Glance alone"
@@ -45,7 +45,7 @@ WORKLOADS = ("pg_light", "pg_zipf", "pg_heavy", "system", "deleted", "trimmed")
 PG_LIGHT, PG_ZIPF, PG_HEAVY, SYSTEM, DELETED, TRIMMED = WORKLOADS
 """The cases of part `nights`. The `round` of a measurement is its night; night 0 has the first backup."""
 NIGHT, YEAR, YEAR_FIRST = "night", "restore, in a year of nights", "restore of a first backup of the same content"
-YEAR_NIGHTS = 365
+YEAR_NIGHTS, YEAR_WORKLOADS = 365, (PG_LIGHT, PG_ZIPF, PG_HEAVY)
 CHANGED_BYTES, STORED_BYTES, OBJECTS = "bytes changed", "bytes stored", "objects stored"
 REQUESTS, FETCHED_BYTES = "requests", "bytes fetched"
 """What part `nights` counts."""

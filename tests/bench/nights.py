@@ -47,7 +47,7 @@ def run(bench: Bench, _stage: object) -> None:
             for row in _of_peers(bench, rig, workload, folder, nights):
                 bench.note(row)
             _own(bench, workload, folder, nights)
-            if workload in year.WORKLOADS:
+            if workload in names.YEAR_WORKLOADS:
                 year.run(bench, workload, folder, nights)
             bench.save()
 

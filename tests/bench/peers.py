@@ -50,7 +50,7 @@ def run(bench: Bench, stage: Stage) -> None:
                 glance = CinderbankJob(site, operator, names.OWN_GLANCE, "Glance")
                 peers = [CinderBackupJob(site, compression) for compression in COMPRESSIONS]
                 bench.say(f"site {letter}: backups and a restore that are not measured")
-                with _volume(bench, site, content(1, 5)) as volume_id:
+                with temporary_volume(bench, site, content(1, 5)) as volume_id:
                     auto.warm_up(volume_id)
                     for peer in peers:
                         peer.warm_up(volume_id)
@@ -75,7 +75,7 @@ def _compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
     volume = names.VOLUMES[case]
     held = content(1 if bench.options.quick else volume.size_gib, volume.used_percent)
     bench.say(f"making volume {case}: {held.size_gib} GiB, {volume.used_percent} % of it used")
-    with _volume(bench, site, held) as volume_id:
+    with temporary_volume(bench, site, held) as volume_id:
         sha256 = "" if case == names.LARGE else site.volume_sha256(volume_id)
         for turn in range(bench.options.rounds):
             for job in jobs[turn % len(jobs) :] + jobs[: turn % len(jobs)]:
@@ -86,7 +86,7 @@ def _compare(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
 
 
 @contextmanager
-def _volume(bench: Bench, site: Site, held: Content) -> Iterator[str]:
+def temporary_volume(bench: Bench, site: Site, held: Content) -> Iterator[str]:
     volume_id = site.make_volume("bench", held)
     try:
         yield volume_id

@@ -1,44 +1,75 @@
-"""Draws the curves of part `growth` as SVG files."""
+"""Draws the plots of docs/benchmarks.md as SVG files."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
+from itertools import accumulate
 from pathlib import Path
 
 import matplotlib as mpl
+from matplotlib.figure import Figure
 
 from tests.bench import names
-from tests.bench.figures import Results
-from tests.bench.measurement import Measurement
+from tests.bench.figures import Results, nightly
+from tests.bench.measurement import summary
+from tests.bench.tables import MIB, WORKLOADS, Rows
 
-mpl.use("svg")
 # The same results give the same file.
-mpl.rcParams["svg.hashsalt"] = "cinderbank"
-AXES: dict[str, tuple[str, Callable[[Measurement], float | None]]] = {
-    names.BY_SIZE: ("size of the volume, GiB", lambda row: row.size_gib),
-    names.BY_USE: ("used of the volume, GiB", lambda row: row.used_gib),
+mpl.rcParams.update({"svg.hashsalt": "cinderbank", "svg.fonttype": "none", "font.size": 9})
+OURS, THEIRS, THIRD = "tab:blue", "tab:orange", "tab:gray"
+
+
+def _nights(figure: Figure, rows: Rows) -> None:
+    figure.set_size_inches(8, 4.4)
+    for axes, (workload, title) in zip(figure.subplots(2, 3, sharex=True).flat, WORKLOADS.items(), strict=True):
+        for tool, color in ((names.OWN, OURS), (names.ZSTD, THEIRS), (names.RESTIC, THIRD)):
+            sizes = [each / MIB for each in nightly(rows, workload, tool, names.STORED_BYTES)[1:]]
+            axes.plot([0, *accumulate(sizes)], color=color, label=tool)
+        axes.set(title=title, xlim=(0, None), ylim=(0, None))
+        axes.grid(alpha=0.3)
+    figure.legend(*axes.get_legend_handles_labels(), loc="outside upper center", ncols=3, frameon=False)
+    figure.supxlabel("nights")
+    figure.supylabel("MiB stored since the first backup")
+
+
+def _far(figure: Figure, rows: Rows) -> None:
+    figure.set_size_inches(8, 2)
+    colors = {names.RESTIC: THIRD, names.OWN_ENCRYPTED: OURS, names.RCLONE_32: THIRD, names.OWN: OURS}
+    megabytes = (rows[0].size_gib or 0) * (1 << 30) / 1e6
+    for axes, action in zip(figure.subplots(1, 2, sharex=True, sharey=True), (names.FULL, names.RESTORE), strict=True):
+        rates = [
+            megabytes / found.median if (found := summary(rows, action, tool, names.FAR)) else 0 for tool in colors
+        ]
+        axes.barh([*colors], rates, color=[*colors.values()])
+        axes.set(title=action, xlabel="MB/s")
+
+
+def _growth(curve: str, label: str, field: str, figure: Figure, rows: Rows) -> None:
+    figure.set_size_inches(3.6, 2.4)
+    axes = figure.subplots()
+    for action in (names.FULL, names.RESTORE):
+        chosen = [row for row in rows if row.case.startswith(curve) and row.action == action and not row.error]
+        axes.plot([getattr(row, field) for row in chosen], [row.seconds for row in chosen], marker="o", label=action)
+    axes.set(xlabel=label, ylabel="seconds", ylim=(0, None), xlim=(0, None))
+    axes.grid(alpha=0.3)
+    axes.legend()
+
+
+PLOTS: dict[str, tuple[str, Callable[[Figure, Rows], None]]] = {
+    "nights": ("nights", _nights),
+    "far": ("far", _far),
+    "by-size": ("growth", partial(_growth, names.BY_SIZE, "size of the volume, GiB", "size_gib")),
+    "by-use": ("growth", partial(_growth, names.BY_USE, "used of the volume, GiB", "used_gib")),
 }
+"""By the name of its file: the part that a plot shows, and what draws it."""
 
 
 def write(folder: Path, results: Results) -> None:
-    """One picture for each curve; none without the part."""
-    if "growth" not in results:
-        return
-    from matplotlib import pyplot
-
+    """The plots of the parts that have results."""
     folder.mkdir(parents=True, exist_ok=True)
-    for curve, (label, where) in AXES.items():
-        figure, axes = pyplot.subplots(figsize=(6, 3.5), layout="constrained")
-        for action in (names.FULL, names.RESTORE):
-            points = sorted(
-                (at, row.seconds)
-                for row in results["growth"].measurements
-                if row.case.startswith(curve) and row.action == action
-                and row.seconds is not None and (at := where(row)) is not None
-            )  # fmt: skip
-            axes.plot([x for x, _ in points], [y for _, y in points], marker="o", label=action)
-        axes.set(xlabel=label, ylabel="seconds", ylim=(0, None), xlim=(0, None))
-        axes.grid(alpha=0.3)
-        axes.legend()
-        figure.savefig(folder / f"{curve.replace(' ', '-')}.svg", metadata={"Date": None})
-        pyplot.close(figure)
+    for name, (part, draw) in PLOTS.items():
+        if part in results:
+            figure = Figure(layout="constrained")
+            draw(figure, results[part].measurements)
+            figure.savefig(folder / f"{name}.svg", metadata={"Date": None})

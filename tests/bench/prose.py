@@ -1,157 +1,149 @@
-"""The fixed texts of docs/benchmarks.md."""
-
-from __future__ import annotations
-
-from tests.bench import names
+"""The texts of docs/benchmarks.md, in their order. tables.py fills their blanks."""
 
 HEAD = """
 # Benchmarks
 
-Written by `make bench`; change the bench, not this file. Ratios are seconds of the other by seconds of
-ours: above 1 cinderbank is faster. benchmarks.json has the same with every single measurement, and says why a figure
-is missing. Each part is of the commit that it names, so it may not hold for later code.
-"""
+`make bench` writes this page, and [benchmarks.json](benchmarks.json) with every single measurement. A ratio is the other's
+bytes or seconds divided by ours: **above 1 cinderbank is better**.
 
-AGAINST = """
 ## Against cinder-backup
 
 <a id="which-is-faster-and-the-targets"></a>
-[The whole job](#the-whole-job-against-cinder-backup-with-its-s3-driver) has the volumes, the method and the seconds.
+cinder-backup has the settings of its S3 driver, and zstd, which is faster than its default.
 """
 
-WHERE = """
-## Where and when
+PARTS = {
+    "nights": """
+### A month of nights
 
-Each part keeps its figures until it is run again, so compare times only within a part. `backups` and `jobs` mostly
-wait: a load average above the number of cores means that the machine was busy with other work, and that their seconds
-are higher than on a quiet machine. Both run once, whatever `rounds` says. A `+` marks a commit with local changes.
-"""
+Disks of 1 GiB with a real ext4, backed up after each of 30 days. All tools get the same bytes, and our last night is
+restored and compared.
 
-PARTS_PROSE = {
+{stored}
+
+![MiB stored in 30 nights](benchmarks/nights.svg)
+
+- PostgreSQL has 3 million rows and its WAL on the disk. A day updates 500 rows anywhere (light), 5,000 mostly among a few
+  (hot rows), or 5,000 anywhere (heavy).
+- The system disk gets logs and new packages. Of 50 MiB of scratch files a day, 3 are kept.
+- cinder-backup's figures are from Cinder's own driver code, run without its service, into files. It makes one chain with no
+  further full backup, which is its best case. restic ran the first 7 nights.
+
+**Run `fstrim` before a backup, or mount with `discard`**, if the volume type passes it on. Deleted files stay on a disk,
+and are backed up like any data. With scratch files it saves {saved_percent} % of each night.
+
+What the month costs, with its first backup. The requests are all those of session, Job and seal.
+
+{month}
+
+A restore reads chunks and their patches. As a multiple of the restore of a first backup with the same content:
+
+{year}
+
+For this year, the month's changes repeat on the busiest 256 MiB of the disk, each month at other blocks of the same chunks.
+The store is in memory, and each 28th night is restored. The largest Job of the month took {peak_mib} MiB.
+""",
+    "fleet": """
+### Twelve volumes at once
+
+Volumes of 1 GiB on Ceph, four each 5, 50 and 100 % used, with the defaults of both: `transport: Auto` and 8 transfers at once
+here, 15 operations there. The time is from the order until the last one is done. All restored bytes are compared.
+
+{seconds}
+""",
     "peers": """
-## The whole job, against cinder-backup with its S3 driver
+### One volume at a time
 
-The same volume, S3 server and machine, by turns; which tool begins changes from round to round. `cinderbank` is
-`transport: Auto`, which chooses `Device` here. `cinderbank, Glance` is `transport: Glance`, which Auto uses where it
-cannot attach volumes. In benchmarks.json their ratios have `_device` and `_glance` in the name.
+<a id="the-whole-job-against-cinder-backup-with-its-s3-driver"></a>
+On Ceph, with each of our [transports](transport.md). Our time includes a snapshot, a temporary volume, the start of a Job
+and the clean-up. cinder-backup reads the detached volume itself. For an incremental backup both read all of it.
 
-Our time is from `kubectl apply` until the object is `Completed`. It includes the snapshot, the temporary volume, the
-start of a Job on a real node, and all clean-up. cinder-backup's time is from the request until backup and volume are
-`available`, looked at every 0.25 s. `zlib` is how Cinder ships it. The volume is detached, so cinder-backup reads it
-without a snapshot. For an incremental backup both read and hash the whole volume: of cinder-backup's drivers, the one
-for Ceph asks what has changed, and the one for S3 does not.
+{seconds}
 
-**Expect Device to be faster than Glance for a volume with several GiB of data, and slower for a nearly empty one.**
+<a id="where-the-seconds-of-device-go"></a>
+Device has a fixed cost, mostly waits for the kubelet, which looks at its volumes every 10 s. Volumes share these waits.
 
-- Device has a fixed cost. The kubelet reports which volumes it uses only every 10 s (`nodeStatusUpdateFrequency`, left
-  at its default). The Pod's start and the detach each wait for that, so two equal runs can differ by 10 s or more.
-- Glance has a cost for each byte, which goes through Cinder, Glance's hashes and Glance's store. Each turn begins with
-  an empty bank, so the first backup travels as VDI, which is the slower format for a full volume.
+{fixed}
+""",
+    "far": """
+## A bank that is far away
 
-The rig has no hypervisor. A device on Ceph is a loop device over FUSE and librbd, which reads more slowly than librbd
-alone, as cinder-backup uses it. The NFS share is a local folder, and there Cinder copies a snapshot to make a volume of it.
+A relay adds 80 ms to each round trip, and allows 1 MiB in flight on each connection. {size_gib} GiB of random data go from a file
+into MinIO and back, by our Job with default settings. rclone only copies files of 4 MiB, 32 at once. restic has its
+defaults, and always encrypts.
 
-A restore of a full volume through Glance travels raw: as qcow2 it would be longer than the volume, which Cinder refuses.
-In the rows `cinderbank, Glance`, Glance keeps its images in files. So the data is written twice: into Glance, and by
-Cinder from there into the new volume.
+{seconds}
 
-CPU s and peak MiB are those of our transfer process and of the cinder-backup service.
+![MB/s at 80 ms](benchmarks/far.svg)
+
+A full check takes {check} s, and an export {export} s. None took more than {peak_mib} MiB. Without the relay, a first backup takes
+{with_patches} s, and {without_patches} s with `patches: false`.
 """,
     "path": """
 ## The data path alone
 
-Out of a real Glance, by HTTP, into the S3 server, and back from there into nothing. All get the same
-image from the same place. `curl | curl` does no work: it is what Glance and the S3 server can do.
-restic always encrypts, so it is compared with ours encrypted; borg has no S3 and writes into a folder,
-which spares it the S3 server. Ours hashes, finds zeros, compresses, and compares the image with the
-hash that Glance has; its time includes the start of Python.
+{size_gib} GiB of random data from Glance into a store on the same machine, and back into nothing. `curl | curl` does no work.
+
+{seconds}
 """,
     "growth": """
 ## Growth
 
-One backup and one restore for each, through Glance: the curve counts here, not the point.
+One backup and one restore through Glance: of volumes that are 5 % used, and of 2 GiB that fill up.
+
+![seconds by size](benchmarks/by-size.svg)
+![seconds by use](benchmarks/by-use.svg)
 """,
     "memory": """
 ## Memory
 
-A backup of a volume that exists only as a pattern (2/5 zeros, 2/5 text, 1/5 noise), whose chunks are
-thrown away: all that grows would be ours.
+A first backup of zeros, text and noise, whose chunks are thrown away, peaks at {peaks}.
 """,
     "policies": """
 ## Many policies on one operator
 
-A real operator on a real API server; its cloud is an HTTP server that knows a token and a list of volumes. `at rest`
-is long enough for one look at every policy and one list of everything. Writes are what the API server has
-counted for our kinds and Events, without those of the bench. Without a bank, the backups of a run say so and wait;
-then the bench itself writes that they are Completed.
-`in memory` is the policies' own code alone (seconds are CPU seconds, without the stand-ins for API server and
-cloud): it has the deletes of retention, each of which is proven in the bank before.
-""",
-    "search": """
-## Finding backups in a large bank
+On a real API server, with a stand-in for the cloud. Here and below, CPU and memory are those of the operator alone.
 
-The bank is a stand-in in memory with 3,000 volumes, all backed up equally often. It answers with pages of 1,000 keys, as S3
-does, and counts requests. Each row is run once, and begins with a newly opened bank, except `further claims`, which follows `one claim`.
-`--all` is what the command asks of the bank without Kubernetes to choose the backups: the volumes, their history, and one search
-for each. The check of each chosen backup's chunks, and the requests to the cloud, come on top.
-Peak memory is by how much the process grows (VmHWM), without the buffers of HTTP. In the row with seconds a GET takes 30 ms
-and a LIST 150 ms; it includes the work of the stand-in, and the wait for a core at the load shown above. A search may take 60 s.
+{costs}
 """,
     "backups": """
 ## Many backups on one operator
 
-A real operator; API server, cloud and S3 store are stand-ins that answer at once, so this part needs no rig. 100
-VolumeBackups wait for one of two transfer slots, 100 fail because their Keystone is away, and all others are Completed.
-`started again` ends when every unfinished one was looked at. `at rest` has one list of everything; each minute or so a
-transfer gives up its slot, and those that wait are told. [Size an installation](sizing.md) works with these figures.
+All servers are stand-ins. 100 backups wait for a slot, 100 fail because their Keystone is away, and the others are
+Completed. [Size an installation](sizing.md) works with these figures.
 
-`two teams`: the operator watches the whole cluster. One namespace makes three backups, one after the other. Then another
-namespace gets 8,000 VolumeBackups at once that name a missing Secret, and the first makes three more backups while the
-operator works through them. Then 8,000 Completed ones are added, and the operator is started with all 16,000.
-CPU s and peak MiB are of the operator alone, without its transfers. It may send 100 requests a second to the cloud
-(the default is 10).
+{costs}
+
+Beside a namespace that gets 8,000 broken VolumeBackups at once, a backup takes {times} times as long.
 """,
     "jobs": """
 ## Many transfers at once
 
-The same backups, created at once: with the two slots of an operator that runs transfers as its own processes, and with a
-slot for each as Kubernetes Jobs. API server and Job controller are real. Cloud and S3 store are stand-ins, and so is the
-node: it runs each Pod as a process on this machine. Each download of an image is slowed to 20 s, so that the slots are
-the limit and not the cores. This shows that slots are used and what they cost the operator, not the throughput of many
-nodes. CPU s and peak MiB are of the operator alone.
-""",
-}
+With a real API server and Job controller. Each download is slowed to 20 s, so that the slots are the limit.
 
-TOOLS_PROSE = {
-    names.OWN_ON_CEPH: f"""
-`{names.OWN_ON_CEPH}`: Glance's images lie in the Ceph of the volumes, as in most clouds on Ceph. A full volume
-is written once, into Glance; Cinder clones it. These rows are of Ceph's clone format 2 (`require_min_compat_client`
-mimic or later). Only raw images are cloned: sparse and half volumes travel as qcow2, which Cinder converts there too.
-Glance is switched between files and Ceph, and warmed up, outside of the times.
+{costs}
 """,
-    names.BY_HAND: f"""
-`{names.BY_HAND}`: an image that lies ready as a file is uploaded and a volume made of it, with no bank, no check and no
-operator. No restore through Glance can be faster.
+    "search": """
+## Finding backups in a large bank
+
+A bank in memory with 3,000 volumes. `further claims` follows `one claim`; the others begin with a newly opened bank.
+
+{requests}
+
+When a GET takes 30 ms and a LIST 150 ms, one name is found in {seconds} s.
 """,
 }
-"""Each is shown if the results have rows of that tool."""
 
 HOW = """
 ## How it was measured
 
-- The rig of the tests: real Keystone, Glance, Cinder (RBD on one Ceph OSD), Nova, Kubernetes, MinIO,
-  all on this one machine and its one disk. They share its cores with what is measured, so absolute
-  times mean little elsewhere; ratios of the same run mean more.
-- Volumes hold random, incompressible data in pieces of 1 MiB, scattered with a fixed seed.
-  Text in images is words by Zipf's law (some 4 : 1 by zstd); no piece comes twice.
-- Medians over the rounds; with several rounds also the least and the most. In the first round, every restored volume but the large one is
-  compared with the source.
-- Before the first round ours and cinder-backup make a small backup that is not measured, and ours a restore. So the
-  node has the image, and the services are warm.
-- CPU is user and system time. Ours and cinder-backup's is read from /proc ten times a second; that of a
-  pipe of commands is what wait4 says. `machine's CPU s` is all processes together, without niced ones.
-- Peak memory is VmHWM, added up over the processes of a tool that were there at once.
-- Noise: a fixed piece of work (SHA-256, zlib, copies) is timed before, between and after all of it.
-  Spread is (most - least) by median. When it is large, so is the error of all the other numbers.
-- Not measured: the throughput of more than one volume at a time, a store that is far away, TLS.
+<a id="where-and-when"></a>
+OpenStack, Ceph, Kubernetes and MinIO are real, and share one machine with what is measured. So ratios mean more than seconds,
+and a load above the number of cores makes seconds too long. The rig has no hypervisor: a device is a loop device over FUSE,
+which is slower than the librbd of cinder-backup. TLS and packet loss are not measured.
+
+Each part keeps its figures until `make bench PARTS=...` runs it again. The JSON also has volumes on NFS, Glance with its
+images in Ceph, compressible data, the versions and the noise.
+
+{runs}
 """

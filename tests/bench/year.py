@@ -28,7 +28,6 @@ from tests.bench.own_transfer import SITE, VOLUME
 from tests.bench.recording import BLOCK_BYTES, Changes
 from tests.fakes.object_store import MemoryStore
 
-WORKLOADS = (names.PG_LIGHT, names.PG_ZIPF, names.PG_HEAVY)
 QUICK_NIGHTS = 12
 RESTORE_EACH_NIGHTS = 28
 GROUP_BYTES = 64 * DEFAULT_CHUNK_BYTES

@@ -1,0 +1,218 @@
+"""The tables and figures of docs/benchmarks.md. Each part has a function that fills the blanks of its text in prose.py."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from itertools import pairwise, product
+from statistics import mean, median
+
+from tests.bench import names
+from tests.bench.figures import aging, nightly
+from tests.bench.measurement import Measurement, summary
+
+Rows = Sequence[Measurement]
+Blanks = dict[str, str]
+
+NONE = "–"
+MIB = 1 << 20
+WORKLOADS = {
+    names.PG_LIGHT: "PostgreSQL, light",
+    names.PG_ZIPF: "PostgreSQL, hot rows",
+    names.PG_HEAVY: "PostgreSQL, heavy",
+    names.SYSTEM: "system disk",
+    names.DELETED: "scratch files",
+    names.TRIMMED: "scratch files, fstrim",
+}
+
+
+def table(head: Sequence[str], rows: Iterable[Sequence[str]], texts: int = 1) -> str:
+    """A table in Markdown, with numbers after the first `texts` columns. A row without a number is left out, and so is
+    a table without a row."""
+    kept = [row for row in rows if set(row[texts:]) != {NONE}]
+    rule = ["---" if number < texts else "---:" for number in range(len(head))]
+    lines = ("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in (head, rule, *kept))
+    return "\n".join(lines) if kept else ""
+
+
+def _number(value: float | None, digits: int = 1) -> str:
+    return NONE if value is None else f"{value:,.{digits}f}"
+
+
+def _median(rows: Rows, action: str, tool: str, case: str, what: str = "seconds") -> float | None:
+    found = summary(rows, action, tool, case, what)
+    return found and found.median
+
+
+def _ratio(peer: float | None, own: float | None) -> str:
+    return f"**{peer / own:.2f}**" if peer and own else NONE
+
+
+def _peak_mib(rows: Rows) -> str:
+    own = [row.peak_mib for row in rows if row.peak_mib and row.tool.startswith(names.OWN)]
+    return _number(max(own, default=None), 0)
+
+
+def _nights(rows: Rows) -> Blanks:
+    def a_night(workload: str, tool: str, counted: str = names.STORED_BYTES) -> float | None:
+        found = nightly(rows, workload, tool, counted)[1:]
+        return mean(found) / MIB if found else None
+
+    def in_all(workload: str, tool: str, counted: str, unit: int = 1) -> str:
+        return _number(sum(nightly(rows, workload, tool, counted)) / unit or None, 0)
+
+    stored, month, year = [], [], []
+    for workload, title in WORKLOADS.items():
+        own, peer, restic = (a_night(workload, tool) for tool in (names.OWN, names.ZSTD, names.RESTIC))
+        sizes = map(_number, (a_night(workload, names.OWN, names.CHANGED_BYTES), own, peer))
+        stored.append((title, *sizes, _ratio(peer, own), _number(restic), _ratio(restic, own)))
+        first = nightly(rows, workload, names.OWN, names.STORED_BYTES)[:1]
+        month.append(
+            (title, _number(first[0] / MIB if first else None, 0),
+             in_all(workload, names.OWN, names.STORED_BYTES, MIB), in_all(workload, names.OWN, names.REQUESTS),
+             in_all(workload, names.ZSTD, names.STORED_BYTES, MIB), in_all(workload, names.ZSTD, names.OBJECTS))
+        )  # fmt: skip
+        ages = [aging(rows, workload, counted) for counted in (names.REQUESTS, names.FETCHED_BYTES)]
+        if all(ages):
+            year.append((title, *(f"{each[max(each)]:.2f} ({max(each.values()):.2f})" for each in ages)))
+    kept, trimmed = (a_night(workload, names.OWN) for workload in (names.DELETED, names.TRIMMED))
+    return {
+        "stored": table(("MiB a night", "changed", "cinderbank", "cinder-backup", "ratio", "restic", "ratio"), stored),
+        "month": table(("", "first backup, MiB", "all, MiB", "requests", "cinder-backup, MiB", "its PUTs"), month),
+        "saved_percent": _number(100 * (1 - trimmed / kept) if kept and trimmed else None, 0),
+        "year": table(("after 365 nights (worst seen)", "requests", "bytes"), year),
+        "peak_mib": _peak_mib(rows),
+    }
+
+
+def _fleet(rows: Rows) -> Blanks:
+    lines = []
+    for action in (names.FULL, names.RESTORE):
+        own, peer = (_median(rows, action, tool, names.FLEET) for tool in (names.OWN, names.ZSTD))
+        lines.append((action, _number(own, 0), _number(peer, 0), _ratio(peer, own)))
+    return {"seconds": table(("seconds", "cinderbank", "cinder-backup", "ratio"), lines)}
+
+
+def _peers(rows: Rows) -> Blanks:
+    """Only the volumes on Ceph that cinder-backup was measured with."""
+    lines = []
+    for case, action in product((*names.ON_CEPH, names.LARGE), (names.FULL, names.INCREMENTAL, names.RESTORE)):
+        tools = (names.OWN, names.OWN_GLANCE, names.ZSTD, names.ZLIB)
+        device, glance, zstd, zlib = (_median(rows, action, tool, case) for tool in tools)
+        if zstd or zlib:
+            size_gib = next(row.size_gib for row in rows if row.case == case)
+            volume = f"{size_gib:g} GiB, {names.VOLUMES[case].used_percent} % used"
+            seconds = (_number(each, 0) for each in (device, glance, zstd))
+            lines.append((volume, action, *seconds, _ratio(zstd, device), _number(zlib, 0)))
+    head = ("volume", "seconds", "Device", "Glance", "cinder-backup", "ratio of Device", "with zlib, its default")
+    return {"seconds": table(head, lines, texts=2), "fixed": _fixed_seconds(rows)}
+
+
+def _fixed_seconds(rows: Rows) -> str:
+    """Medians of what comes before and after the Job's process."""
+    runs = []
+    for row in rows:
+        if row.tool == names.OWN and names.PROCESS_BEGAN in row.stages:
+            began, ended, total = (row.stages[each] for each in (names.PROCESS_BEGAN, names.PROCESS_ENDED, "Completed"))
+            prepared = min(began, *(row.stages.get(each, began) for each in ("Queued", "Transferring")))
+            runs.append([*(later - earlier for earlier, later in pairwise((0, prepared, began))), total - ended])
+    head = ("", "snapshot, new volume", "attach, start the Pod", "detach, clean up")
+    return table(head, [("seconds", *(_number(median(each)) for each in zip(*runs, strict=True)))])
+
+
+def _far(rows: Rows) -> Blanks:
+    def seconds(action: str, tool: str, case: str = names.FAR) -> float | None:
+        return _median(rows, action, tool, case)
+
+    lines = []
+    for action in (names.FULL, names.RESTORE):
+        line = [action]
+        for tools in ((names.OWN, names.RCLONE_32), (names.OWN_ENCRYPTED, names.RESTIC)):
+            own, peer = (seconds(action, tool) for tool in tools)
+            line += [_number(own), _number(peer), _ratio(peer, own)]
+        lines.append(line)
+    return {
+        "size_gib": _number(rows[0].size_gib, 0),
+        "seconds": table(("seconds", "cinderbank", "rclone", "ratio", "encrypted", "restic", "ratio"), lines),
+        "check": _number(seconds(names.CHECK, names.OWN)),
+        "export": _number(seconds(names.EXPORT, names.OWN)),
+        "peak_mib": _peak_mib(rows),
+        "with_patches": _number(seconds(names.FULL, names.OWN, names.NEAR)),
+        "without_patches": _number(seconds(names.FULL, names.OWN_WITHOUT_PATCHES, names.NEAR)),
+    }
+
+
+def _path(rows: Rows) -> Blanks:
+    lines = [
+        (tool, *(_number(_median(rows, action, tool, names.RANDOM, what))
+                 for action in (names.STORE, names.READ_BACK) for what in ("seconds", "mover_cpu_seconds")))
+        for tool in (names.OWN, names.OWN_ENCRYPTED, names.CURL, names.RCLONE, names.RESTIC, names.BORG)
+    ]  # fmt: skip
+    return {
+        "size_gib": _number(rows[0].size_gib, 0),
+        "seconds": table(("", "into the bank, s", "CPU s", "back, s", "CPU s"), lines),
+    }
+
+
+def _memory(rows: Rows) -> Blanks:
+    return {"peaks": ", ".join(f"{row.peak_mib:.0f} MiB for {row.case}" for row in rows if row.peak_mib) or NONE}
+
+
+def _costs(rows: Iterable[Measurement], counted: Sequence[str] = (), title: str = "") -> str:
+    """What the operator spent on each row."""
+    lines = [
+        (row.action, _number(row.seconds), _number(row.mover_cpu_seconds), _number(row.peak_mib, 0),
+         *(_number(row.counts.get(each, 0), 0) for each in counted))
+        for row in rows
+        if not row.error
+    ]  # fmt: skip
+    return table((title, "s", "CPU s", "peak MiB", *counted), lines)
+
+
+def _of_last_case(rows: Rows) -> list[Measurement]:
+    """The largest."""
+    return [row for row in rows if row.case == rows[-1].case]
+
+
+def _policies(rows: Rows) -> Blanks:
+    return {"costs": _costs(_of_last_case(rows), title=rows[-1].case)}
+
+
+def _backups(rows: Rows) -> Blanks:
+    case = next((row.case for row in rows if row.action == names.ALONE), "")
+    beside, alone = (_median(rows, action, names.OWN, case) for action in (names.BESIDE_BROKEN, names.ALONE))
+    return {
+        "costs": _costs(_of_last_case(rows), ("S3 requests", "cloud requests", "status writes"), rows[-1].case),
+        "times": _number(beside / alone if beside and alone else None),
+    }
+
+
+def _jobs(rows: Rows) -> Blanks:
+    return {"costs": _costs(rows, ("slots", "S3 requests", "cloud requests", "bytes of one object"), rows[-1].case)}
+
+
+def _search(rows: Rows) -> Blanks:
+    largest = [row for row in _of_last_case(rows) if not row.error]
+    lines = [
+        (row.action, *(_number(row.counts.get(verb), 0) for verb in ("LIST", "GET")), _number(row.peak_mib, 0))
+        for row in largest
+        if row.seconds is None
+    ]
+    return {
+        "requests": table((f"{rows[-1].case} backups", "LIST", "GET", "more memory, MiB"), lines),
+        "seconds": _number(next((row.seconds for row in largest if row.seconds), None), 0),
+    }
+
+
+OF_PART: dict[str, Callable[[Rows], Blanks]] = {
+    "nights": _nights,
+    "fleet": _fleet,
+    "peers": _peers,
+    "far": _far,
+    "path": _path,
+    "growth": lambda _: {},
+    "memory": _memory,
+    "policies": _policies,
+    "backups": _backups,
+    "jobs": _jobs,
+    "search": _search,
+}
