@@ -13,6 +13,8 @@ from tests.rig.openstack import installation
 from tests.rig.rig import Rig
 
 PROGRAM = Path(__file__).with_name("cinder_driver_program.py")
+MALLOC = {"MALLOC_MMAP_MAX_": "0", "MALLOC_TRIM_THRESHOLD_": str(1 << 30)}
+"""Or a third of the CPU goes into zeroing pages for its buffers of 50 MiB."""
 
 
 def install(rig: Rig) -> str:
@@ -27,7 +29,7 @@ def cinder_driver(rig: Rig, disk: Path) -> Iterator[Callable[[], list[int]]]:
     """A function that makes the next backup, and returns the sizes of its objects. Raises PeerFailed."""
     with tempfile.TemporaryDirectory(dir=disk.parent) as folder, open(Path(folder, "log"), "w+") as log:
         words = [installation.program(rig, "python"), "-I", "-Wignore", PROGRAM, disk, folder]
-        with subprocess.Popen(words, env={}, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log) as driver:
+        with subprocess.Popen(words, env=MALLOC, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log) as driver:
 
             def back_up() -> list[int]:
                 assert driver.stdin is not None and driver.stdout is not None

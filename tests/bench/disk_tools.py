@@ -100,8 +100,10 @@ class Own(DiskTool):
             keks.append(parse_kek(key, "the bench's key"))
         self._bank_file = self._write("bank.yaml", json.dumps(described))
         keys = S3Credentials(*store.keys.values())
-        self._access = JobBank(S3Location(store.endpoint, BUCKET, self.prefix), keys, SITE, keks=tuple(keks))
-        self._bank = StoredBank(S3Store(S3Location(beside.endpoint, BUCKET, self.prefix), keys), SITE, keks=keks)
+        there, near = (S3Location(each.endpoint, BUCKET, self.prefix) for each in (store, beside))
+        patches = False if name == names.OWN_WITHOUT_PATCHES else None
+        self._access = JobBank(there, keys, SITE, keks=tuple(keks), patches=patches)
+        self._bank = StoredBank(S3Store(near, keys), SITE, keks=keks, patches=patches)
         self._mint = UlidMint(SystemClock())
 
     def backup(self) -> str:

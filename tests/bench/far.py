@@ -21,10 +21,11 @@ from tests.bench.shell import measured
 
 MIB = 1 << 20
 LINE = Line(round_trip_seconds=0.080, window_bytes=MIB)
+FIRST_BACKUP_ROUNDS = 3
 
 
 def run(bench: Bench, _stage: object) -> None:
-    """Once each, whatever `rounds` says: the line is the same every time."""
+    """Through the relay once each, whatever `rounds` says: the line is the same every time."""
     with local_store() as near, relay(near.port, LINE) as port:
         far, disk = replace(near, port=port), near.folder / "disk"
         _write_noise(disk, 512 if bench.options.quick else 2048)
@@ -39,6 +40,18 @@ def run(bench: Bench, _stage: object) -> None:
                 tool = make()
                 _turn(bench, tool, disk)
                 _remove(near, tool)
+        if bench.options.wants("first"):
+            _first_backups(bench, near, disk)
+
+
+def _first_backups(bench: Bench, near: LocalStore, disk: Path) -> None:
+    """What patches cost a first backup. Without the relay, which would hide it; by turns, as the difference is small."""
+    both = (names.OWN, names.OWN_WITHOUT_PATCHES)
+    for turn in range(FIRST_BACKUP_ROUNDS):
+        for name in reversed(both) if turn % 2 else both:
+            tool = Own(near, disk, near, name)
+            _measure(bench, tool, disk, Measurement(names.FULL, name, names.NEAR, turn), tool.backup())
+            _remove(near, tool)
 
 
 def _write_noise(disk: Path, size_mib: int) -> None:

@@ -30,8 +30,8 @@ from tests.rig.rig import Rig
 
 RECORDINGS = CLONE / ".bench" / "nights"
 NIGHTS, QUICK_NIGHTS = 30, 3
-RESTIC_NIGHTS = 7
-"""It takes the most CPU. A week has every kind of day."""
+RESTIC_NIGHTS = 3
+"""It takes the most CPU by far."""
 
 
 def run(bench: Bench, _stage: object) -> None:

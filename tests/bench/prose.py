@@ -27,7 +27,7 @@ restored and compared.
   (hot rows), or 5,000 anywhere (heavy).
 - The system disk gets logs and new packages. Of 50 MiB of scratch files a day, 3 are kept.
 - cinder-backup's figures are from Cinder's own driver code, run without its service, into files. It makes one chain with no
-  further full backup, which is its best case. restic ran the first 7 nights.
+  further full backup, which is its best case. restic ran the first 3 nights.
 
 **Run `fstrim` before a backup, or mount with `discard`**, if the volume type passes it on. Deleted files stay on a disk,
 and are backed up like any data. With scratch files it saves {saved_percent} % of each night.
@@ -59,6 +59,8 @@ On Ceph, with each of our [transports](transport.md). Our time includes a snapsh
 and the clean-up. cinder-backup reads the detached volume itself. For an incremental backup both read all of it.
 
 {seconds}
+
+On NFS the ratios are {on_nfs}.
 
 <a id="where-the-seconds-of-device-go"></a>
 Device has a fixed cost, mostly waits for the kubelet, which looks at its volumes every 10 s. Volumes share these waits.

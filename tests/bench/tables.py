@@ -15,6 +15,7 @@ Blanks = dict[str, str]
 
 NONE = "–"
 MIB = 1 << 20
+ACTIONS = (names.FULL, names.INCREMENTAL, names.RESTORE)
 WORKLOADS = {
     names.PG_LIGHT: "PostgreSQL, light",
     names.PG_ZIPF: "PostgreSQL, hot rows",
@@ -93,9 +94,9 @@ def _fleet(rows: Rows) -> Blanks:
 
 
 def _peers(rows: Rows) -> Blanks:
-    """Only the volumes on Ceph that cinder-backup was measured with."""
+    """A row for each volume on Ceph that cinder-backup was measured with."""
     lines = []
-    for case, action in product((*names.ON_CEPH, names.LARGE), (names.FULL, names.INCREMENTAL, names.RESTORE)):
+    for case, action in product((*names.ON_CEPH, names.LARGE), ACTIONS):
         tools = (names.OWN, names.OWN_GLANCE, names.ZSTD, names.ZLIB)
         device, glance, zstd, zlib = (_median(rows, action, tool, case) for tool in tools)
         if zstd or zlib:
@@ -104,7 +105,16 @@ def _peers(rows: Rows) -> Blanks:
             seconds = (_number(each, 0) for each in (device, glance, zstd))
             lines.append((volume, action, *seconds, _ratio(zstd, device), _number(zlib, 0)))
     head = ("volume", "seconds", "Device", "Glance", "cinder-backup", "ratio of Device", "with zlib, its default")
-    return {"seconds": table(head, lines, texts=2), "fixed": _fixed_seconds(rows)}
+    pairs = (
+        [_median(rows, action, tool, case) for tool in (names.ZSTD, names.OWN)]
+        for case, action in product(names.ON_NFS, ACTIONS)
+    )
+    on_nfs = [peer / own for peer, own in pairs if peer and own]
+    return {
+        "seconds": table(head, lines, texts=2),
+        "on_nfs": f"{min(on_nfs):.2f} to {max(on_nfs):.2f}" if on_nfs else "not measured",
+        "fixed": _fixed_seconds(rows),
+    }
 
 
 def _fixed_seconds(rows: Rows) -> str:
