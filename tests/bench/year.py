@@ -1,6 +1,6 @@
 """What a restore costs after a year of nights, beside that of a first backup of the same content.
 
-The product's own backup and restore run in this process, on one group of chunks, with the store in memory. Groups share
+The product's own backup and restore run on one group of chunks, with the store in memory. Groups share
 nothing but the index. After the recorded nights their changes come again, each month moved to other blocks of the
 same chunks: in their old places they would change nothing.
 """
@@ -8,7 +8,12 @@ same chunks: in their old places they would change nothing.
 from __future__ import annotations
 
 import filecmp
+import json
+import os
+import subprocess
+import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import numpy as np
@@ -16,6 +21,7 @@ import numpy as np
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.facts import BackupId
+from cinderbank.jobs.processes import TUNING
 from cinderbank.process import SystemClock, UlidMint
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
@@ -27,6 +33,7 @@ from tests.bench.measurement import Measurement
 from tests.bench.own_transfer import SITE, VOLUME
 from tests.bench.recording import BLOCK_BYTES, Changes
 from tests.fakes.object_store import MemoryStore
+from tests.rig.paths import CLONE
 
 QUICK_NIGHTS = 12
 RESTORE_EACH_NIGHTS = 28
@@ -37,8 +44,19 @@ MOVED_BLOCKS = 202
 
 
 def run(bench: Bench, workload: str, folder: Path, recorded_nights: int) -> None:
-    first, *month = _busiest_group([recording.changes(folder, night) for night in range(recorded_nights + 1)])
+    """In a process with the allocator's settings of a Job, which halve its CPU."""
     nights = QUICK_NIGHTS if bench.options.quick else names.YEAR_NIGHTS
+    words = [sys.executable, "-m", __name__, *map(str, (folder, recorded_nights, nights))]
+    with subprocess.Popen(words, cwd=CLONE, env={**os.environ, **TUNING}, stdout=subprocess.PIPE) as living:
+        assert living.stdout is not None
+        for action, night, counts in map(json.loads, living.stdout):
+            bench.note(Measurement(action, names.OWN, workload, night, counts=counts))
+    if living.returncode:
+        raise subprocess.SubprocessError(f"the year of {workload}: exit {living.returncode}")
+
+
+def _live(folder: Path, recorded_nights: int, nights: int) -> None:
+    first, *month = _busiest_group(folder, recorded_nights)
     with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="cinderbank-bench-") as work:
         disk = Path(work, "disk")
         with open(disk, "wb") as file:
@@ -54,7 +72,7 @@ def run(bench: Bench, workload: str, folder: Path, recorded_nights: int) -> None
                 fresh = _Bank(disk)
                 fresh.back_up()
                 for action, bank in ((names.YEAR, aged), (names.YEAR_FIRST, fresh)):
-                    bench.note(Measurement(action, names.OWN, workload, night, counts=bank.restore()))
+                    print(json.dumps([action, night, bank.restore()]), flush=True)
 
 
 def moved(changes: Changes, blocks: int) -> Changes:
@@ -63,12 +81,14 @@ def moved(changes: Changes, blocks: int) -> Changes:
     return Changes(chunks * CHUNK_BLOCKS + (places + blocks) % CHUNK_BLOCKS, changes.blocks)
 
 
-def _busiest_group(nights: list[Changes]) -> list[Changes]:
+def _busiest_group(folder: Path, nights: int) -> Iterator[Changes]:
     """The changes of the group in which chunks change most often, as those of a disk of its own."""
-    chunks = np.concatenate([np.unique(each.numbers // CHUNK_BLOCKS) for each in nights[1:]])
-    group = np.bincount(chunks * CHUNK_BLOCKS // GROUP_BLOCKS).argmax()
-    inside = [each.numbers // GROUP_BLOCKS == group for each in nights]
-    return [Changes(each.numbers[at] % GROUP_BLOCKS, each.blocks[at]) for each, at in zip(nights, inside, strict=True)]
+    chunks = [np.unique(np.load(folder / f"{night}.npy") // CHUNK_BLOCKS) for night in range(1, nights + 1)]
+    group = np.bincount(np.concatenate(chunks) * CHUNK_BLOCKS // GROUP_BLOCKS).argmax()
+    for night in range(nights + 1):
+        numbers, blocks = recording.changes(folder, night)
+        inside = numbers // GROUP_BLOCKS == group
+        yield Changes(numbers[inside] % GROUP_BLOCKS, blocks[inside])
 
 
 class _Bank:
@@ -102,3 +122,7 @@ class _Bank:
             raise ValueError("other bytes were restored")
         fetched_bytes = sum(len(store.objects.get(key, b"")) for verb, key in store.requests if verb == "GET")
         return {names.REQUESTS: len(store.requests), names.FETCHED_BYTES: fetched_bytes}
+
+
+if __name__ == "__main__":
+    _live(Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3]))
