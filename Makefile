@@ -29,11 +29,11 @@ nightly: .venv/ready ## Hours, niced: the model 100,000 times, fuzzing, two site
 	@$(VENV)/uv sync --locked --quiet --inexact --group nightly
 	@nice -n 15 $(VENV)/python -m tests.nightly $(PARTS)
 
-bench: ## Beside cinder-backup, restic, borg, ...: writes docs/benchmarks.md (PARTS=, ROUNDS=, QUICK=1)
+bench: ## Beside cinder-backup, restic, borg, ...: writes docs/benchmarks.md (PARTS=, ROUNDS=, QUICK=1, ARGS=)
 	@$(PYTHON) -m tests.rig preflight bench
 	@$(MAKE) --no-print-directory .venv/ready
 	@$(VENV)/uv sync --locked --quiet --inexact --group bench
-	@$(VENV)/python -m tests.bench $(PARTS) $(if $(QUICK),--quick) $(if $(ROUNDS),--rounds $(ROUNDS))
+	@$(VENV)/python -m tests.bench $(PARTS) $(if $(QUICK),--quick) $(if $(ROUNDS),--rounds $(ROUNDS)) $(ARGS)
 
 fmt: .venv/ready ## Format the code
 	@$(VENV)/ruff check --fix -q . ; $(VENV)/ruff format -q .

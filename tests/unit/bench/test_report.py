@@ -9,11 +9,12 @@ from pathlib import Path
 import pytest
 
 from tests.bench import names, report
-from tests.bench.figures import HEADLINES, PEAK_RSS, RATIOS, Ratio, figures, noise, spread
+from tests.bench.figures import PEAK_RSS, RATIOS, Ratio, figures, noise, spread
 from tests.bench.measurement import Measurement, PartResult, Summary, summary
+from tests.bench.options import PARTS
 from tests.rig.paths import CLONE
 
-MACHINE = {"processor": "a | b", "cores": "2"}
+MACHINE = {"processor": "a | b", "cores": "2", "memory": "8 GiB"}
 PROMISED = {
     "sparse_backup_vs_cinder_backup",
     "sparse_restore_vs_cinder_backup",
@@ -23,6 +24,12 @@ PROMISED = {
     "data_path_vs_curl",
     "data_path_vs_restic",
     "data_path_vs_borg",
+    "far_backup_vs_rclone",
+    "far_restore_vs_rclone",
+    "far_restore_vs_restic",
+    "fleet_backup_vs_cinder_backup_zstd",
+    "fleet_restore_vs_cinder_backup_zstd",
+    "first_backup_vs_without_patches",
 }
 
 
@@ -72,8 +79,7 @@ def test_a_ratio_is_peer_by_ours() -> None:
 def test_what_was_promised_is_there_or_has_a_reason() -> None:
     values, missing = figures({})
     assert set(values) >= PROMISED | {PEAK_RSS}
-    assert set(values) == set(missing) == {*RATIOS, PEAK_RSS}
-    assert set(HEADLINES) <= set(values)
+    assert set(values) == set(missing) >= set(RATIOS)
     assert "not been run" in missing["data_path_vs_curl"]
 
 
@@ -110,7 +116,7 @@ def test_what_is_called_on_ceph_is_ours_on_ceph(name: str, action: str, case: st
     assert RATIOS[name] == Ratio("peers", action, case, peer, names.OWN_ON_CEPH)
 
 
-def test_the_names_without_a_transport_are_those_of_auto() -> None:
+def test_the_names_without_a_transport_are_those_of_device() -> None:
     shorts = ("backup", "restore", "incremental_unchanged")
     expected = {
         *(f"{case}_{short}_vs_cinder_backup{suffix}"
@@ -121,23 +127,6 @@ def test_the_names_without_a_transport_are_those_of_auto() -> None:
     assert {RATIOS[name].own for name in expected} == {names.OWN}
 
 
-def test_a_place_of_images_has_rows_and_phases_of_its_own(tmp_path: Path) -> None:
-    rows = [
-        *backup(names.OWN, 10),
-        *backup(names.OWN_ON_CEPH, 6),
-        Measurement(names.RESTORE, names.BY_HAND, "sparse", seconds=4.0),
-        Measurement(names.RESTORE, names.BY_HAND_ON_CEPH, "sparse", seconds=3.0),
-    ]
-    report.write(tmp_path, {"peers": part("peers", *rows)})
-    text = (tmp_path / "benchmarks.md").read_text()
-    assert "| backup | cinderbank, Glance in Ceph | 6.0 |" in text
-    assert "| restore | Glance alone | 4.0 |" in text
-    assert "| restore | Glance alone, in Ceph | 3.0 |" in text
-    assert "| sparse | backup | cinderbank, Glance in Ceph | Imaging 0.5 |" in text
-    assert "clone format 2" in text
-    assert "clone format 2" not in report.markdown({"peers": PEERS})
-
-
 def test_both_transports_are_compared_with_both_compressions() -> None:
     stages = {"Cloning": 1, "Transferring": 2, names.PROCESS_BEGAN: 5, names.PROCESS_ENDED: 6, "Completed": 10}
     device = replace(backup(names.OWN, 10)[0], stages=stages)
@@ -145,9 +134,9 @@ def test_both_transports_are_compared_with_both_compressions() -> None:
     results = {"peers": part("peers", device, *others)}
     values, text = figures(results)[0], report.markdown(results)
     assert [values[f"sparse_backup{each}_vs_cinder_backup"] for each in ("", "_device", "_glance")] == [2, 2, 4]
-    assert "| sparse | backup | 2.00 | 1.90 | 4.00 | 3.80 |" in text
-    assert "| sparse | restore |" not in text
-    assert "| sparse | backup | 2.0 | 3.0 | 1.0 | 4.0 | 10.0 |" in text
+    assert "| 2 GiB, 5 % used | backup | 10 | 5 | 19 | **1.90** | 20 |" in text
+    assert "used | restore |" not in text
+    assert "| seconds | 2.0 | 3.0 | 4.0 |" in text
 
 
 def test_noise() -> None:
@@ -159,12 +148,12 @@ def test_noise() -> None:
 
 def test_a_part_replaces_only_its_own_results(tmp_path: Path) -> None:
     report.write(tmp_path, {"peers": PEERS, "memory": MEMORY})
-    again = replace(MEMORY, commit="def", machine={"cores": "64", "load_average": "0.1..0.3"})
+    again = replace(MEMORY, commit="def", machine={**MACHINE, "cores": "64", "load_average": "0.1..0.3"})
     report.write(tmp_path, {"memory": again})
     assert report.read(tmp_path) == {"peers": PEERS, "memory": again}
     text = (tmp_path / "benchmarks.md").read_text()
-    assert "| `abc` | 2 | 1.100 | 46 % | – | processor a \\| b, cores 2 |" in text
-    assert "| `def` | 2 | 1.100 | 46 % | 0.1..0.3 | cores 64 |" in text
+    assert "| 2026-01-01 | 2 cores of a \\| b, 8 GiB | `peers` |" in text
+    assert "| 2026-01-01 | 64 cores of a \\| b, 8 GiB | `memory` (load 0.1..0.3) |" in text
 
 
 def test_the_page_in_docs_is_written_from_the_results_beside_it() -> None:
@@ -179,7 +168,7 @@ def test_the_other_team_is_compared_with_itself_alone() -> None:
         for each in seconds
     ]
     text = report.markdown({"backups": part("backups", *rows)})
-    assert "takes 1.5 times as long as `one backup, alone` (medians; the slowest: 4.5 times)." in text
+    assert "a backup takes 1.5 times as long." in text
 
 
 def test_the_report(tmp_path: Path) -> None:
@@ -199,27 +188,23 @@ def test_the_report(tmp_path: Path) -> None:
     )  # fmt: skip
     backups = part(
         "backups",
-        Measurement(names.ALL_BEGUN, names.OWN, "1000 VolumeBackups", 0, 60.0, 9.0, 9.0, 120.0, counts={"ticks": 7}),
+        Measurement(
+            names.ALL_BEGUN, names.OWN, "1000 VolumeBackups", 0, 60.0, 9.0, 9.0, 120.0, counts={"S3 requests": 7}
+        ),
     )
     results = {"peers": PEERS, "path": path, "growth": growth, "memory": MEMORY, "policies": policies}
     results["backups"] = backups
     report.write(tmp_path, results)
     text = (tmp_path / "benchmarks.md").read_text()
-    assert "| sparse | backup | 2.00 | – | – | – |" in text
-    assert "| `data_path_vs_curl` | 1.00 |" in text
-    assert "data_path_vs_borg" not in text
-    assert "Measured at commit `abc` on 2026-01-01, by `make bench PARTS=growth`." in text
-    assert "| backup | cinderbank | 20.0 (10.0..30.0) | 107 | 1.0 | 2.0 | 80.0 |" in text
-    assert "- cinder-backup zlib, backup, round 3: refused: 400 no" in text
-    assert "a \\| b" in text
-    assert "curl \\| curl" in text
-    assert "restic: 0.14" in text
-    assert "| by size: 1 GiB | backup | 9.0 |" in text
-    assert "| 100 GiB | 90 |" in text
-    assert "| at rest | 600.0 | 5.00 | 120 | 20 | volumebackuppolicies/status APPLY 20 |" in text
-    assert "At rest, 500 policies: 30 s of CPU an hour, 2.0 writes a minute." in text
-    assert "| all begun | 60.0 | 9.00 | 120 | 7 ticks |" in text
-    assert "| a run of all of them | – | – | – | 0 | away |" in text
+    assert "| 2 GiB, 5 % used | backup | 20 | – | – | – | 40 |" in text
+    assert "- cinder-backup zlib, sparse, backup: refused: 400 no" in text
+    assert "| curl \\| curl | 2.0 | 1.0 | – | – |" in text
+    assert "| restic |" not in text
+    assert "90 MiB for 100 GiB" in text
+    assert "| at rest | 600.0 | 5.0 | 120 |" in text
+    assert "| all begun | 60.0 | 9.0 | 120 | 7 | 0 | 0 |" in text
+    assert "- cinderbank, 500 policies, a run of all of them: away" in text
+    assert "abc" not in text
     body = json.loads((tmp_path / "benchmarks.json").read_text())
     assert set(body) == {"date", "ratios", "missing", "noise", "raw"}
     assert body["ratios"]["data_path_vs_curl"] == 1.0
@@ -229,7 +214,25 @@ def test_the_report(tmp_path: Path) -> None:
 
 def test_a_report_of_one_part_says_what_it_lacks(tmp_path: Path) -> None:
     report.write(tmp_path, {"memory": MEMORY})
-    assert (tmp_path / "benchmarks.md").read_text().count("This part has not been run.") == 7
+    assert (tmp_path / "benchmarks.md").read_text().count("This part has not been run") == len(PARTS) - 1
+
+
+@pytest.mark.parametrize("name", PARTS)
+def test_a_part_in_which_everything_failed_says_why(name: str) -> None:
+    failed = part(name, Measurement(names.FULL, names.OWN, "some case", error="away"))
+    assert "- cinderbank, some case, backup: away" in report.markdown({name: failed})
+
+
+def test_the_far_store_and_the_fleet_have_their_tables() -> None:
+    seconds = {names.OWN: 8, names.RCLONE_32: 6, names.OWN_ENCRYPTED: 10, names.RESTIC: 40, names.ZSTD: 16}
+    results = {
+        name: part(name, *(Measurement(names.RESTORE, tool, case, 0, each) for tool, each in seconds.items()))
+        for name, case in (("far", names.FAR), ("fleet", names.FLEET))
+    }
+    text = report.markdown(results)
+    assert "| restore | 8.0 | 6.0 | **0.75** | 10.0 | 40.0 | **4.00** |" in text
+    assert "| restore | 8 | 16 | **2.00** |" in text
+    assert "| backup |" not in text
 
 
 @pytest.mark.parametrize("name", sorted(PROMISED))
