@@ -8,7 +8,7 @@ from typing import Any
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.health import require_fit
-from cinderbank.bank.remains import Traces, begin_deletion, find_traces_anywhere
+from cinderbank.bank.traces import Traces, begin_deletion, find_traces_anywhere
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
 from cinderbank.cli.bank_file import find_seal, open_bank

@@ -24,9 +24,10 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.marks import BaseRef
 from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.remains import Piece, Remains, Traces, find_traces_anywhere, volume_by_borrowers
+from cinderbank.bank.remains import Piece, Remains
 from cinderbank.bank.scrub import Ranges
 from cinderbank.bank.store import Buffer
+from cinderbank.bank.traces import Traces, find_traces_anywhere, volume_by_borrowers
 from cinderbank.cli.answers import Bar, json_text
 from cinderbank.cli.bank.arguments import BACKUP, SITE, WORKERS, volume_id
 from cinderbank.cli.bank_file import open_backup, open_bank, way_out_of_damage
