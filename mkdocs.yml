@@ -95,4 +95,4 @@ nav:
     - adr/0032-swapping-the-volume-of-a-claim.md
     - adr/0033-searching-a-large-bank.md
     - adr/0034-patches.md
-    - adr/0034-auto-takes-the-faster-transport.md
+    - adr/0035-auto-takes-the-faster-transport.md

@@ -4,7 +4,7 @@ A device costs a fixed wait for the kubelet. Glance costs time for each GiB, whi
 waits of runs that work at once pass together, while their copies add up. So with N runs each saves only 1/N of the wait.
 
 The constants are least-squares fits to the seconds by which the two transports differed in `make bench PARTS=peers`.
-docs/adr/0034-auto-takes-the-faster-transport.md has the measurements.
+docs/adr/0035-auto-takes-the-faster-transport.md has the measurements.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The rule of transport Auto against the measurements of docs/adr/0034-auto-takes-the-faster-transport.md."""
+"""The rule of transport Auto against the measurements of docs/adr/0035-auto-takes-the-faster-transport.md."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 from cinderbank.facts import GIB
 from cinderbank.runs.speed import BACKUP_COSTS, RESTORE_COSTS, glance_saves_seconds
 
-ADR = Path(__file__).parents[3] / "docs/adr/0034-auto-takes-the-faster-transport.md"
+ADR = Path(__file__).parents[3] / "docs/adr/0035-auto-takes-the-faster-transport.md"
 ROW = re.compile(r"^\| ([a-z ]+) \| \w+ \| (\d+) \| ([\d.]+) \| ([\d.]+) \| ([\d.]+) \|", re.MULTILINE)
 
 
