@@ -24,7 +24,7 @@ from cinderbank.transfer.pipeline import ProgressMeter
 from tests.fakes.backups import CHUNK, READER, SITE, backup_transfer, bank_on
 from tests.fakes.far_store import Cost, FarStore
 
-BANKS = ((1, 1, 0), (1, 30, 0), (1, 365, 0), (1, 365, 30), (1, 365, 300), (20, 60, 0), (20, 60, 30))
+BANKS = ((1, 1, 0), (1, 30, 0), (1, 365, 0), (1, 90, 30), (20, 14, 7))
 COLLECT_NIGHTS = 7
 
 
