@@ -31,7 +31,10 @@ def pytest(*words: str) -> list[str]:
 
 WITHOUT_RIG = {
     "model": ["-m", "tests.model", "--schedules", str(SCHEDULES), "--mutants", str(MUTANT_SCHEDULES)],
-    "interleavings": pytest("-n", "auto", "tests/crash/bank/test_interleaving.py"),
+    "interleavings": pytest(
+        "-n", "auto", "tests/crash/bank/test_interleaving.py", "tests/crash/bank/test_one_object_lost.py"
+    ),
+    "releases": pytest("tests/unit/bank/test_earlier_releases.py"),
     "life": pytest("-n", "auto", "tests/life"),
     "memory": pytest("tests/unit/transfer/test_memory.py"),
     "schedules": pytest("-s", "tests/unit/policy"),

@@ -19,7 +19,9 @@ from tests.unit.bank.test_independent_reader import restore
 from tests.unit.bank.test_round_trip import read_all
 
 GOLDEN = Path(__file__).parents[2] / "golden"
-BANKS = sorted(path.parent for path in GOLDEN.glob("format-*/*/expected.json"))
+BANKS = sorted(
+    path.parent for path in (*GOLDEN.glob("format-*/*/expected.json"), *GOLDEN.glob("patches/*/expected.json"))
+)
 
 
 @pytest.fixture(params=BANKS, ids=lambda path: f"{path.parent.name}-{path.name}")
@@ -38,7 +40,7 @@ def expected(golden: Path) -> list[dict[str, str]]:
 
 
 def test_all_are_there() -> None:
-    assert [path.name for path in BANKS] == ["encrypted", "incremental", "plain"]
+    assert [path.name for path in BANKS] == ["encrypted", "incremental", "plain", "encrypted", "plain"]
 
 
 def test_a_golden_bank_restores(golden: Path) -> None:

@@ -1,0 +1,57 @@
+"""The real earlier releases meet a bank with patches: they refuse what they do not know, and delete nothing needed."""
+
+import os
+import pickle
+import subprocess
+import sys
+
+import pytest
+
+from tests.fakes.backups import SITE
+from tests.stage.releases import unpack
+from tests.unit.bank.test_upgrade import GOLDEN, Golden, numbered
+
+pytestmark = pytest.mark.nightly
+UNPATCHED, PATCHED = 0, (2, 9, 10, 11)
+DELETIONS = [(), (UNPATCHED,), (2,), (11,), (UNPATCHED, 2, 9, 10), PATCHED]
+
+
+@pytest.fixture(scope="module", params=["40f5e9e", "1ea27619"])
+def release(request, tmp_path_factory):
+    return unpack(request.param, tmp_path_factory.mktemp("release"))
+
+
+def played(release, golden, stories):
+    keys = [bytes(range(32))] * len(golden.key_files)
+    done = subprocess.run(
+        [sys.executable, GOLDEN / "earlier_release.py"],
+        input=pickle.dumps((golden.store.objects, keys, stories)),
+        stdout=subprocess.PIPE,
+        env=os.environ | {"PYTHONPATH": f"{release / 'operator'}{os.pathsep}{release}"},
+        check=True,
+    )
+    return pickle.loads(done.stdout)
+
+
+@pytest.mark.parametrize("name", ["patches/plain", "patches/encrypted"])
+def test_it_refuses_patched_backups_and_deletes_nothing_that_they_need(release, name):
+    restores = [("restore", numbered(each)) for each in (UNPATCHED, *PATCHED)]
+    stories = [[*(("delete", numbered(each)) for each in gone), *[("collect", None)] * 3] for gone in DELETIONS]
+    (outcomes, _), *results = played(release, Golden(name), [restores, *stories])
+    assert outcomes[0] == "66 entries"
+    for refusal in outcomes[1:]:
+        assert refusal.startswith("BankFormatUnknown") and "patches" in refusal and "use a newer" in refusal
+    for gone, (outcomes, objects) in zip(DELETIONS, results, strict=True):
+        assert outcomes[: len(gone)] == ["True"] * len(gone)
+        assert outcomes[-1].startswith("collected" if gone == PATCHED else "BankFormatUnknown"), gone
+        golden = Golden(name)
+        golden.store.objects = objects
+        for each in gone:
+            del golden.backups[SITE, numbered(each)]
+        if gone == PATCHED:
+            # The first release leaves the second copies of what it deletes, with or without patches.
+            golden.take(key for each in gone for key in golden.keys("/second/", numbered(each)))
+        assert golden.contents() == golden.backups, gone
+        # Nor does this release, when it finishes what the earlier one has begun.
+        golden.maintain(0, 31, 31)
+        assert golden.contents() == golden.backups, gone
