@@ -7,18 +7,23 @@ import tempfile
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+from random import Random
 
 from cinderbank.bank import index, layout, manifest, scrub
-from cinderbank.bank.chunk import MAX_CHUNK_BYTES, Envelope
+from cinderbank.bank.block_hashes import decode_rows
+from cinderbank.bank.chunk import HASH_BYTES, MAX_CHUNK_BYTES, Envelope, Header, Holds
 from cinderbank.bank.crypto import KeyEncryptionKey, WrappedKey
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.index import Entry, Geometry, Named, StoredObject
 from cinderbank.bank.keyring import Keyring
-from cinderbank.bank.layout import AttemptRef
+from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.marks import BankHeader, Intent, Seal, Tomb
+from cinderbank.bank.patch import decode_pack, patched
+from cinderbank.bank.patching import patch_for
 from cinderbank.bank.scrub import Damage, Ranges, Report
-from cinderbank.bank.store import MAX_CONTROL_BYTES
+from cinderbank.bank.store import MAX_CONTROL_BYTES, joined
+from cinderbank.bank.writer import JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES, Journal, Resumption, SourceIdentity
 from cinderbank.cli.bank_file import BankFile
-from cinderbank.errors import CinderbankError
+from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.jobs import job
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.s3.http import S3Credentials, S3Location
@@ -26,6 +31,7 @@ from cinderbank.transfer.image import decode_vdi
 from tests.fakes.backups import BACKUP, CHUNK, NOW, READER, SITE, VOLUME, back_up, backup_transfer, sample
 from tests.fakes.disk_images import cut, vdi_of
 from tests.fakes.object_store import MemoryStore
+from tests.fakes.volumes import BACKUPS, database
 
 BANK_ID = "77777777-2222-4333-8444-555555555555"
 KEK = KeyEncryptionKey(bytes(range(32)))
@@ -133,6 +139,96 @@ def _envelope_bytes(body: bytes) -> int:
     return _FIXED_BYTES + 2 * _plain_bytes(body) + 2 * len(body)
 
 
+# Patches. An input is the plain text; it gets its envelope and its hash here, or hardly any would get past them.
+
+
+def _patched_bank() -> MemoryStore:
+    chance = Random(1)
+    volume = database(chance, 3)
+    for number in range(3):
+        volume.write(chance.randrange(CHUNK), b"compressed " * 20)
+        volume.scatter(chance, 2)
+        volume.back_up(number)
+    return volume.store
+
+
+_PATCHED = _patched_bank()
+_WIDE = Geometry(3 * CHUNK - 1000, CHUNK, 50, 64)
+_MANIFESTS = _PLAIN.objects[MANIFEST_KEY], _PATCHED.objects[layout.manifest(SITE, BACKUPS[2], VOLUME)]
+
+
+def _plain_samples(holds: Holds, without_bytes: int = 0) -> tuple[bytes, ...]:
+    envelopes = ((key, body) for key, body in _PATCHED.objects.items() if body.startswith(b"OSBK"))
+    plains = (
+        bytes(Envelope().decode(body, MAX_CHUNK_BYTES, key, may_be_less=True, holds=holds))
+        for key, body in envelopes
+        if Header.parse(body, key).holds is holds
+    )
+    return tuple(dict.fromkeys(plain[: len(plain) - without_bytes] for plain in plains))
+
+
+def read_pack(body: bytes) -> None:
+    envelope = Envelope()
+    pack = joined(envelope.with_hash(body, CHUNK_KEY, Holds.PATCHES))
+    for patch in decode_pack(envelope, pack, CHUNK, CHUNK_KEY).values():
+        assert len(patched(envelope, bytes(CHUNK - 1), [patch], CHUNK_KEY)) == CHUNK - 1
+
+
+def read_block_hashes(body: bytes) -> None:
+    envelope, full = Envelope(), StoredObject(AttemptRef(SITE, BACKUP, 1), 0, CHUNK)
+    stored = joined(envelope.with_hash(body, CHUNK_KEY, Holds.BLOCK_HASHES))
+    for row in decode_rows(envelope, stored, _WIDE, CHUNK_KEY).values():
+        patch_for(envelope, 0, bytes(HASH_BYTES), bytes(CHUNK), row, [full])
+
+
+def read_wide_index(body: bytes) -> None:
+    """A collection reads entries in another way than a restore: it must keep all that the restore would read."""
+    count = max(1, len(body) // index.WIDE_ENTRY_BYTES)
+    entries = list(index.read_part(body, Geometry(count * CHUNK, CHUNK, count, 64), 0, 3, "fuzz"))
+    assert b"".join(index.pack_entry(each, index.WIDE_ENTRY_BYTES) for each in entries) == body
+    numbers, owners = index.named_objects(index.columns(body, index.WIDE_ENTRY_BYTES), with_hashes=True)
+    assert set(zip(owners.tolist(), numbers.tolist(), strict=True)) == {
+        (named.session << 16 | named.attempt, named.number)
+        for each in entries
+        for named in (Named(each.session, each.attempt, each.index), *each.packs, each.hashes)
+        if named and not each.is_hole
+    }
+
+
+# Journals: an input is the JSON, a line feed, and the entries.
+
+_SOURCE = SourceIdentity(VOLUME, "then", _WIDE.size_bytes, CHUNK, "image", None, None)
+_JOURNAL_KEY = layout.journal(SITE, BACKUP, 1, 0)
+
+
+def read_journal(body: bytes) -> None:
+    text, _, entries = body.partition(b"\n")
+    plain = text.ljust(JOURNAL_HEADER_BYTES) + entries.ljust(JOURNAL_ENTRIES * index.WIDE_ENTRY_BYTES, b"\0")
+    store = MemoryStore()
+    store.put(_JOURNAL_KEY, Envelope().encode(plain, _JOURNAL_KEY))
+    earlier = Resumption(store, SessionRef(SITE, BACKUP), 2, _SOURCE, _WIDE)
+    for number in range(_WIDE.chunk_count):
+        for known in earlier.at(number):
+            assert {each.ref for each in known.objects} == {AttemptRef(SITE, BACKUP, 1)}
+    if earlier.ignored:
+        raise DataCorrupt("the journal is ignored")
+
+
+def _journal_samples() -> tuple[bytes, ...]:
+    store, width = MemoryStore(), index.WIDE_ENTRY_BYTES
+    journal = Journal(store, SessionRef(SITE, BACKUP), 1, _SOURCE, most_entries=2, entry_bytes=width)
+    journal.note(Entry(0, b"h" * HASH_BYTES, 1, 100, 0, 1))
+    journal.note(Entry(2, b"i" * HASH_BYTES, 1, 0, 0, 1, (Named(0, 1, 1, 300),)))
+    plain = bytes(Envelope().decode(store.objects[_JOURNAL_KEY], MAX_CHUNK_BYTES, _JOURNAL_KEY, may_be_less=True))
+    text = _without_sum(plain[:JOURNAL_HEADER_BYTES])
+    return (text + b"\n" + plain[JOURNAL_HEADER_BYTES:][: 2 * width],)
+
+
+def _without_sum(body: bytes) -> bytes:
+    """Such an object is valid, and a change of it gets past the sum."""
+    return json.dumps({name: value for name, value in json.loads(body).items() if name != "sum"}).encode()
+
+
 # Marks: the first byte says which.
 
 _MARKS: tuple[Callable[[bytes, str], object], ...] = (
@@ -215,7 +311,13 @@ _BANK_FILE = json.dumps(
 ).encode()  # fmt: skip
 
 TARGETS = {
-    "manifest": Target(read_manifest, (_PLAIN.objects[MANIFEST_KEY],), _json_bytes),
+    "manifest": Target(read_manifest, _MANIFESTS + tuple(map(_without_sum, _MANIFESTS)), _json_bytes),
+    "pack": Target(
+        read_pack, _plain_samples(Holds.PATCHES, HASH_BYTES), lambda body: _json_bytes(body) + 2 * MAX_CHUNK_BYTES
+    ),
+    "block-hashes": Target(read_block_hashes, _plain_samples(Holds.BLOCK_HASHES, HASH_BYTES), _json_bytes),
+    "wide-index": Target(read_wide_index, _plain_samples(Holds.WIDE_ENTRIES), _json_bytes),
+    "journal": Target(read_journal, _journal_samples(), _json_bytes),
     "encrypted-manifest": Target(
         read_encrypted_manifest,
         (_ENCRYPTED.objects[MANIFEST_KEY],),

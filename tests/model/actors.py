@@ -9,6 +9,9 @@ from tests.model.place import Place, Violation
 from tests.model.store import Intent, Key, Manifest, Request, Seal, is_ok, manifest_key, volume_of
 
 Actor = Generator[Request, None, None]
+Chain = tuple[Key, ...]
+PACK, HASHES = 50, 99
+"""The numbers of these objects in an attempt."""
 
 
 def writer(place: Place, session: int, bases: tuple[int, ...], attempt: int = 1) -> Actor:
@@ -29,20 +32,35 @@ def writer(place: Place, session: int, bases: tuple[int, ...], attempt: int = 1)
     intent = store.get("intent", session)
     if intent is None:
         return
-    borrowed: list[Key] = []
+    borrowed: list[Chain] = []
+    hints: set[Key] = set()
     for base in intent.bases:
-        borrowed += yield from _lent(place, base)
-    if (yield from _store(place, session, attempt, intent.pin, borrowed)):
+        borrowed += yield from _lent(place, base, hints)
+    if (yield from _store(place, session, attempt, intent.pin, borrowed, hints)):
         manifest = yield from _to_be_sealed(place, session)
         if manifest is not None:
             yield from _seal(place, session, manifest)
 
 
-def _store(place: Place, session: int, attempt: int, pin: int, borrowed: list[Key]) -> Generator[Request, None, bool]:
+def _store(
+    place: Place, session: int, attempt: int, pin: int, borrowed: list[Chain], hints: set[Key]
+) -> Generator[Request, None, bool]:
     """W3 and W4; False when it gave up."""
     store = place.store
     own = [Key("chunk", session, attempt * 100 + i) for i in range(store.chance.randint(1, 3))]
-    for key in own:
+    places: list[Chain] = [(key,) for key in own]
+    pack, written = Key("chunk", session, attempt * 100 + PACK), set[Key]()
+    for chain in borrowed:
+        if place.has_patches and hints and place.patching.random() < 0.7:
+            # It may merge the newest patches into its own.
+            places.append((*chain[: place.patching.randint(1, len(chain) + 1)], pack))
+        else:
+            places.append(chain)
+    own += [pack] * any(pack in chain for chain in places)
+    if place.has_patches:
+        written = {Key("chunk", session, attempt * 100 + HASHES)}
+        hints = written | {each for each in sorted(hints) if place.patching.random() < 0.5}
+    for key in (*own, *written):
         yield Request("PUT", "chunk", session)
         if not store.answered(lambda key=key: store.put(key, 1)):  # type: ignore[misc]
             yield Request("PUT", "chunk", session)
@@ -52,7 +70,7 @@ def _store(place: Place, session: int, attempt: int, pin: int, borrowed: list[Ke
     if looks and any(key not in store.objects for key in own):
         return False
     yield Request("PUT", "manifest", session)
-    body = Manifest(pin, frozenset(own + borrowed))
+    body = Manifest(pin, frozenset(key for chain in places for key in chain), tuple(places), frozenset(hints))
     if not store.answered(lambda: store.create(manifest_key(session), body)):
         if store.chance.random() < 0.5:
             return False  # The manifest may land later.
@@ -61,15 +79,20 @@ def _store(place: Place, session: int, attempt: int, pin: int, borrowed: list[Ke
     return True
 
 
-def _lent(place: Place, base: int) -> Generator[Request, None, list[Key]]:
-    """W2: what a base lends."""
+def _lent(place: Place, base: int, hints: set[Key]) -> Generator[Request, None, list[Chain]]:
+    """W2: what a base lends. Its block hashes are added to `hints`, whether they exist or not."""
     store = place.store
     manifest = yield from backup_manifest(place, base)
     if manifest is None:
         return []
     yield Request("LIST", "chunk", base)
-    lent = store.chance.sample(sorted(manifest.names), min(2, len(manifest.names)))
-    return [chunk for chunk in lent if chunk in store.objects]
+    lent = store.chance.sample(sorted(manifest.places), min(2, len(manifest.places)))
+    hints |= manifest.hints
+    looked_at = slice(None) if place.protocol.every_object_of_a_chunk_is_listed else slice(1)
+    found = [chain for chain in lent if all(each in store.objects for each in chain[looked_at])]
+    if gone := [each for chain in found for each in chain if each not in store.objects]:
+        raise Violation(f"{gone} is borrowed, although it does not exist")
+    return found
 
 
 def backup_manifest(place: Place, session: int) -> Generator[Request, None, Manifest | None]:

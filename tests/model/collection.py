@@ -138,7 +138,8 @@ class Collection:
             yield Request("GET", "manifest", session)
             manifest = store.manifest(session)
             if manifest is not None and (rules.unsealed_manifests_are_live or is_ok(store.get("seal", session))):
-                found.live[session] = manifest.names
+                packs = {each for chain in manifest.places for each in chain[1:] if not rules.packs_are_live}
+                found.live[session] = manifest.names - packs | (manifest.hints if rules.hints_are_live else set())
         return found
 
     def _accounted(self, roll: Roll, found: Found) -> Generator[Request, None, bool]:

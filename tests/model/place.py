@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import dataclass, field
 
 from tests.model.protocol import Protocol
@@ -39,6 +40,9 @@ class Place:
     """While a copy is under way: the place that has everything."""
     freed: set[Key] = field(default_factory=set)
     """Chunks that somebody deleted here."""
+    has_patches: bool = False
+    patching: random.Random = field(default_factory=lambda: random.Random(1))
+    """Decides about patches, so that a schedule without them draws the same numbers from the store's chance."""
 
     def free(self, chunk: Key) -> None:
         self.freed.add(chunk)

@@ -16,6 +16,8 @@ class Protocol:
     """W2: by a roll. Its tomb may be lost, or not copied yet."""
     tomb_is_looked_for_after_the_bases_seal: bool = True
     """W2: so who puts a tomb, and finds no seal after it, knows that nobody has borrowed."""
+    every_object_of_a_chunk_is_listed: bool = True
+    """W3: its packs too, before it is borrowed or patched."""
     own_chunks_are_listed_before_the_manifest: bool = True
     """W4."""
     intent_must_be_there_before_the_seal: bool = True
@@ -49,6 +51,9 @@ class Protocol:
     tombs_are_listed_after_the_roll: bool = True
     """D3: of two deletions at the same time one knows both."""
     # Collections.
+    packs_are_live: bool = True
+    """Off: only the full object of each chunk is."""
+    hints_are_live: bool = True
     members_are_asked: bool = True
     """Off: the manifests that are there decide alone."""
     missing_member_keeps: bool = True
@@ -118,6 +123,7 @@ BELTS = frozenset(
         "tomb_is_looked_for_after_the_seal",  # a deleted backup is never reported as Completed
         "tombs_are_listed_again",  # the proof needs it, although other rules cover it in every schedule
         "manifest_forbids_void",  # `repair` can make a backup of such a session
+        "hints_are_live",  # the next backup would store full chunks
         # Without each of the following, the space of a volume is never freed.
         "unsealed_manifests_are_live",
         "unlent_member_needs_nothing",

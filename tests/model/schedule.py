@@ -33,7 +33,7 @@ class Process:
 
 
 class Schedule:
-    """One run of the model, the same for the same seed and rules."""
+    """One run of the model, the same for the same seed and rules. One in four has patches."""
 
     def __init__(self, seed: int, protocol: Protocol = PROTOCOL, *, longest_copy_days: int = LONGEST_COPY_DAYS) -> None:
         self._chance = random.Random(seed)
@@ -41,6 +41,8 @@ class Schedule:
         self.places = [Place(Store(self._chance), protocol)]
         if self.story in ("a copy", "brought back"):
             self.places.append(Place(Store(self._chance), protocol))
+        for place in self.places:
+            place.has_patches, place.patching = seed % 4 == 2, random.Random(seed)
         self._processes: list[Process] = []
         self._copying_days = 0
         self._attempts = 1
@@ -243,7 +245,7 @@ class Schedule:
         needed: set[Key] = set()
         for session in place.backups():
             manifest = place.store.manifest(session)
-            needed |= manifest.names if manifest else set()
+            needed |= manifest.names | manifest.hints if manifest else set()
         left = set(place.store.all("chunk")) - needed
         if left:
             raise Violation(f"nobody needs {left}, and it is still there")

@@ -58,6 +58,11 @@ class Manifest:
 
     pin: int
     names: frozenset[Key]
+    """All that a restore needs."""
+    places: tuple[tuple[Key, ...], ...] = ()
+    """For each chunk of the volume: its full object, then its packs. A pack can be in several places."""
+    hints: frozenset[Key] = frozenset()
+    """Block hashes: a collection keeps them, and nobody needs them."""
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import random
 import uuid
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cache
 
 from cinderbank.bank import commit, layout, state, twice
 from cinderbank.bank.bank import StoredBank
@@ -17,9 +19,10 @@ from cinderbank.bank.manifest import SourceHash
 from cinderbank.bank.marks import BaseRef
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import ObjectStore
-from cinderbank.bank.writer import BackupWriter, encode_chunk
+from cinderbank.bank.writer import BackupWriter, StoredChunk, encode_chunk
 from cinderbank.errors import DataCorrupt, SourceGone
 from cinderbank.facts import BackupId
+from tests.crash.bank.patched import BLOCK, after_nights, store_with_patches
 from tests.crash.bank.scheduler import SteppedStore
 from tests.fakes.backups import CHUNK, VOLUME, bank_on, describe
 from tests.fakes.object_store import MemoryStore
@@ -43,6 +46,31 @@ def new_id(chance: random.Random) -> BackupId:
 def content_of(chance: random.Random) -> bytes:
     """Chunks of few kinds, so that most backups find some that did not change; 0 is a hole."""
     return b"".join(bytes([chance.randrange(4)]) * CHUNK for _ in range(CHUNKS))
+
+
+def changed_a_little(chance: random.Random) -> bytes:
+    """What follows eight nights of patches: most chunks are the same or differ in a block, some are new or holes."""
+    content = bytearray(after_nights(8, CHUNKS))
+    for first in range(0, len(content), CHUNK):
+        dice = chance.random()
+        if dice < 0.15:
+            content[first : first + CHUNK] = chance.choice((bytes, chance.randbytes))(CHUNK)
+        elif dice < 0.5:
+            content[first + chance.randrange(CHUNK)] ^= 1
+    return bytes(content)
+
+
+@cache
+def eight_layers(site: str) -> dict[str, bytes]:
+    """The objects of a bank with two backups: the next one after the first has eight layers, and after the second merges."""
+    store, ids = MemoryStore(), [BackupId(f"{night:026}") for night in range(9)]
+    for night, backup_id in enumerate(ids):
+        bases = tuple(BaseRef(site, each, VOLUME) for each in ids[:night][-1:])
+        write(store, site, backup_id, after_nights(night, CHUNKS), bases, block_bytes=BLOCK)
+    for backup_id in ids[:7]:
+        bank_on(store, site).delete(site, backup_id)
+    collection(store, site)
+    return store.objects
 
 
 def sealed_backups(store: MemoryStore) -> list[layout.SealKey]:
@@ -72,7 +100,10 @@ class Invariant:
             if layout.tomb(*key.session) in objects:
                 continue
             if key not in self._needs:
-                self._needs[key] = needs(self.store, key)
+                try:
+                    self._needs[key] = needs(self.store, key)
+                except DataCorrupt as error:
+                    raise Lost(error.message) from error
             missing = self._needs[key] - objects.keys()
             if missing:
                 raise Lost(f"backup {key.backup_id} has lost {sorted(missing)}")
@@ -92,8 +123,9 @@ def needs(store: MemoryStore, key: layout.SealKey) -> set[str]:
     found = set(twice.both(*decisive))
     for entry in reader.entries():
         if not entry.is_hole:
-            session = reader.manifest.sessions[entry.session]
-            found.add(layout.chunk(*session, entry.attempt, entry.index))
+            found.update(each.key for each in reader.manifest.objects(entry))
+            if entry.packs:
+                reader.read_chunk(entry)
     return found
 
 
@@ -104,6 +136,7 @@ def write(
     content: bytes,
     bases: tuple[BaseRef, ...] = (),
     attempt: int = 1,
+    block_bytes: int = 0,
 ) -> None:
     """W1 to W7, with the bank's own parts; chunks that a pinned base has are borrowed (W2)."""
     bank = bank_on(store, site)
@@ -111,22 +144,28 @@ def write(
     commit.open_session(store, site, backup_id, VOLUME, lambda: bases)
     bank.heartbeat(backup_id, site)
     if not bank.observe(site, backup_id).manifest:
-        write_chunks(store, site, backup_id, content, bank_id, attempt)
+        write_chunks(store, site, backup_id, content, bank_id, attempt, block_bytes)
     bank.seal(site, backup_id, VOLUME)
 
 
 def write_chunks(
-    store: ObjectStore, site: str, backup_id: BackupId, content: bytes, bank_id: str, attempt: int
+    store: ObjectStore, site: str, backup_id: BackupId, content: bytes, bank_id: str, attempt: int, block_bytes: int = 0
 ) -> None:
     intent = state.read_intent(store, site, backup_id)
     if intent is None:
         raise SourceGone("the session is broken", reason="SessionBroken")
-    geometry = Geometry(len(content), CHUNK, PART_ENTRIES)
+    geometry = Geometry(len(content), CHUNK, PART_ENTRIES, block_bytes)
     lenders = [open_base(store, ref, VOLUME, geometry) for ref in intent.bases]
     lent = [iter(lender.lent()) for lender in lenders if lender is not None]
     writer = BackupWriter(store, SessionRef(site, backup_id), VOLUME, attempt, geometry)
+    (store_with_patches if block_bytes else _store_whole)(writer, content, lent)
+    about = replace(describe(content, backup_id=backup_id), site=site)
+    writer.finish(about, bank_id, 0, SourceHash(), intent_id=intent.intent_id)
+
+
+def _store_whole(writer: BackupWriter, content: bytes, lent: Sequence[Iterator[StoredChunk | None]]) -> None:
     envelope = Envelope()
-    for index in range(geometry.chunk_count):
+    for index in range(writer.geometry.chunk_count):
         plain = content[index * CHUNK : (index + 1) * CHUNK]
         allocation = allocation_map(plain)
         offers = [offer for rows in lent if (offer := next(rows, None)) is not None]
@@ -136,8 +175,6 @@ def write_chunks(
         elif not same or not writer.reuse(same[0], allocation):
             key = writer.chunk_key(index)
             writer.put_chunk(encode_chunk(envelope, index, plain, allocation, key))
-    about = replace(describe(content, backup_id=backup_id), site=site)
-    writer.finish(about, bank_id, 0, SourceHash(), intent_id=intent.intent_id)
 
 
 def restore(store: SteppedStore, memory: MemoryStore, site: str, key: layout.SealKey) -> None:

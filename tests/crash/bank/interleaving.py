@@ -5,12 +5,25 @@ from __future__ import annotations
 import random
 from contextlib import suppress
 from datetime import timedelta
+from itertools import count
 
 from cinderbank.bank import layout
 from cinderbank.bank.marks import BaseRef
 from cinderbank.errors import BrokenInvariant, DataCorrupt, SourceGone, Unavailable
 from cinderbank.facts import BackupId
-from tests.crash.bank.actors import SITES, Invariant, collection, content_of, new_id, restore, sealed_backups, write
+from tests.crash.bank.actors import (
+    SITES,
+    Invariant,
+    changed_a_little,
+    collection,
+    content_of,
+    eight_layers,
+    new_id,
+    restore,
+    sealed_backups,
+    write,
+)
+from tests.crash.bank.patched import BLOCK
 from tests.crash.bank.scheduler import Actor, Scheduler, SteppedStore
 from tests.fakes.backups import VOLUME, bank_on
 from tests.fakes.object_store import MemoryStore
@@ -22,8 +35,12 @@ MOST_ACTORS = 7
 class Interleaving:
     """One schedule, the same for the same seed."""
 
-    def __init__(self, seed: int, sites: tuple[str, ...] = SITES, *, has_faults: bool = True) -> None:
-        """Without faults nobody is killed, no request is late, and no time passes."""
+    def __init__(
+        self, seed: int, sites: tuple[str, ...] = SITES, *, has_faults: bool = True, has_patches: bool = False
+    ) -> None:
+        """Without faults nobody is killed, no request is late, and no time passes. With patches the bank begins with
+        eight layers, and one writer in eight has patches turned off."""
+        self.has_patches = has_patches
         self.has_faults = has_faults
         self.kept: list[str] = []
         self.sites = sites
@@ -34,6 +51,9 @@ class Interleaving:
         self.chance = self.scheduler.chance
         self.collected = 0
         self._sessions: list[tuple[str, BackupId, bytes]] = []
+        self._attempts = count(2)
+        for key, body in eight_layers(sites[0]).items() if has_patches else ():
+            self.store.put(key, body)
         bank_on(self.store).open()
 
     def run(self, steps: int = STEPS, backups: int = 0) -> None:
@@ -91,9 +111,11 @@ class Interleaving:
         if kind == "writer":
             refs = [BaseRef(*key) for key in backups if key.site == site]
             bases = tuple(chance.sample(refs, min(len(refs), chance.randint(0, 2))))
-            self._write(site, new_id(chance), content_of(chance), bases, 1, pace)
+            content_for = changed_a_little if self.has_patches else content_of
+            self._write(site, new_id(chance), content_for(chance), bases, 1, pace)
         elif kind == "again" and self._sessions:
-            self._write(*chance.choice(self._sessions), (), 2, pace)
+            # Two runs of one attempt would write the same full chunks, but other packs.
+            self._write(*chance.choice(self._sessions), (), next(self._attempts) if self.has_patches else 2, pace)
         elif kind == "discarder" and self._sessions and self.has_faults:
             owner, backup_id, _ = chance.choice(self._sessions)
             self.scheduler.start(kind, lambda store: self._discard(store, owner, backup_id), pace)
@@ -110,10 +132,11 @@ class Interleaving:
         self, site: str, backup_id: BackupId, content: bytes, bases: tuple[BaseRef, ...], attempt: int, pace: float
     ) -> None:
         self._sessions.append((site, backup_id, content))
+        block_bytes = BLOCK if self.has_patches and self.chance.randrange(8) else 0
 
         def work(store: SteppedStore) -> None:
             try:
-                write(store, site, backup_id, content, bases, attempt)
+                write(store, site, backup_id, content, bases, attempt, block_bytes)
             except DataCorrupt:
                 # What it wrote went under its hands: only a session that is over may say so.
                 assert layout.intent(site, backup_id) not in self.store.objects

@@ -43,7 +43,7 @@ def _has_keys(store: MemoryStore) -> bool:
 @pytest.mark.parametrize("overwrites", [False, True], ids=["keeps", "overwrites"])
 @pytest.mark.parametrize("order", ORDERS)
 def test_a_copy_in_any_order_loses_nothing(order: str, overwrites: bool) -> None:
-    whole = make()
+    whole = make(has_patches=(list(ORDERS).index(order) + overwrites) % 2 == 1)
     source, target = copy_of(whole.store), MemoryStore()
     target.now = source.now
     for key in ("bank.json", *ORDERS[order](source.objects)):
@@ -58,7 +58,7 @@ def test_a_copy_in_any_order_loses_nothing(order: str, overwrites: bool) -> None
 @pytest.mark.parametrize("seed", range(6))
 def test_a_bank_that_is_brought_back_while_its_operators_work_loses_nothing(seed: int) -> None:
     """The bucket was emptied, and comes back from a copy into the same place, in two passes."""
-    whole, chance = make(), random.Random(seed)
+    whole, chance = make(has_patches=seed % 2 == 1), random.Random(seed)
     saved, store = dict(whole.store.objects), whole.store
     store.objects.clear()
     for _ in range(2):

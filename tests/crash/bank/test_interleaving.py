@@ -4,27 +4,32 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from functools import partial
+from itertools import count
 from typing import Any
 
 import pytest
 
-from cinderbank.bank import inventory
+from cinderbank.bank import index, inventory, needs
 from cinderbank.bank.inventory import Inventory, read_rolls
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.marks import BaseRef, Roll
-from tests.crash.bank.actors import Invariant, Lost, collection, restore, write
+from cinderbank.bank.reader import BackupReader
+from tests.crash.bank.actors import CHUNKS, Invariant, Lost, collection, eight_layers, restore, sealed_backups, write
 from tests.crash.bank.interleaving import Interleaving
+from tests.crash.bank.patched import BLOCK, after_nights
 from tests.crash.bank.scheduler import Scheduler
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, bank_on, sample
 from tests.fakes.object_store import MemoryStore
+from tests.fakes.volumes import read_backup
 
 SEEDS = int(os.environ.get("CINDERBANK_INTERLEAVINGS", "12"))
-"""More of them by night."""
+"""More of them by night. Odd ones have patches."""
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_two_sites_at_once_lose_no_backup(seed: int) -> None:
-    schedule = Interleaving(seed)
+    schedule = Interleaving(seed, has_patches=seed % 2 == 1)
     schedule.run(backups=3)
     # A schedule in which nothing happens would lose nothing either.
     assert len(schedule.invariant.completed) >= 3
@@ -33,14 +38,14 @@ def test_two_sites_at_once_lose_no_backup(seed: int) -> None:
 @pytest.mark.parametrize("seed", range(min(SEEDS, 100) // 3))
 def test_two_operators_under_one_site_name_lose_nothing(seed: int) -> None:
     """Which is a mistake that is told (bank.health); ids of sessions are unique all the same."""
-    schedule = Interleaving(seed, sites=(SITE,))
+    schedule = Interleaving(seed, sites=(SITE,), has_patches=seed % 2 == 1)
     schedule.run(backups=3)
     assert len(schedule.invariant.completed) >= 3
 
 
 @pytest.mark.parametrize("seed", range(min(SEEDS, 400) // 2))
 def test_without_faults_no_collection_reports_a_loss(seed: int) -> None:
-    schedule = Interleaving(seed, has_faults=False)
+    schedule = Interleaving(seed, has_faults=False, has_patches=seed % 2 == 1)
     schedule.run(backups=3)
     assert schedule.kept == []
 
@@ -71,6 +76,44 @@ def test_a_collection_that_ignores_who_is_live_is_caught(monkeypatch: pytest.Mon
     with pytest.raises(Lost):
         for seed in range(60):
             Interleaving(seed).run()
+
+
+def test_a_collection_that_ignores_packs_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
+    def without_packs(rows: Any, *, with_hashes: bool) -> Any:
+        rows = rows.copy()
+        if rows.dtype == index.WIDE_ENTRY_COLUMNS:
+            rows["patches"] = 0
+        return index.named_objects(rows, with_hashes=with_hashes)
+
+    schedule = Interleaving(1, has_patches=True)
+    monkeypatch.setattr(needs, "named_objects", without_packs)
+    with pytest.raises(Lost):
+        schedule.run()
+
+
+def test_a_writer_merges_while_all_that_it_borrows_from_is_deleted() -> None:
+    """Both backups are deleted and collected before each request of the writer in turn."""
+    content, merged = after_nights(9, CHUNKS), 0
+    for requests in count():
+        store = MemoryStore()
+        for name, body in eight_layers(SITE).items():
+            store.put(name, body)
+        older, scheduler = sealed_backups(store), Scheduler(store)
+        work = partial(write, site=SITE, backup_id=BACKUP, content=content, bases=(BaseRef(*older[1]),))
+        writer = scheduler.start("w", partial(work, block_bytes=BLOCK))
+        for _ in range(requests):
+            scheduler.step(writer)
+        if writer.done:
+            break
+        for key in older:
+            bank_on(store).delete(*key.session)
+        collection(store, SITE)
+        scheduler.finish(writer)
+        collection(store, SITE)
+        assert read_backup(store, BACKUP) == content
+        layers = {pack.session for entry in BackupReader.open(store, SITE, BACKUP).entries() for pack in entry.packs}
+        merged += 0 < len(layers) < 8
+    assert 0 < merged < requests
 
 
 @pytest.mark.parametrize("ignored", [False, True])
@@ -110,7 +153,7 @@ def test_what_an_open_session_has_borrowed_stays() -> None:
 
 def test_a_schedule_is_the_same_for_the_same_seed() -> None:
     def requests() -> list[str]:
-        schedule = Interleaving(3)
+        schedule = Interleaving(3, has_patches=True)
         schedule.run(800)
         # A probe of a store's clock has a random name.
         return [f"{verb} {key}" for verb, key in schedule.store.requests if "probes" not in key]

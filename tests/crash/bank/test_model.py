@@ -314,12 +314,41 @@ def backup_is_sealed_while_a_roll_is_made(protocol: Protocol) -> None:
     stage.collect()
 
 
+def patched(protocol: Protocol) -> tuple[Stage, Key]:
+    """Returns the pack of BASE too."""
+    stage = Stage(protocol)
+    stage.place.has_patches = True
+    stage.back_up(OLD)
+    stage.back_up(BASE, OLD)
+    manifest = stage.place.store.manifest(BASE)
+    assert manifest is not None
+    [pack] = {chain[1] for chain in manifest.places if chain[1:]}
+    return stage, pack
+
+
+def backup_below_a_patch_is_deleted(protocol: Protocol) -> None:
+    stage, _ = patched(protocol)
+    stage.delete(OLD)
+    stage.place.store.day += 31
+    stage.collect()
+
+
+def pack_of_a_base_is_lost(protocol: Protocol) -> None:
+    stage, pack = patched(protocol)
+    stage.place.lost.add(pack)
+    stage.place.store.delete(pack)
+    for session in range(NEW, NEW + 10, 2):
+        stage.back_up(session, BASE)
+
+
 Play = Callable[[Protocol], None]
 
 DIRECTED: tuple[tuple[Play, tuple[str, ...]], ...] = (
     (intent_is_lost_and_put_again, ("intent_must_be_the_same_before_the_seal",)),
     (intent_is_lost_and_put_again, ("intent_must_be_there_before_the_seal",)),
     (deleted_backup_is_discarded, ("discard_asks_who_was_deleted",)),
+    (backup_below_a_patch_is_deleted, ("packs_are_live",)),
+    (pack_of_a_base_is_lost, ("every_object_of_a_chunk_is_listed",)),
     (deletion_is_undone, ("existing_backups_are_live",)),
     (deletion_is_copied_halfway, ("interrupted_deletion_waits",)),
     (member_of_a_roll_is_not_copied_yet, ("missing_member_keeps",)),

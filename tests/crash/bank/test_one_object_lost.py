@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import product
 
 import pytest
 
+from cinderbank.bank.chunk import Header, Holds
 from tests.crash.bank.whole_bank import DAY, PARIS, ROME, WholeBank, copy_of, make
 from tests.fakes.object_store import MemoryStore
 
@@ -24,10 +26,20 @@ def _flip(store: MemoryStore, key: str) -> None:
     store.flip(key, 8 * len(store.objects[key]) // 2)
 
 
-@pytest.mark.parametrize("damage", [_lose, _cut, _flip])
-@pytest.mark.parametrize("encrypted", [False, True], ids=["plain", "encrypted"])
-def test_no_single_object_decides_over_a_backup(damage: Damage, encrypted: bool) -> None:
-    whole = make(encrypted=encrypted)
+def _cases() -> Iterator[object]:
+    """Half of them by night only."""
+    for at, damage in enumerate((_lose, _cut, _flip)):
+        for encrypted, has_patches in product((False, True), repeat=2):
+            marks = [pytest.mark.nightly] * ((at + encrypted + has_patches) % 2 == 0)
+            name = f"{damage.__name__}-{'encrypted' if encrypted else 'plain'}{'-patches' * has_patches}"
+            yield pytest.param(damage, encrypted, has_patches, marks=marks, id=name)
+
+
+@pytest.mark.parametrize(("damage", "encrypted", "has_patches"), list(_cases()))
+def test_no_single_object_decides_over_a_backup(damage: Damage, encrypted: bool, has_patches: bool) -> None:
+    whole = make(encrypted=encrypted, has_patches=has_patches)
+    holds = {Header.parse(body, key).holds for key, body in whole.store.objects.items() if "/chunks/" in key}
+    assert (holds >= {Holds.PATCHES, Holds.BLOCK_HASHES}) == has_patches
     assert len(whole.contents) == 6
     kinds = {_kind(key) for key in whole.store.objects}
     assert {"intents", "beats", "chunks", "journal", "backups", "seals", "tombs", "rolls"} <= kinds

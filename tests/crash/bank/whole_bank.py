@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import hashlib
 import os
+import random
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
-from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.check import Checker, Level, Plan
 from cinderbank.bank.chunk import Envelope
@@ -23,6 +23,7 @@ from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.state import read_intent
 from cinderbank.bank.writer import BackupWriter, Journal, SourceIdentity, encode_chunk
 from cinderbank.facts import BackupId, VolumeId
+from tests.crash.bank.patched import BLOCK, store_with_patches
 from tests.fakes.backups import CHUNK, describe
 from tests.fakes.object_store import MemoryStore
 
@@ -46,6 +47,14 @@ def chunks(kinds: str) -> bytes:
     )
 
 
+def pages(kinds: str) -> bytes:
+    """As `chunks`, but those at one place are the same noise and differ in one block, so they are worth a patch."""
+    return b"".join(
+        bytes(CHUNK) if kind == "0" else kind.encode() + random.Random(at).randbytes(CHUNK - 1)
+        for at, kind in enumerate(kinds)
+    )
+
+
 @dataclass
 class WholeBank:
     """Backups of two sites, borrowed chunks, a deleted base that still lends, one that is gone, a dead
@@ -56,7 +65,9 @@ class WholeBank:
     contents: dict[tuple[str, BackupId], bytes] = field(default_factory=dict)
     """What a restore of each backup must bring."""
     needs: dict[tuple[str, BackupId], set[str]] = field(default_factory=dict)
-    """The chunks of each."""
+    """The chunks and packs of each."""
+    has_patches: bool = False
+    """For complete backups."""
 
     def bank(self, site: str, store: MemoryStore | None = None) -> StoredBank:
         store = store or self.store
@@ -64,21 +75,24 @@ class WholeBank:
 
     def back_up(self, site: str, backup_id: BackupId, volume_id: VolumeId, kinds: str, *, ends: str = "sealed") -> None:
         """W1 to W7, as a transfer does it; `ends` earlier: `half` (some chunks), `manifest`."""
-        content, bank = chunks(kinds), self.bank(site)
+        has_patches = self.has_patches and ends != "half"
+        content, bank = (pages if has_patches else chunks)(kinds), self.bank(site)
         bank.open_session(site, backup_id, volume_id)
         bank.heartbeat(backup_id, site)
         keys = bank.writing_keys()
-        geometry = Geometry(len(content), CHUNK, PART_ENTRIES)
+        geometry = Geometry(len(content), CHUNK, PART_ENTRIES, BLOCK * has_patches)
         session = SessionRef(site, backup_id)
         source = SourceIdentity(volume_id, "then", len(content), CHUNK, "image", None, None)
-        journal = Journal(self.store, session, 1, source, keys, most_entries=1)
+        journal = Journal(self.store, session, 1, source, keys, most_entries=1, entry_bytes=geometry.entry_bytes)
         writer = BackupWriter(self.store, session, volume_id, 1, geometry, keys, journal.note)
         intent = read_intent(self.store, site, backup_id)
         assert intent is not None
         lenders = [open_base(self.store, ref, volume_id, geometry, keys) for ref in intent.bases]
         lent = iter(lenders[0].lent()) if lenders and lenders[0] is not None else iter(())
         envelope = Envelope(keys)
-        for index in range(geometry.chunk_count):
+        if has_patches:
+            store_with_patches(writer, content, [lent])
+        for index in () if has_patches else range(geometry.chunk_count):
             if ends == "half" and index == 2:
                 return
             plain = content[index * CHUNK : (index + 1) * CHUNK]
@@ -101,8 +115,7 @@ class WholeBank:
         reader = BackupReader.open(self.store, site, backup_id, self.bank(site).keys)
         for entry in reader.entries():
             if not entry.is_hole:
-                session = reader.manifest.sessions[entry.session]
-                yield layout.chunk(*session, entry.attempt, entry.index)
+                yield from (each.key for each in reader.manifest.objects(entry))
 
     def delete(self, site: str, backup_id: BackupId) -> None:
         while not self.bank(site).delete(site, backup_id):
@@ -129,14 +142,14 @@ class WholeBank:
         return collect(store, site, bank.keys, RULES)
 
 
-def make(*, encrypted: bool = False) -> WholeBank:
+def make(*, encrypted: bool = False, has_patches: bool = False) -> WholeBank:
     """The same one each time, but for keys, nonces and the ids of bank and intents."""
-    whole = WholeBank(keks=[KeyEncryptionKey(os.urandom(32))] if encrypted else [])
+    whole = WholeBank(keks=[KeyEncryptionKey(os.urandom(32))] if encrypted else [], has_patches=has_patches)
     whole.back_up(PARIS, numbered(1), DISK, "ab0cd")
     whole.back_up(PARIS, numbered(2), DISK, "ab0xd")
     whole.back_up(PARIS, numbered(3), DISK, "ay0xd")
     whole.delete(PARIS, numbered(1))  # its chunks a, b, d are still lent
-    whole.back_up(PARIS, numbered(4), DISK, "ay0xz")
+    whole.back_up(PARIS, numbered(4), DISK, "ab0wz" if has_patches else "ay0xz")
     whole.back_up(PARIS, numbered(5), DATA, "000f")
     whole.back_up(ROME, numbered(6), HOME, "gh")
     whole.back_up(ROME, numbered(7), HOME, "gi")

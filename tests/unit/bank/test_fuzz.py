@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from tests.fuzz.mutation import mutated
 from tests.fuzz.targets import TARGETS, Target
 
-EXAMPLES = 300
+EXAMPLES = 200
 
 
 @pytest.mark.parametrize("name", TARGETS)

@@ -1,0 +1,49 @@
+"""Writes the chunks of a backup with patches in one thread, so that a test decides the order of all requests."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from cinderbank.bank.block_hashes import row_of_full
+from cinderbank.bank.chunk import Envelope
+from cinderbank.bank.groups import Group, Patched
+from cinderbank.bank.index import allocation_map
+from cinderbank.bank.patching import patch_for
+from cinderbank.bank.writer import BackupWriter, StoredChunk, encode_chunk
+from tests.fakes.backups import CHUNK
+
+BLOCK = 64
+
+
+def after_nights(nights: int, chunks: int) -> bytes:
+    """Noise, of which each night has changed a block of one chunk; every third night of two."""
+    content = bytearray(random.Random(0).randbytes(chunks * CHUNK))
+    for night in range(1, nights + 1):
+        for index in {night % chunks, (night + (night % 3 == 1)) % chunks}:
+            content[index * CHUNK + night * BLOCK] ^= 1
+    return bytes(content)
+
+
+def store_with_patches(writer: BackupWriter, content: bytes, lent: Sequence[Iterator[StoredChunk | None]]) -> None:
+    """W3 for a volume of one group, with the bank's own parts."""
+    envelope, group = Envelope(writer.keys), Group(0, writer, writer.put_object, lambda _: None)
+    for index in range(writer.geometry.chunk_count):
+        plain = content[index * CHUNK : (index + 1) * CHUNK]
+        allocation, digest = allocation_map(plain), envelope.digest(plain)
+        base = next(filter(None, [next(each, None) for each in lent]), None)
+        if not allocation:
+            writer.put_holes(index)
+            continue
+        if base and base.entry.hash == digest and not base.merges and writer.makes_room(base):
+            group.add_stored(base, plain)
+            continue
+        if base and (old := group.old_row(base)):
+            base = replace(base, packs=base.packs[: len(base.packs) - base.merges])
+            if (made := patch_for(envelope, index, digest, plain, old, base.objects)) and writer.makes_room(base):
+                group.add_patch(Patched(*made, base, allocation), ())
+                continue
+        stored = writer.store_chunk(encode_chunk(envelope, index, plain, allocation, writer.chunk_key(index)))
+        group.add_with_row(stored, row_of_full(plain, BLOCK))
+    group.leave()
