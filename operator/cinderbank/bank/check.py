@@ -162,7 +162,7 @@ class SharedChunks:
         self.chosen = _Bits()
         """Full objects that this check must read."""
         self.intact = _Bits()
-        """Those that gave the right chunk, alone or with patches."""
+        """Chunks that were right, by the attempt of their last object. So all that further patches leave of them is right."""
         self.put_together = _Bits()
         """Chunks that were read, by the attempt of their last object."""
         self._seen = _Bits()
@@ -263,7 +263,7 @@ class BackupCheck:
         self._new_packs.update(sizes.keys() - {full})
         if full in sizes:
             shared.chosen.add(full.ref, index)
-        is_due = shared.chosen.has(full.ref, index) and not (packs and shared.intact.has(full.ref, index))
+        is_due = shared.chosen.has(full.ref, index) and not any(shared.intact.has(each.ref, index) for each in objects)
         is_due |= bool(packs) and self._is_newest and self._checker.plan.is_sampled(last, index)
         is_whole = is_due and index != self._refused_at and shared.put_together.add(last, index)
         if wanted := [each for each in packs if is_whole or each in self._new_packs] + [full] * is_whole:
@@ -327,7 +327,7 @@ class BackupCheck:
                 if each != full or not entry.packs or checker.plan.covers_all:
                     checker.ledger.is_good(each.ref, each.number)
         if full in objects and not refusals:
-            shared.intact.add(full.ref, entry.index)
+            shared.intact.add(self._reader.manifest.objects(entry)[-1].ref, entry.index)
 
     def _is_refused(self, stored: StoredObject, index: int, error: CinderbankError) -> None:
         """Record why a listed object cannot be read."""

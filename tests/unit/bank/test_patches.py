@@ -20,7 +20,7 @@ from cinderbank.errors import DataCorrupt, Unavailable
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
-from tests.fakes.backups import CHUNK, NOW, SITE
+from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME
 from tests.fakes.volumes import BACKUPS, database
 from tests.ui import samples
 from tests.unit.bank.test_check import check_with
@@ -285,3 +285,23 @@ def test_every_chunk_size_of_a_bank_has_blocks_of_8_kib(chunk_mib):
 def test_the_doctor_suggests_them_to_whoever_writes_to_an_older_bank(has_them, spec, is_suggested):
     findings = examine_objects([merged(samples.bank(patches=has_them), {"spec": spec})])
     assert [each.level for each in findings] == ["ok"] + ["note"] * is_suggested
+
+
+def test_a_full_check_finds_damage_that_the_patch_of_another_backup_hides():
+    """Backups 1 and 2 have the same base, which is deleted. Only 1 has patched the damaged block."""
+    volume, rng = nights(1, chunks=2)
+    first, [(full,), _] = volume.content, volume.objects(0)
+    volume.bank().open_session(SITE, BACKUPS[2], VOLUME)
+    for number, offset in ((1, 0), (2, 1000)):
+        volume.content = first
+        volume.write(offset, b"changed")
+        volume.back_up(number)
+    volume.write(0, rng.randbytes(CHUNK))
+    volume.back_up(3)
+    volume.bank().delete(SITE, BACKUPS[0])
+    volume.store.flip(full.key, 8 * 45)
+    assert volume.read(1) == volume.contents[1]
+    with pytest.raises(DataCorrupt):
+        volume.read(2)
+    for level in (Level.FULL, Level.FULL, Level.EXISTENCE):
+        assert check_with(volume.bank(), Plan(level))[BACKUPS[2]].outcome is Outcome.DAMAGED
