@@ -10,18 +10,17 @@ from array import array
 from bisect import bisect_left
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import lru_cache, partial
 from itertools import islice
 
 from cinderbank.bank import chunk, layout, state
 from cinderbank.bank.chunk import HEADER_BYTES, Envelope, Header, Holds, max_object_bytes
-from cinderbank.bank.index import GROUP_CHUNKS, Geometry, StoredObject
+from cinderbank.bank.index import GROUP_CHUNKS, Geometry
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.listing import ChunkListing
-from cinderbank.bank.packs import Pack, PackCache
+from cinderbank.bank.packs import HELD_PACKS, Pack
 from cinderbank.bank.patch import Below, Patch, decode_pack, patched
-from cinderbank.bank.patching import pack_bytes
 from cinderbank.bank.store import Buffer, Listed, ObjectStore, for_each, peek
 from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import BackupId
@@ -62,7 +61,7 @@ class LooseObjects:
         self._site = site
         self._keys = keys
         self._listing = ChunkListing(store)
-        self._packs = PackCache(chunk.DEFAULT_CHUNK_BYTES)
+        self._pack = lru_cache(HELD_PACKS)(self._fetch_pack)
         self._attempts: dict[BackupId, list[AttemptRef]] = {}
         self._groups: dict[BackupId, tuple[int, dict[int, list[Found]]]] = {}
         """For each session the group that was looked at last, and what it has for each chunk there."""
@@ -94,7 +93,7 @@ class LooseObjects:
             found, numbers = replace(each, is_pack=holds is Holds.PATCHES), {each.number}
             if found.is_pack:
                 with suppress(*UNREADABLE):
-                    numbers |= self._pack(found).keys()
+                    numbers |= self._pack(found.key).keys()
             for number in () if holds is Holds.BLOCK_HASHES else numbers:
                 chunks.setdefault(number, []).append(found)
         return chunks
@@ -178,20 +177,14 @@ class LooseObjects:
         return Found(AttemptRef(self._site, below.backup_id, below.attempt), below.number)
 
     def _patch(self, pack: Found, index: int) -> Patch:
-        patch = self._pack(pack).get(index)
+        patch = self._pack(pack.key).get(index)
         if patch is None:
             raise DataCorrupt(f"{pack.key} has no patch of chunk {index}")
         return patch
 
-    def _pack(self, pack: Found) -> Pack:
-        # A patch does not tell the sizes of the packs below it, so each counts as a full one.
-        stored = StoredObject(pack.ref, pack.number, pack_bytes(chunk.DEFAULT_CHUNK_BYTES))
-        return self._packs.fetched([stored], self._fetch_pack)[0].result()
-
-    def _fetch_pack(self, pack: StoredObject) -> Pack:
-        body = self._get(pack.key, chunk.MAX_CHUNK_BYTES)
-        envelope = envelope_of(Header.parse(body, pack.key), self._keys)
-        return decode_pack(envelope, body, chunk.MAX_CHUNK_BYTES, pack.key)
+    def _fetch_pack(self, key: str) -> Pack:
+        body = self._get(key, chunk.MAX_CHUNK_BYTES)
+        return decode_pack(envelope_of(Header.parse(body, key), self._keys), body, chunk.MAX_CHUNK_BYTES, key)
 
     def _get(self, key: str, most_bytes: int) -> bytes:
         body = self._store.get(key, max_object_bytes(most_bytes))

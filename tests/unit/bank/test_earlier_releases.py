@@ -7,6 +7,7 @@ import sys
 
 import pytest
 
+from cinderbank.bank.reader import BackupReader
 from tests.fakes.backups import SITE
 from tests.stage.releases import unpack
 from tests.unit.bank.test_upgrade import GOLDEN, Golden, numbered
@@ -37,6 +38,8 @@ def played(release, golden, stories):
 def test_it_refuses_patched_backups_and_deletes_nothing_that_they_need(release, name):
     restores = [("restore", numbered(each)) for each in (UNPATCHED, *PATCHED)]
     stories = [[*(("delete", numbered(each)) for each in gone), *[("collect", None)] * 3] for gone in DELETIONS]
+    reader = BackupReader.open(Golden(name).store, SITE, numbered(11), Golden(name).bank().keys)
+    assert any(each.packs and reader.manifest.owner(each).backup_id == numbered(UNPATCHED) for each in reader.entries())
     (outcomes, _), *results = played(release, Golden(name), [restores, *stories])
     assert outcomes[0] == "66 entries"
     for refusal in outcomes[1:]:
