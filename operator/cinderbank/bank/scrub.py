@@ -376,7 +376,8 @@ class Ledger:
         if sees_all and reads_all:
             for key in set(self.damaged) - set(twice.delete(store, self.damaged)):
                 del self.unreadable[key]
-        left = self.known.minus(self._mended)
+        # Patches can hide the damage of a chunk from one backup, and not from another.
+        left = self.known.minus(self._mended.minus(self._found))
         if sees_all:
             left = left.minus(self._gone(store, left.minus(self._found)))
         pieces = list(split(left))
