@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Executor, Future
+from contextvars import copy_context
 from datetime import UTC, datetime
-from typing import Literal
+from typing import Any, Literal
 
 from cinderbank.bank import layout
 from cinderbank.bank.marks import with_sum
-from cinderbank.bank.store import ARCHIVED_REASON, Body, DataWithheld, DeleteFailure, Listed, joined
+from cinderbank.bank.store import ARCHIVED_REASON, THREADS, Body, DataWithheld, DeleteFailure, Listed, joined
 from cinderbank.errors import DataCorrupt, Forbidden, Unavailable
 
 When = Literal["before", "after"]
@@ -18,6 +20,25 @@ When = Literal["before", "after"]
 
 class Crash(BaseException):
     """Simulates the death of the process. Production code must not catch it."""
+
+
+class _InTurn(Executor):
+    """Runs each call at once, in the caller's thread."""
+
+    def submit(self, call: Callable[..., Any], /, *args: Any, **options: Any) -> Future[Any]:
+        future: Future[Any] = Future()
+        try:
+            future.set_result(call(*args, **options))
+        except Exception as error:
+            future.set_exception(error)
+        return future
+
+
+def _hooked(hook: Callable[[int, str, str], object], count: int, verb: str, key: str) -> None:
+    """A hook holds the lock of its store, so its own requests cannot come from other threads."""
+    context = copy_context()
+    context.run(THREADS.set, lambda _: _InTurn())
+    context.run(hook, count, verb, key)
 
 
 class MemoryStore:
@@ -109,7 +130,7 @@ class MemoryStore:
     def _do(self, verb: str, key: str, act: Callable[[], object]) -> object:
         with self._lock:
             count = len(self.requests)
-            self.before_request(count, verb, key)
+            _hooked(self.before_request, count, verb, key)
             self.requests.append((verb, key))
             planned = self._failures.get(verb)
             fault, when = planned.pop(0) if planned else (None, "before")
@@ -118,7 +139,7 @@ class MemoryStore:
             answer = act()
             if fault is not None:
                 raise fault
-            self.after_request(count, verb, key)
+            _hooked(self.after_request, count, verb, key)
             return answer
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
