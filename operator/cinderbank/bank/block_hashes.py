@@ -3,8 +3,9 @@
 They are only a hint: no restore reads them, and a chunk whose row is lost is stored in full at its next change. But a wrong
 row would make a wrong patch. So the object ends with a hash, and each row names the exact objects that it describes.
 
-A block's hash is its GMAC under a random key of the row: as good as 128 random bits to whoever does not know that key, in
-little more than half the time of BLAKE3 for so small a piece.
+A block's hash is the XOR of its pieces of 16 bytes after AES-XTS under a random key of the row. That is the hash inside of
+PMAC: each place has a permutation of its own, so to whoever does not know the key, a change gives 128 random bits. Unlike
+GMAC or BLAKE3 it takes one call for many blocks.
 """
 
 from __future__ import annotations
@@ -14,7 +15,8 @@ import struct
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+import numpy as np
+from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from cinderbank.bank.chunk import HASH_BYTES, Envelope, Holds, digest
 from cinderbank.bank.index import GROUP_CHUNKS, MOST_PATCHES, Geometry, StoredObject
@@ -23,7 +25,8 @@ from cinderbank.errors import DataCorrupt
 
 BLOCK_HASH_BYTES = 16
 _HEAD = struct.Struct(f"<{HASH_BYTES}s16s{MOST_PATCHES}I")
-_NONCE = bytes(12)
+_UNIT_BYTES = 512 << 10
+"""What is encrypted at once stays in the cache of a core."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,8 +42,21 @@ class Row:
 
 
 def hash_blocks(key: bytes, padded: Buffer, block_bytes: int) -> bytes:
-    tag, view = AESGCM(key).encrypt, memoryview(padded)
-    return b"".join([tag(_NONCE, b"", view[at : at + block_bytes]) for at in range(0, len(view), block_bytes)])
+    blocks = np.frombuffer(padded, np.uint8).reshape(-1, block_bytes)
+    if block_bytes < BLOCK_HASH_BYTES:
+        blocks = np.pad(blocks, ((0, 0), (0, BLOCK_HASH_BYTES - block_bytes)))
+    cipher = Cipher(algorithms.AES(digest(key)), modes.XTS(bytes(16)))
+    count, width = blocks.shape
+    step = min(count, max(1, _UNIT_BYTES // width))
+    encrypted, hashes = np.empty(step * width + 16, np.uint8), np.empty((count, 2), np.uint64)
+    words = encrypted[:-16].view(np.uint64).reshape(step, -1)
+    for at in range(0, count, step):
+        cipher.encryptor().update_into(blocks[at : at + step].reshape(-1).data, encrypted.data)
+        np.bitwise_xor.reduce(words, axis=1, out=hashes[at : at + step, 1])
+        np.bitwise_xor.reduce(words[:, ::2], axis=1, out=hashes[at : at + step, 0])
+    # The second halves: all words without the first halves. numpy is faster over adjacent words.
+    hashes[:, 1] ^= hashes[:, 0]
+    return hashes.tobytes()
 
 
 def row_of_full(padded: Buffer, block_bytes: int) -> Row:
