@@ -96,3 +96,4 @@ nav:
     - adr/0033-searching-a-large-bank.md
     - adr/0034-patches.md
     - adr/0035-auto-takes-the-faster-transport.md
+    - adr/0036-requests-in-flight.md

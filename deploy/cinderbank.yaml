@@ -392,7 +392,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 35b062305fde98e2
+    cinderbank.io/schema-hash: 74e34e91ffe79f4b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -700,6 +700,14 @@ spec:
                     type: integer
                     format: int64
                     maximum: 1048576
+                    minimum: 1
+                  concurrentRequests:
+                    description: 'Maximum number of requests that each transfer, check or collection has
+                      in flight to this bank. Unset: about 6 for a store nearby, and for a distant one
+                      as many as fit into the memory of a Job, about 40. SlowDown lowers both.'
+                    type: integer
+                    format: int64
+                    maximum: 1000
                     minimum: 1
               validation:
                 description: 'Regular validation: tests whether the bank can be used.'

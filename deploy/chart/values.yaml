@@ -26,6 +26,7 @@ operator:
 # The Pods of transfers, checks and collections, where they run as Kubernetes Jobs.
 jobs:
   resources:
+    # A Job takes up to 400 MiB with a distant store: request that much then (docs/sizing.md).
     requests: {cpu: 200m, memory: 256Mi}
     limits: {memory: 512Mi}
   placement: {}

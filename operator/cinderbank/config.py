@@ -55,8 +55,8 @@ class Settings(BaseModel):
     Pod, and they end with it. `auto`: `kubernetes` if the operator runs in a Pod, else `processes`."""
     max_concurrent_transfers: int | None = Field(default=None, ge=1, le=1000)
     """Maximum number of transfers of one namespace that run at once; one more may run for another namespace. Other
-    backups and restores wait in phase Queued. If not set: 8 as Kubernetes Jobs, 2 as processes. Each takes up to 160
-    MiB of memory (more with chunks of 16 MiB) and, while it moves data, more than one CPU if available."""
+    backups and restores wait in phase Queued. If not set: 8 as Kubernetes Jobs, 2 as processes. Each takes some 160
+    MiB of memory, up to 400 with a distant store, and, while it moves data, more than one CPU if available."""
     resync_interval_seconds: PositiveSeconds = 600
     """Interval at which all custom resources are listed, to find changes that a watch has missed. A watch that is
     interrupted for too long loses deletions."""

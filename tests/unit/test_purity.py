@@ -20,6 +20,7 @@ RULES = [
     "ports/cloud",
     "ports/jobs",
     "bank/choice",
+    "bank/pace",
     "bank/succession",
     "runs/claim",
     "runs/clean_up",

@@ -414,6 +414,9 @@ class Limits(ApiModel):
     together. Each transfer gets an equal share: this value divided by concurrentTransfers, or by the limit of the
     operator, even while fewer transfers run. A value with which a transfer could never end is rejected (LimitsTooLow).
     Unset: no limit."""
+    concurrent_requests: Annotated[int, Field(ge=1, le=1000)] | None = None
+    """Maximum number of requests that each transfer, check or collection has in flight to this bank. Unset: about 6 for
+    a store nearby, and for a distant one as many as fit into the memory of a Job, about 40. SlowDown lowers both."""
 
 
 class PlainCopy(StrEnum):

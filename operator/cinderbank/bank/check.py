@@ -11,9 +11,10 @@ objects that can be repaired (`bank.repair`) are reported as flaws, with the com
 from __future__ import annotations
 
 import logging
+import os
 from collections import defaultdict, deque
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Executor, Future
 from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -28,9 +29,11 @@ from cinderbank.bank import catalog, layout, scrub, state, twice
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import Filter
 from cinderbank.bank.chunk import may_be_chunk
+from cinderbank.bank.flight import Flight
 from cinderbank.bank.index import GROUP_CHUNKS, Entry, StoredObject
 from cinderbank.bank.layout import AttemptRef
 from cinderbank.bank.listing import ChunkListing
+from cinderbank.bank.pace import MOST_CHUNKS
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.repair import CopiesCompared, Flaw, Kind, Repair
 from cinderbank.bank.scrub import Damage, Ledger, Ranges
@@ -72,7 +75,8 @@ class Plan:
     backup_id: BackupId | None = None
     sample_percent: float = 100.0
     seed: int = 0
-    workers: int = 2
+    workers: int | None = 2
+    """The number of chunks that are read at once. None: it follows the distance."""
 
     @property
     def covers_all(self) -> bool:
@@ -122,6 +126,8 @@ NAMED_BY = 2
 """When at least this many chunks name a missing data key, the key was lost. A single chunk may be damaged instead: one
 changed bit in its header names another key, which may never have existed."""
 
+NEAR_CHUNKS = max(4, min(8, os.cpu_count() or 1))
+"""So many chunks are read at once beside the store."""
 OPENED_AHEAD = 8
 """The number of backups that are opened while another one is checked: a bank with many small backups would otherwise
 wait for each of their small objects."""
@@ -175,6 +181,16 @@ class SharedChunks:
 Refusals = dict[StoredObject, CinderbankError]
 
 
+def _refusal(read: Callable[[], object]) -> CinderbankError | None:
+    try:
+        read()
+    except (DataCorrupt, InvalidSpec) as error:
+        found = error.__cause__ if isinstance(error.__cause__, DataWithheld) else error
+        # A new error, as the traceback of this one holds the chunk.
+        return type(found)(found.message, reason=found.reason)
+    return None
+
+
 @dataclass(slots=True)
 class _Lost:
     """The same chunks by their place in the volume, and by the attempt that stored them."""
@@ -188,7 +204,7 @@ class BackupCheck:
     """Checks one backup. Afterwards `damage` holds its lost chunks, by the attempt that stored them."""
 
     _checker: Checker
-    _pool: ThreadPoolExecutor
+    _pool: Executor
     _shared: SharedChunks
     _reader: BackupReader
     _is_newest: bool = True
@@ -267,7 +283,7 @@ class BackupCheck:
         is_due |= bool(packs) and self._is_newest and self._checker.plan.is_sampled(last, index)
         is_whole = is_due and index != self._refused_at and shared.put_together.add(last, index)
         if wanted := [each for each in packs if is_whole or each in self._new_packs] + [full] * is_whole:
-            while len(self._reading) >= 2 * self._checker.plan.workers:
+            while self._reading and (self._reading[0][-1].done() or len(self._reading) >= 2 * MOST_CHUNKS):
                 self._take(*self._reading.popleft())
             self._reading.append((entry, wanted, sizes, self._pool.submit(self._read, entry, wanted)))
 
@@ -301,16 +317,14 @@ class BackupCheck:
     def _read(self, entry: Entry, objects: Sequence[StoredObject]) -> Refusals:
         """Read these packs of a chunk; then all of it, if its full object is the last one. Returns no bytes, which would
         wait in memory for their turn."""
-        full, refusals = self._reader.manifest.objects(entry)[0], Refusals()
-        for each in objects:
-            try:
-                if each != full:
-                    self._reader.read_patches(entry, (each,))
-                elif not refusals:
-                    self._reader.read_chunk(entry)
-            except (DataCorrupt, InvalidSpec) as error:
-                refusals[each] = error.__cause__ if isinstance(error.__cause__, DataWithheld) else error
-        return refusals
+        full = self._reader.manifest.objects(entry)[0]
+        packs = [each for each in objects if each != full]
+        read_all = partial(self._reader.read_patches, packs=packs) if full not in objects else self._reader.read_chunk
+        if not (refusal := _refusal(partial(read_all, entry))):
+            return {}
+        # The reader remembers lost packs, so finding the culprit seldom costs a request.
+        of_packs = ((each, _refusal(partial(self._reader.read_patches, entry, (each,)))) for each in packs)
+        return {each: why for each, why in of_packs if why} or {objects[-1]: refusal}
 
     def _take(
         self, entry: Entry, objects: Sequence[StoredObject], sizes: Mapping[StoredObject, int], result: Future[Refusals]
@@ -397,9 +411,9 @@ class Checker:
         newest = set({(key.site, key.volume_id): key for key in keys}.values())
         self._look_for_flaws(keys)
         readers = side_by_side((partial(self._open, key) for key in keys), OPENED_AHEAD)
-        with ThreadPoolExecutor(self.plan.workers, thread_name_prefix="check") as pool, closing(readers):
+        with closing(readers):
             for _, of_volume in groupby(keys, key=lambda key: key.volume_id):
-                self._volume(pool, list(of_volume), readers, newest)
+                self._volume(list(of_volume), readers, newest)
         if not self.bank.read_only:
             covers_all = self.plan.covers_all and self.plan.level is not Level.MANIFEST
             reads_all = self.plan.level is Level.FULL
@@ -454,20 +468,18 @@ class Checker:
             log.warning("%d objects of the first release have no second copy yet; maintenance writes them", single)
 
     def _volume(
-        self,
-        pool: ThreadPoolExecutor,
-        keys: Sequence[layout.SealKey],
-        readers: Iterator[Future[BackupReader]],
-        newest: Container[layout.SealKey],
+        self, keys: Sequence[layout.SealKey], readers: Iterator[Future[BackupReader]], newest: Container[layout.SealKey]
     ) -> None:
         shared, broken = SharedChunks(ChunkListing(self._store)), Damage()
         self._prefetch(shared, (key.session for key in keys))
         for key, reader in zip(keys, readers, strict=False):
             damage = Damage()
             try:
-                self._prefetch(shared, reader.result().manifest.sessions)
-                backup = BackupCheck(self, pool, shared, reader.result(), key in newest)
-                verdict, damage = backup.check(key), backup.damage
+                opened, workers = reader.result(), self.plan.workers
+                self._prefetch(shared, opened.manifest.sessions)
+                with Flight.of_workers(workers) if workers else opened.flight(NEAR_CHUNKS) as flight:
+                    backup = BackupCheck(self, flight, shared, opened, key in newest)
+                    verdict, damage = backup.check(key), backup.damage
             except SourceGone:
                 continue
             except (DataWithheld, Unsupported, InvalidSpec) as error:

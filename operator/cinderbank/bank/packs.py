@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import threading
 from collections import OrderedDict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
+from contextlib import contextmanager
 
 from cinderbank.bank.index import StoredObject
 from cinderbank.bank.patch import Patch
 from cinderbank.bank.patching import pack_bytes
+from cinderbank.bank.store import THREADS
 from cinderbank.errors import Permanent
 
 HELD_PACKS = 12
@@ -25,36 +27,54 @@ class PackCache:
     """Thread-safe. Memory: HELD_PACKS full packs, and those that threads are using."""
 
     def __init__(self, chunk_bytes: int) -> None:
-        self._most_bytes = HELD_PACKS * pack_bytes(chunk_bytes)
+        self.most_bytes = HELD_PACKS * pack_bytes(chunk_bytes)
         self._lock = threading.Lock()
         self._held: OrderedDict[StoredObject, Future[Pack]] = OrderedDict()
 
     def fetched(self, packs: Sequence[StoredObject], fetch: Fetch) -> list[Future[Pack]]:
-        """Return these packs, or their errors. Each thread first fetches those that no other one is fetching, so the
-        packs of a group arrive side by side. A lost pack is remembered, an outage is not."""
-        found = []
-        for pack in packs:
-            with self._lock:
-                is_new = pack not in self._held
-                future = self._held.setdefault(pack, Future())
+        """Return these packs, or their errors, as `fetching`."""
+        with self.fetching(packs, fetch) as found:
+            return found
+
+    @contextmanager
+    def fetching(self, packs: Sequence[StoredObject], fetch: Fetch) -> Iterator[list[Future[Pack]]]:
+        """Yield the futures of these packs. Those that no other thread has asked for are fetched side by side, while the
+        block runs. A lost pack is remembered, an outage is not."""
+        found, new = [], []
+        with self._lock:
+            for pack in packs:
+                if pack not in self._held:
+                    new.append((pack, self._held.setdefault(pack, Future())))
                 self._held.move_to_end(pack)
-                while is_new and self._is_full():
-                    self._held.popitem(last=False)
-            if is_new:
-                self._fill(pack, future, fetch)
-            found.append(future)
-        return found
+                found.append(self._held[pack])
+            while new and self._is_full():
+                self._held.popitem(last=False)
+        if not new:
+            yield found
+            return
+        with THREADS.get()(len(new)) as pool:
+            try:
+                while new:
+                    pool.submit(self._fill, *new[0], fetch)
+                    del new[0]
+            except BaseException as error:  # no thread could be started, and others may wait for these packs
+                for each in new:
+                    self._fail(*each, error)
+                raise
+            yield found
 
     def _is_full(self) -> bool:
-        return len(self._held) > MOST_PACKS or sum(each.stored_bytes for each in self._held) > self._most_bytes
+        return len(self._held) > MOST_PACKS or sum(each.stored_bytes for each in self._held) > self.most_bytes
 
     def _fill(self, pack: StoredObject, future: Future[Pack], fetch: Fetch) -> None:
         try:
             future.set_result(fetch(pack))
         except Permanent as error:
             future.set_exception(error)
-        except BaseException as error:
-            with self._lock:
-                self._held.pop(pack, None)
-            future.set_exception(error)
-            raise
+        except BaseException as error:  # noqa: BLE001 - it is raised in each thread that needs the pack
+            self._fail(pack, future, error)
+
+    def _fail(self, pack: StoredObject, future: Future[Pack], error: BaseException) -> None:
+        with self._lock:
+            self._held.pop(pack, None)
+        future.set_exception(error)

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-import threading
+import os
 from collections.abc import Iterator, Sequence
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from queue import SimpleQueue
 
 import numpy as np
 import numpy.typing as npt
 
 from cinderbank.bank import chunk, index, layout, scrub, state
 from cinderbank.bank.chunk import Envelope, may_be_chunk
+from cinderbank.bank.flight import Flight, lines_of
 from cinderbank.bank.index import ContentSummary, Entry, StoredObject, allocation_column, allocation_map
 from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.listing import OPEN_LISTINGS, ChunkListing
 from cinderbank.bank.manifest import Manifest
+from cinderbank.bank.pace import most_chunks
 from cinderbank.bank.packs import Pack, PackCache
 from cinderbank.bank.patch import Below, Patch, decode_pack, patched
 from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, ObjectStore, OutOfTime
@@ -29,6 +33,8 @@ __all__ = ["MAX_LOOKED", "OPEN_LISTINGS", "BackupReader", "ChunkListing", "find_
 MAX_LOOKED = 1_000_000
 """The maximum number of chunks to check, including holes: a volume of 4 TiB in chunks of 4 MiB, with some 1000 LISTs
 for each session that it uses."""
+DECODING_BYTES = 16 << 20
+"""The chunks that are decoded at once. Each takes two more buffers of its size meanwhile."""
 
 
 def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None) -> ChunksFound:
@@ -85,11 +91,15 @@ class BackupReader:
         if keys is not None and manifest.hash_key is not None:
             self._keys = keys.reading(manifest.hash_key)
         self._site = site
-        self._local = threading.local()
         self._read_ahead: dict[int, tuple[Buffer, str]] = {}
         self.manifest = manifest
         self.geometry = manifest.geometry
         self._packs = PackCache(self.geometry.chunk_bytes)
+        self.lines = lines_of(store)
+        self._decoders = max(1, min(os.cpu_count() or 1, DECODING_BYTES // self.geometry.chunk_bytes))
+        self._envelopes: SimpleQueue[Envelope | None] = SimpleQueue()
+        for _ in range(self._decoders):
+            self._envelopes.put(None)
 
     @classmethod
     def open(
@@ -102,7 +112,13 @@ class BackupReader:
     ) -> BackupReader:
         """Open a backup; `volume_id` saves a LIST when it is known. Raises SourceGone (BackupNotFound) when the backup
         is not sealed or was deleted, DataCorrupt, InvalidSpec (BankKeyMissing, BankKeyWrong, BankPlainBackup)."""
-        sealed = state.committed(store, site, backup_id, volume_id)
+        return cls.of_seal(store, site, backup_id, state.committed(store, site, backup_id, volume_id), keys)
+
+    @classmethod
+    def of_seal(
+        cls, store: ObjectStore, site: str, backup_id: BackupId, sealed: state.Sealed | None, keys: Keyring | None
+    ) -> BackupReader:
+        """As `open`, given the result of `state.committed`."""
         if sealed is None:
             raise SourceGone(
                 f"the bank at {store.where()} holds no backup {backup_id} of site {site}", reason="BackupNotFound"
@@ -126,6 +142,20 @@ class BackupReader:
     def envelope(self) -> Envelope:
         """Return a decoder for the chunks of this backup; use one per worker."""
         return Envelope(self._keys)
+
+    def most_chunks(self, reserved_bytes: int = 0) -> int:
+        """Return how many chunks a job can read at once, if it needs `reserved_bytes` for something else."""
+        chunk_bytes = self.geometry.chunk_bytes
+        reserved_bytes += 2 * self._decoders * chunk_bytes
+        if not self.geometry.block_bytes or len(self.manifest.sessions) == 1:
+            return most_chunks(chunk_bytes, reserved_bytes)
+        # Chunks in flight keep packs that the cache has dropped.
+        return most_chunks(chunk_bytes * 5 // 4, reserved_bytes + self._packs.most_bytes)
+
+    def flight(self, least: int, reserved_bytes: int = 0) -> Flight:
+        """Return a flight for calls of `read_chunk`. `least` chunks are enough beside the store."""
+        most = self.most_chunks(reserved_bytes)
+        return Flight(self.lines, self.geometry.chunk_bytes, min(least, max(2, most)), most)
 
     def entries(self) -> Iterator[Entry]:
         """Yield all entries in order. Memory: one index part, whatever the size of the volume.
@@ -203,32 +233,37 @@ class BackupReader:
         """Return the plain bytes of a chunk that is not a hole. Thread-safe. Raises DataCorrupt, naming backup, chunk and
         byte range."""
         full, *packs = self.manifest.objects(entry)
-        # The packs first: so all threads need each one at about the same time.
-        patches, envelope, key = self.read_patches(entry, packs), self._own_envelope(), full.key
-        length = self.geometry.chunk_length(entry.index)
-        body = self._store.get(key, chunk.max_object_bytes(length))
+        key, length = full.key, self.geometry.chunk_length(entry.index)
+        with self._packs.fetching(packs, self._fetch_pack) as fetched:
+            body = self._store.get(key, chunk.max_object_bytes(length))
+        patches = self._patches_in(entry, packs, fetched)
+        del fetched
         if body is None:
             raise self._corrupt(entry, f"{key} is missing")
-        with self._naming(entry):
-            plain = envelope.decode(body, length, key)
-            del body
-            if patches:
-                key = f"{key} with its {len(patches)} patches"
-                plain = patched(envelope, plain, patches, key)
-        if envelope.digest(plain) != entry.hash:
-            raise self._corrupt(entry, f"{key} does not have the hash that the index states")
+        with self._decoding() as envelope:
+            with self._naming(entry):
+                plain = envelope.decode(body, length, key)
+                del body
+                if patches:
+                    key = f"{key} with its {len(patches)} patches"
+                    plain = patched(envelope, plain, patches, key)
+            if envelope.digest(plain) != entry.hash:
+                raise self._corrupt(entry, f"{key} does not have the hash that the index states")
         missing = self.geometry.chunk_bytes - len(plain)
         padded = b"".join((plain, bytes(missing))) if missing else plain
         # A qcow2 image leaves out what the bitmap marks as zeros, and the chunk's hash does not cover the bitmap.
-        if allocation_map(padded) & ~entry.allocation:
+        if entry.allocation.bit_count() < index.ALLOCATION_BITS and allocation_map(padded) & ~entry.allocation:
             raise self._corrupt(entry, f"{key} holds data where the index says zeros")
         return plain
 
     def read_patches(self, entry: Entry, packs: Sequence[StoredObject]) -> list[Patch]:
         """Return the patches of a chunk in these of its packs, each checked against the entry. Thread-safe. Raises as
         `read_chunk`."""
+        return self._patches_in(entry, packs, self._packs.fetched(packs, self._fetch_pack))
+
+    def _patches_in(self, entry: Entry, packs: Sequence[StoredObject], futures: Sequence[Future[Pack]]) -> list[Patch]:
         found, objects = [], self.manifest.objects(entry)
-        for pack, fetched in zip(packs, self._packs.fetched(packs, self._fetch_pack), strict=True):
+        for pack, fetched in zip(packs, futures, strict=True):
             with self._naming(entry):
                 patch, below = fetched.result().get(entry.index), objects[: objects.index(pack, 1)]
                 is_last = pack == objects[-1]
@@ -245,14 +280,17 @@ class BackupReader:
         body = self._store.get(pack.key, chunk.max_object_bytes(self.geometry.chunk_bytes))
         if body is None:
             raise DataCorrupt(f"{pack.key} is missing")
-        return decode_pack(self._own_envelope(), body, self.geometry.chunk_bytes, pack.key)
+        with self._decoding() as envelope:
+            return decode_pack(envelope, body, self.geometry.chunk_bytes, pack.key)
 
-    def _own_envelope(self) -> Envelope:
-        """One for each thread: zstd contexts are not thread-safe."""
-        envelope: Envelope | None = getattr(self._local, "envelope", None)
-        if envelope is None:
-            envelope = self._local.envelope = self.envelope()
-        return envelope
+    @contextmanager
+    def _decoding(self) -> Iterator[Envelope]:
+        """Wait for a turn to decode: many answers may arrive at once."""
+        envelope = self._envelopes.get()
+        try:
+            yield (envelope := envelope or self.envelope())
+        finally:
+            self._envelopes.put(envelope)
 
     @contextmanager
     def _naming(self, entry: Entry) -> Iterator[None]:

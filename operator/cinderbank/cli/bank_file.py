@@ -11,11 +11,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import yaml
-from pydantic import BaseModel, ConfigDict, PrivateAttr, ValidationError, field_validator
+from pydantic import BaseModel, ConfigDict, Field, PrivateAttr, ValidationError, field_validator
 
 from cinderbank.bank import layout, state
 from cinderbank.bank.bank import StoredBank, find_header
 from cinderbank.bank.crypto import parse_kek
+from cinderbank.bank.flight import Line
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.state import Sealed, site_of, with_ways_out
 from cinderbank.cli.answers import camel
@@ -50,6 +51,7 @@ class BankFile(BaseModel):
     plain_backups: bool = False
     newest_data_key_id: str | None = None
     patches: bool | None = None
+    concurrent_requests: int | None = Field(default=None, ge=1, le=1000)
     _folder: Path = PrivateAttr(default=Path())
 
     @field_validator("site")
@@ -113,7 +115,7 @@ class BankFile(BaseModel):
 
     def store(self) -> S3Store:
         """Return the store of the bank. Raises InvalidSpec (CredentialsMissing)."""
-        return S3Store(*self._access())
+        return S3Store(*self._access(), line=Line(self.concurrent_requests))
 
     def for_job(self, bank: StoredBank) -> JobBank:
         """Return what a job needs to open `bank`, which is the bank of this file."""
@@ -126,6 +128,7 @@ class BankFile(BaseModel):
             newest_data_key=self.newest_data_key_id,
             accepts_plain=self.plain_backups,
             patches=self.patches,
+            concurrent_requests=self.concurrent_requests,
         )
 
     def _access(self) -> tuple[S3Location, S3Credentials]:

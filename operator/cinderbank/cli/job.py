@@ -15,13 +15,14 @@ import signal
 import sys
 import threading
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
 
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.flight import Line
 from cinderbank.bank.index import Geometry
 from cinderbank.cli.command import Option, options, parse
 from cinderbank.cli.table import importing
@@ -44,7 +45,6 @@ from cinderbank.s3.http import Bandwidth
 from cinderbank.s3.store import S3Store
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
-from cinderbank.transfer.pipeline import UploadSlots
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_compare, run_restore
 
@@ -121,13 +121,16 @@ LONGEST_OF_OTHERS_SECONDS = 7 * 24 * HOUR
 """A full check, or a volume of many TiB, may take days."""
 MOST_BYTES: dict[type, int] = {CollectionRequest: 384 << 20}
 MOST_OF_OTHERS_BYTES = 512 << 20
-"""Limits the memory that is reserved, with 8 MiB for each thread: a backup that uses 100 MiB reserves 300 MiB."""
+"""Limits the memory that is reserved, which is more than is used: it includes the stack of each thread."""
 CHUNKS = 32
-"""More chunks than any job has in memory at once."""
+"""Room for so many chunks is added to that."""
+STACK_BYTES = 1 << 20
+"""With the usual 8 MiB, the threads of a distant store would take all of that limit."""
 
 
 def _bound(job: Job) -> None:
     """Limit the time and the memory of this process: a cloud or an S3 store can answer without an end."""
+    threading.stack_size(STACK_BYTES)
     kind = type(job.request)
     chunks_bytes = CHUNKS * max(bank.chunk_bytes for bank in job.access.banks)
     most_bytes = MOST_BYTES.get(kind, MOST_OF_OTHERS_BYTES + chunks_bytes)
@@ -171,15 +174,14 @@ def _transfer(
 ) -> TransferSucceeded:
     device = device_in(request)
     meter = ProgressMeter((device or request).size_bytes, tell)
-    uploads = UploadSlots()
     if isinstance(request, CopyTransfer):
         if access.target is None:
             raise _incomplete("target")
         source = _open_bank(access.bank, opened, limited=True)
-        target = _open_bank(access.target, opened, uploads.slow_down, limited=True)
-        copy = run_copy(request, source, target, meter, uploads=uploads)
+        target = _open_bank(access.target, opened, limited=True)
+        copy = run_copy(request, source, target, meter)
         return TransferSucceeded(meter.now(), copy.description.content_hash)
-    bank = _open_bank(access.bank, opened, uploads.slow_down, limited=True)
+    bank = _open_bank(access.bank, opened, limited=True)
     glance, key_manager = (None, None) if device else _open_cloud(access, opened)
     match request:
         case BackupTransfer():
@@ -189,7 +191,6 @@ def _transfer(
                 glance,
                 meter,
                 Geometry(request.size_bytes, access.bank.chunk_bytes),
-                uploads=uploads,
                 key_manager=key_manager,
             )
             return TransferSucceeded(meter.now(), content_hash)
@@ -221,20 +222,17 @@ def _incomplete(field: str) -> InvalidSpec:
     return InvalidSpec(f"job file: access.{field}: missing", reason="InvalidJob")
 
 
-def _open_bank(
-    bank: JobBank, opened: ExitStack, slow_down: Callable[[], None] = lambda: None, *, limited: bool = False
-) -> StoredBank:
-    """Open a bank; it is closed with `opened`. `slow_down` is called when its store asks for fewer requests. Only
-    transfers are `limited` by the bandwidth of the bank."""
-    location, limit = bank.location, bank.bandwidth_bytes_per_second
+def _open_bank(bank: JobBank, opened: ExitStack, *, limited: bool = False) -> StoredBank:
+    """Open a bank; it is closed with `opened`. Only transfers are `limited` by the bandwidth of the bank."""
+    location, limit = bank.location, bank.bandwidth_bytes_per_second if limited else None
     if bank.authorities is not None:
         folder = opened.enter_context(secret_files({"ca.pem": bank.authorities}))
         location = replace(location, ca_file=str(folder / "ca.pem"))
     store = S3Store(
         location,
         bank.credentials,
-        slow_down=slow_down,
-        bandwidth=Bandwidth(limit) if limit is not None and limited else None,
+        bandwidth=Bandwidth(limit) if limit is not None else None,
+        line=Line(bank.concurrent_requests, limit),
     )
     opened.callback(store.close)
     return StoredBank(

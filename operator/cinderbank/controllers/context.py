@@ -31,6 +31,7 @@ from cinderbank.bank.catalog import SealSizes, count
 from cinderbank.bank.crypto import KeyEncryptionKey, parse_kek
 from cinderbank.bank.health import BankHealth, OtherWriters, naming_missing_rights, read, sign, validate
 from cinderbank.bank.keyring import opening
+from cinderbank.bank.pace import MOST_CHUNKS
 from cinderbank.cache import Cache
 from cinderbank.controllers.claim_restores import ClaimRestores
 from cinderbank.controllers.left import LeftInCloud
@@ -302,6 +303,7 @@ class OpenBank:
             accepts_plain=self.bank.accepts_plain,
             bandwidth_bytes_per_second=bandwidth_share(limits, slots),
             concurrent_transfers=limits.concurrent_transfers,
+            concurrent_requests=limits.concurrent_requests,
             patches=self.spec.patches,
         )
 
@@ -506,12 +508,13 @@ def require_enough(spec: BackupBankSpec, slots: int) -> None:
     """Raises InvalidSpec (LimitsTooLow) if a transfer with its share of the bandwidth would always end in NoProgress.
 
     All chunks that a transfer sends at once share its bandwidth. In the worst case none is stored before all of them
-    are. The default of timeouts.noProgress decides, as the timeouts of later backups are not known.
+    are. The default of timeouts.noProgress decides, as the timeouts of later backups are not known. Distance does not
+    matter: a transfer sends more at once only when its line carries that in half a minute (`bank.pace`).
     """
     limits = spec.limits
     share = bandwidth_share(limits, slots)
     chunk_bytes = spec.chunk_size_mib * MIB
-    in_flight_bytes = limits_for(chunk_bytes).in_flight * chunk_bytes
+    in_flight_bytes = min(limits_for(chunk_bytes).in_flight, limits.concurrent_requests or MOST_CHUNKS) * chunk_bytes
     patience_seconds = Timeouts().no_progress.total_seconds()
     least = int(in_flight_bytes / (patience_seconds * SHARE_OF_PATIENCE)) + 1
     if share is None or share >= least:

@@ -86,6 +86,8 @@ class JobBank:
     limit."""
     patches: bool | None = None
     """Whether new backups store patches. None: as bank.json says."""
+    concurrent_requests: Annotated[int, Field(ge=1)] | None = None
+    """The maximum number of requests that a job has in flight to the bank; None for as many as its memory allows."""
 
 
 @dataclass(frozen=True, slots=True)

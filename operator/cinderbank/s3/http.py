@@ -29,6 +29,7 @@ from minio.signer import sign_v4_s3
 from minio.time import to_amz_date, utcnow
 from urllib3.exceptions import HTTPError, ProtocolError, SSLError
 
+from cinderbank.bank.pace import MOST_REQUESTS
 from cinderbank.bank.store import Body, Buffer, body_bytes
 from cinderbank.errors import InvalidSpec
 from cinderbank.network import checked
@@ -201,7 +202,10 @@ def _is_exempt(address: SplitResult, proxies: dict[str, str]) -> bool:
 
 CONNECT_SECONDS = 10.0
 READ_SECONDS = 60.0
-POOL_CONNECTIONS = 32
+POOL_CONNECTIONS = MOST_REQUESTS
+"""So many are kept once they were needed: at a distance a new one costs several round trips."""
+SENT_BYTES = 256 << 10
+"""A body is given to the socket in pieces of this size, as the timeout holds for each piece as a whole."""
 CA_VARIABLE = "AWS_CA_BUNDLE"
 
 
@@ -298,8 +302,7 @@ class S3Requests:
             # The pieces are never joined. Without a length they would be sent chunked, which S3 refuses with 411.
             headers.setdefault("Content-Length", str(body_bytes(body)))
             sent = body if isinstance(body, tuple) else (body,)
-            if self._bandwidth is not None:
-                sent = self._bandwidth.pieces(sent)
+            sent = _pieces(sent, SENT_BYTES) if self._bandwidth is None else self._bandwidth.pieces(sent)
         # urllib3 passes each piece to the socket unchanged, whatever its annotation says.
         pieces = cast("Iterable[bytes] | None", sent)
         return self._pool.urlopen(
@@ -405,9 +408,13 @@ class Bandwidth:
 
     def pieces(self, body: Iterable[Buffer]) -> Iterator[memoryview]:
         """Yield the same bytes in pieces, each when it may be sent."""
-        for buffer in body:
-            view = memoryview(buffer)
-            for first in range(0, len(view), PIECE_BYTES):
-                piece = view[first : first + PIECE_BYTES]
-                self.take(len(piece))
-                yield piece
+        for piece in _pieces(body, PIECE_BYTES):
+            self.take(len(piece))
+            yield piece
+
+
+def _pieces(body: Iterable[Buffer], piece_bytes: int) -> Iterator[memoryview]:
+    for buffer in body:
+        view = memoryview(buffer)
+        for first in range(0, len(view), piece_bytes):
+            yield view[first : first + piece_bytes]

@@ -14,7 +14,7 @@ import random
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import count
@@ -26,6 +26,7 @@ from xml.sax.saxutils import escape
 
 import urllib3
 
+from cinderbank.bank.flight import Line, Outcome
 from cinderbank.bank.store import Body, DeleteFailure, Listed, OutOfTime, Peeked, body_bytes
 from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.s3.errors import (
@@ -157,12 +158,13 @@ class S3Store:
         slow_down: Callable[[], None] = lambda: None,
         bandwidth: Bandwidth | None = None,
         listing_seconds: float = math.inf,
+        line: Line | None = None,
     ) -> None:
         """Sends no request. Raises InvalidSpec for an invalid location.
 
         `slow_down` is called for each response that asks for fewer requests. `bandwidth` limits the transfer of
         objects; listings and short responses are not counted. A listing that takes longer than `listing_seconds` raises
-        OutOfTime, because a faulty store can list without an end.
+        OutOfTime, because a faulty store can list without an end. `line` measures and limits all requests.
         """
         self._http = S3Requests(location, credentials, bandwidth)
         self._location = location
@@ -172,6 +174,7 @@ class S3Store:
         self._slow_down = slow_down
         self._bandwidth = bandwidth
         self._listing_seconds = listing_seconds
+        self.line = line
         self._takes_conditions = True
         self._deletes_many = True
 
@@ -199,7 +202,8 @@ class S3Store:
         if length is not None and length > most_bytes:
             raise DataCorrupt(f"{key} has {length} bytes, at most {most_bytes} were expected")
         pieces, left = list[bytes](), most_bytes + 1
-        step = left if self._bandwidth is None else PIECE_BYTES
+        # urllib3 copies what it has read, unless that is exactly what it was asked for.
+        step = (length or left) if self._bandwidth is None else PIECE_BYTES
         while left > 0 and (piece := answer.read(min(step, left))):
             if self._bandwidth is not None:
                 # Counted after it has arrived: a wrong length must not make other threads wait.
@@ -251,7 +255,7 @@ class S3Store:
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
         send = self._create if if_absent and self._takes_conditions else self._put
-        return self._try("PUT", key, lambda: send(key, body))
+        return self._try("PUT", key, lambda: send(key, body), body_bytes(body))
 
     def _create(self, key: str, body: Body) -> bool:
         """Write with the condition, or detect that the store does not support it."""
@@ -381,24 +385,28 @@ class S3Store:
             raise S3Problem.retryable("the listing is not complete and does not say where it continues")
         return rows, going_on
 
-    def _try(self, verb: str, key: str, call: Callable[[], T]) -> T:
+    def _try(self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
         """Call until it succeeds, and return the result. Raises the last problem as one of our exceptions. `call` MUST
         be safe to repeat."""
         for attempt in count(1):
-            try:
-                return call()
-            except CinderbankError:
-                raise
-            except Exception as error:
-                problem = problem_of_exception(error)
-                if problem is None:
+            with self.line.request(sent_bytes) if self.line else nullcontext(Outcome()) as outcome:
+                try:
+                    found = call()
+                    outcome.received_bytes = len(found) if isinstance(found, bytes) else 0
+                    return found
+                except CinderbankError:
                     raise
-                if problem.refusal is SLOW_DOWN:
-                    self._slow_down()
-                may_work = self._http.learnt_region(problem.region) or problem.try_again
-                if not may_work or attempt == self._retries.tries:
-                    # No `from`: an exception of the HTTP client may hold what was sent.
-                    raise problem.to_domain(verb, key, self.where(), self._source) from None
+                except Exception as error:
+                    problem = problem_of_exception(error)
+                    if problem is None:
+                        raise
+                    if problem.refusal is SLOW_DOWN:
+                        outcome.is_slow_down = True
+                        self._slow_down()
+                    may_work = self._http.learnt_region(problem.region) or problem.try_again
+                    if not may_work or attempt == self._retries.tries:
+                        # No `from`: an exception of the HTTP client may hold what was sent.
+                        raise problem.to_domain(verb, key, self.where(), self._source) from None
             self._retries.pause(attempt)
         raise AssertionError("it has returned or raised")
 

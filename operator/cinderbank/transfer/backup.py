@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from cinderbank.bank import layout, state
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.flight import meanwhile
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.keyring import BackupKeys
 from cinderbank.bank.layout import SessionRef
@@ -44,13 +46,14 @@ def run_backup(
     Each attempt reads and hashes the whole device or image, and sends only chunks that neither the pinned base nor an
     earlier attempt has stored. Idempotent: when the manifest exists, nothing is left to do. Nothing is stored before
     status, format and size of the image were checked, and no manifest when length or hash differ. `key_manager` returns
-    the key of an encrypted volume. `uploads` MUST be connected to the `slow_down` of the bank's store. Raises
+    the key of an encrypted volume. `uploads` is for a store that has no line of its own (`bank.flight`). Raises
     DataCorrupt (ImageSizeMismatch, ManifestNotEncrypted among others), SourceGone (SessionBroken), Forbidden (objects
     of another site), Unsupported (an unsupported kind of image), and what bank and Glance raise.
     """
-    bank.open()
+    with meanwhile(partial(state.read_intent, bank.store, transfer.site, transfer.backup_id)) as reading:
+        bank.open()
     bank.require_own(transfer.site)
-    intent = state.read_intent(bank.store, transfer.site, transfer.backup_id)
+    intent = reading.result()
     if intent is None:
         raise SourceGone(
             f"session {transfer.backup_id} has no intent in the bank; make a new backup", reason="SessionBroken"
@@ -71,10 +74,12 @@ def run_backup(
     if isinstance(source, Device):
         limits = limits or device_limits(geometry.chunk_bytes)
         attempt = begin(_as_plain_text(about, source, keys), (source.volume_id, None, None), limits)
-        with open_device(source, geometry.chunk_bytes) as device:
+        with (
+            open_device(source, geometry.chunk_bytes) as device,
+            meanwhile(lambda: content_format(bytes(device.read(0, LOOKED_AT_BYTES)))) as looking,
+        ):
             attempt.store(device.unread(geometry))
-            looks_like = content_format(bytes(device.read(0, LOOKED_AT_BYTES)))
-        done = attempt.finish(SourceHash(), None, None, looks_like)
+        done = attempt.finish(SourceHash(), None, None, looking.result())
     else:
         assert glance is not None
         image = glance.show(source.id)

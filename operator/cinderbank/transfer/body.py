@@ -5,14 +5,13 @@ from __future__ import annotations
 import hashlib
 import struct
 from abc import ABC, abstractmethod
-from collections import deque
-from collections.abc import Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 import numpy as np
 import numpy.typing as npt
 
+from cinderbank.bank.flight import Flight
 from cinderbank.bank.index import ALLOCATION_BITS, Entry, Geometry
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import Buffer
@@ -63,21 +62,9 @@ HELD_BYTES = 28 << 20
 MOST_FETCHED = 4
 
 
-@dataclass(frozen=True, slots=True)
-class _Pending:
-    """A chunk that waits to be sent: its future bytes (None: zeros), and whether these zeros replace lost data."""
-
-    index: int
-    future: Future[Buffer | None] | None
-    lost: bool
-
-    def is_there(self) -> bool:
-        return self.future is None or self.future.done()
-
-
 def fetches_for(chunk_bytes: int) -> tuple[int, int]:
-    """Return how many chunks are fetched at once, and how many may wait to be sent: what fits into the memory that
-    ImageBody states."""
+    """Return how many chunks it takes to keep a store nearby busy, and how many are then in flight: those, and the ones
+    that wait to be sent."""
     held = max(2, min(16, HELD_BYTES // chunk_bytes))
     return min(MOST_FETCHED, max(1, held // 2 + held % 2)), held
 
@@ -85,9 +72,9 @@ def fetches_for(chunk_bytes: int) -> tuple[int, int]:
 class ImageBody(ABC):
     """An image of `__len__` bytes. Every `__iter__` starts at the first byte and checks every chunk again.
 
-    Memory in addition to an idle process, with 4 MiB chunks, for any size of the volume: 7 chunks that wait to be sent
-    (28 MiB), the stored form of those that are being fetched (`fetches_for`, 16), 8 MiB that wait to be hashed, a chunk
-    of zeros (4), and an index part, stored and plain (8): 64 MiB.
+    Memory in addition to an idle process, beside the store, with 4 MiB chunks, for any size of the volume: 7 chunks in
+    flight (28 MiB), the stored form of those that are being decoded (16), 8 MiB that wait to be hashed, a chunk of zeros
+    (4), and an index part, stored and plain (8): 64 MiB. Packs and distance add to the first two, up to `pace.ROOM_BYTES`.
 
     Holes cost no request. An error of a chunk ends the iteration, and so does an index that does not match the
     manifest, so the receiver never gets a complete image of a damaged backup. With `salvage`, damaged or missing data
@@ -98,7 +85,7 @@ class ImageBody(ABC):
         self._reader = reader
         self._geometry = reader.geometry
         self._meter = meter
-        self._fetched, self._held = fetches_for(reader.geometry.chunk_bytes)
+        _, self._held = fetches_for(reader.geometry.chunk_bytes)
         self._zeros = memoryview(bytes(reader.geometry.chunk_bytes))
         self.salvaged: RangeCollector | None = RangeCollector() if salvage else None
         self.failure: BaseException | None = None
@@ -122,49 +109,30 @@ class ImageBody(ABC):
         self.failure, self.sha512 = None, ""
         if self.salvaged is not None:
             self.salvaged = RangeCollector()
-        pool = ThreadPoolExecutor(self._fetched, thread_name_prefix="chunk")
         whole = hashlib.sha512()
         try:
-            with HashThread(whole) as hasher:
-                yield from hasher.through(self._image(self._chunks(pool)))
+            with self._reader.flight(self._held) as flight, HashThread(whole) as hasher:
+                yield from hasher.through(self._image(self._chunks(flight)))
             self.sha512 = whole.hexdigest()
         except Exception as error:
             self.failure = error
             raise
-        finally:
-            pool.shutdown(wait=True, cancel_futures=True)
 
-    def _chunks(self, pool: ThreadPoolExecutor) -> Iterator[tuple[int, Buffer | None]]:
-        window: deque[_Pending] = deque()
-        fetching = 0
-        reader = self._reader
-        entries = reader.entries() if self.salvaged is None else reader.entries_left()
-        for index, entry in enumerate(entries):
-            future, lost = None, entry is None
-            if entry is not None and not entry.is_hole:
-                if self._is_mapped(entry):
-                    future = pool.submit(self._fetch, entry)
-                else:
-                    lost = True
-            window.append(_Pending(index, future, lost))
-            fetching += future is not None
-            # Only chunks take memory, but the number of waiting holes is limited too.
-            while fetching >= self._held or len(window) > 1024 or (window and window[0].is_there()):
-                pending = window.popleft()
-                fetching -= pending.future is not None
-                yield pending.index, self._arrived(pending)
-        while window:
-            pending = window.popleft()
-            yield pending.index, self._arrived(pending)
+    def _chunks(self, flight: Flight) -> Iterator[tuple[int, Buffer | None]]:
+        for index, (has_data, future) in enumerate(flight.ahead(self._reads())):
+            length, found = self._geometry.chunk_length(index), None if future is None else future.result()
+            self._meter.add(length, 0, length if found is None else 0)
+            if self.salvaged is not None:
+                self.salvaged.add(length, has_data and found is None)
+            yield index, found
 
-    def _arrived(self, pending: _Pending) -> Buffer | None:
-        length = self._geometry.chunk_length(pending.index)
-        found = None if pending.future is None else pending.future.result()
-        self._meter.add(length, 0, length if found is None else 0)
-        if self.salvaged is not None:
-            missed = pending.future is not None and found is None
-            self.salvaged.add(length, pending.lost or missed)
-        return found
+    def _reads(self) -> Iterator[tuple[bool, Callable[[], Buffer | None] | None]]:
+        """Yield for each chunk whether it may have had data, and what fetches that."""
+        for entry in self._reader.entries() if self.salvaged is None else self._reader.entries_left():
+            if entry is None or entry.is_hole:
+                yield entry is None, None
+            else:
+                yield True, partial(self._fetch, entry) if self._is_mapped(entry) else None
 
     def _fetch(self, entry: Entry) -> Buffer | None:
         try:

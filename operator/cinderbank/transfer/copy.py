@@ -8,6 +8,7 @@ deletes it while it is written, and an interrupted attempt is resumed. It uses t
 its content hash is the same when both banks are not encrypted.
 
 The memory is that of a backup (`pipeline`): encoded chunks take the place of the blocks that wait for the image's hash.
+Its chunks in flight follow the distance of both banks.
 """
 
 from __future__ import annotations
@@ -173,7 +174,17 @@ class _Copy:
         number = fresh_attempt(store, self._session, about.volume_id)
         intent = state.read_intent(store, *self._session)
         attempt = Attempt(
-            self._target, about, source, number, intent, geometry, self._keys, self._meter, self._limits, self._uploads
+            self._target,
+            about,
+            source,
+            number,
+            intent,
+            geometry,
+            self._keys,
+            self._meter,
+            self._limits,
+            self._uploads,
+            self._reader,
         )
         attempt.store(self._pieces())
         return attempt.finish(original.source_hash, original.escrow, about.transport, about.content_format)

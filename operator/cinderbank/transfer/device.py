@@ -1,7 +1,7 @@
 """Reads, writes and compares a volume that is attached as a block device.
 
 All access is direct (O_DIRECT), so that a volume neither fills the node's page cache nor is answered from it. Several
-threads each work on one chunk at a time, in a buffer of their own.
+threads each work on one chunk at a time.
 
 A block device does not say where its holes are, so every byte is read. A new volume is not always zeros: thick LVM and
 some arrays keep old data, and an encrypted one reads as noise. So a restore reads what it would skip, and writes zeros
@@ -16,12 +16,13 @@ import re
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from concurrent.futures import Future
+from contextlib import contextmanager
 from functools import partial
 
 import numpy as np
 
+from cinderbank.bank.flight import MOST_WAITING
 from cinderbank.bank.index import ALLOCATION_BITS, Entry, Geometry, allocation_map
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import Buffer
@@ -53,21 +54,20 @@ class BlockDevice:
         self._descriptor = descriptor
         self._device = device
         self._chunk_bytes = chunk_bytes
-        self._local = threading.local()
         self.size_bytes = os.lseek(descriptor, 0, os.SEEK_END)
 
     def buffer(self) -> memoryview:
-        """Return this thread's buffer of one chunk. A mapping is aligned as O_DIRECT needs it."""
-        if not hasattr(self._local, "buffer"):
-            mapping = mmap.mmap(-1, self._chunk_bytes, mmap.MAP_PRIVATE)
-            with suppress(OSError):  # a request has a limited number of pages, so large ones make fewer requests
-                mapping.madvise(mmap.MADV_HUGEPAGE)
-            self._local.buffer = memoryview(mapping)
-        buffer: memoryview = self._local.buffer
-        return buffer
+        """Return a new buffer of one chunk, aligned as O_DIRECT needs it.
+
+        It comes from malloc, like the other forms of a chunk, so that they use the same memory in turn. numpy asks for
+        large pages, which make fewer requests to the device.
+        """
+        raw = np.empty(self._chunk_bytes + mmap.PAGESIZE, np.uint8)
+        first = -raw.__array_interface__["data"][0] % mmap.PAGESIZE
+        return raw[first : first + self._chunk_bytes].data
 
     def read(self, index: int, length: int | None = None) -> memoryview:
-        """Return the first `length` bytes of a chunk, or all. They are valid until this thread uses the device again."""
+        """Return the first `length` bytes of a chunk, or all."""
         buffer, offset = self.buffer(), index * self._chunk_bytes
         there = self._within(offset, len(buffer))
         self._move("read", os.preadv, buffer[:there], offset)
@@ -154,6 +154,8 @@ def write_backup(
     ranges are returned. Raises what the device and the reader raise.
     """
     geometry, digest = reader.geometry, reader.envelope().digest
+    # Each access takes a buffer, and many chunks may arrive at once.
+    turns = threading.Semaphore(limits_for(geometry.chunk_bytes).in_flight)
     with open_device(device, geometry.chunk_bytes, writes=True) as opened:
 
         def write(index: int, entry: Entry | None) -> bool:
@@ -165,6 +167,7 @@ def write_backup(
                 if resumes and entry is not None and not entry.is_hole and digest(found) == entry.hash:
                     return False
                 parts |= allocation_map(found)
+                del found
             if entry is not None and not entry.is_hole:
                 try:
                     plain = reader.read_chunk(entry)
@@ -173,12 +176,13 @@ def write_backup(
                         raise
                     is_lost = True
             if parts:
-                opened.write(index, plain, parts)
+                with turns:
+                    opened.write(index, plain, parts)
             return is_lost
 
-        lost = _each_chunk(write, reader.entries_left() if salvage else reader.entries(), geometry, meter)
+        lost = _each_chunk(write, reader.entries_left() if salvage else reader.entries(), reader, meter)
         behind = range(geometry.chunk_count, -(-device.size_bytes // geometry.chunk_bytes))
-        for _ in _in_order(write, ((index, None) for index in behind), geometry):
+        for _ in _in_order(write, ((index, None) for index in behind), reader):
             meter.add(geometry.chunk_bytes, zero=geometry.chunk_bytes)
         opened.flush()
     return lost
@@ -193,40 +197,38 @@ def compare_backup(reader: BackupReader, device: Device, meter: ProgressMeter) -
             found = opened.read(index, geometry.chunk_length(index))
             return bool(_array(found).max()) if entry is None or entry.is_hole else digest(found) != entry.hash
 
-        return _each_chunk(differs, reader.entries(), geometry, meter)
+        return _each_chunk(differs, reader.entries(), reader, meter)
 
 
 Work = Callable[[int, Entry | None], bool]
 
 
 def _each_chunk(
-    work: Work, entries: Iterable[Entry | None], geometry: Geometry, meter: ProgressMeter
+    work: Work, entries: Iterable[Entry | None], reader: BackupReader, meter: ProgressMeter
 ) -> LostRanges | None:
     """Return the ranges of the chunks for which `work` is true."""
     ranges = RangeCollector()
-    for index, (entry, is_marked) in enumerate(_in_order(work, enumerate(entries), geometry)):
-        length = geometry.chunk_length(index)
+    for index, (entry, is_marked) in enumerate(_in_order(work, enumerate(entries), reader)):
+        length = reader.geometry.chunk_length(index)
         meter.add(length, zero=length if entry is None or entry.is_hole else 0)
         ranges.add(length, is_marked)
     return ranges.lost()
 
 
 def _in_order(
-    work: Work, chunks: Iterable[tuple[int, Entry | None]], geometry: Geometry
+    work: Work, chunks: Iterable[tuple[int, Entry | None]], reader: BackupReader
 ) -> Iterator[tuple[Entry | None, bool]]:
     """Work on several chunks at once, and yield the results in order. No thread runs any more when it raises."""
-    threads = device_limits(geometry.chunk_bytes).in_flight
-    pool = ThreadPoolExecutor(threads, thread_name_prefix="chunk")
-    waiting: deque[tuple[Entry | None, Future[bool]]] = deque()
-    try:
+    chunk_bytes, waiting = reader.geometry.chunk_bytes, deque[tuple[Entry | None, Future[bool]]]()
+    least = limits_for(chunk_bytes).in_flight
+    with reader.flight(least, reserved_bytes=least * chunk_bytes) as flight:
         for index, entry in chunks:
-            waiting.append((entry, pool.submit(work, index, entry)))
-            if len(waiting) > 8 * threads:  # so that one slow chunk does not stop the others
+            waiting.append((entry, flight.submit(work, index, entry)))
+            # One slow chunk does not stop the others, but one that has failed does.
+            while waiting and (flight.has_failed or waiting[0][1].done() or len(waiting) > MOST_WAITING):
                 oldest, result = waiting.popleft()
                 yield oldest, result.result()
         yield from ((entry, result.result()) for entry, result in waiting)
-    finally:
-        pool.shutdown(cancel_futures=True)
 
 
 def _array(data: Buffer) -> np.typing.NDArray[np.uint8]:

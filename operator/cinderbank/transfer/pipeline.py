@@ -7,7 +7,7 @@ import os
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from datetime import UTC
 from functools import partial
@@ -15,17 +15,23 @@ from itertools import islice
 from queue import SimpleQueue
 from typing import NamedTuple
 
+from cinderbank.bank import pace
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.block_hashes import Row, row_of_full
 from cinderbank.bank.chunk import Envelope
 from cinderbank.bank.commit import open_base
+from cinderbank.bank.flight import Flight, Line, lines_of
 from cinderbank.bank.groups import Group, Patched
 from cinderbank.bank.index import GROUP_CHUNKS, Geometry, StoredObject, allocation_map
 from cinderbank.bank.keyring import BackupKeys
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.manifest import EscrowedKey, Manifest, SourceHash
 from cinderbank.bank.marks import Intent
-from cinderbank.bank.patching import patch_for
+from cinderbank.bank.pace import FEWEST as FEWEST
+from cinderbank.bank.pace import IN_FLIGHT_BYTES as IN_FLIGHT_BYTES
+from cinderbank.bank.pace import RECOVERY_SECONDS as RECOVERY_SECONDS
+from cinderbank.bank.patching import pack_bytes, patch_for
+from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import Body, Buffer
 from cinderbank.bank.writer import (
     JOURNAL_ENTRIES,
@@ -46,22 +52,22 @@ from cinderbank.transfer.progress import ProgressMeter as ProgressMeter
 log = logging.getLogger(__name__)
 
 
-# The pipeline: one thread reads, as many threads as there are cores compute, and the others upload (`UploadSlots`).
+# The pipeline: one thread reads, as many threads as there are cores compute, and the others upload.
 #
-#     extents ─► cut into chunks (the caller's thread) ─► queue ─► one of N threads for each chunk:
+#     extents ─► cut into chunks (the caller's thread) ─► Flight ─► a thread for each chunk:
 #                                                     compute slot: zero? BLAKE3, known? patch? zstd, AES
-#                                                     upload slot:  PUT
+#                                                     the store's line: PUT
 #                                                     BackupWriter: index parts, in any order
 #
 # A hole costs only an index entry. A chunk is not copied: it is a view of the block that was read, and when it cannot
 # be compressed, that view is sent after a header of its own.
 #
-# Memory in addition to an idle process, with 4 MiB chunks, for any size of the volume and any number of cores:
+# Memory in addition to an idle process, beside the store, with 4 MiB chunks, for any volume and any number of cores:
 # `Limits.in_flight` chunks (24 MiB), one that is being read or assembled (4), a copy for each that is compressed or
 # encrypted (`Limits.computing`, 8), 8 MiB that wait for the image's hash, the index parts that miss an entry or are
 # being stored (12), and what malloc keeps between them (8): 64 MiB. With an idle process of 86 MiB this is less than
 # 160. Larger chunks are fewer, but 16 MiB chunks take 100. `known` adds its own memory; a VDI image takes a few times 4
-# bytes for each MiB of the volume.
+# bytes for each MiB of the volume. At a distance more chunks are in flight, up to `pace.ROOM_BYTES` with their copies.
 #
 # The number of chunks in flight is the only back-pressure: a slow bank stops the reader, and the reader stops Glance.
 
@@ -72,7 +78,8 @@ Known = Callable[[int], Sequence[StoredChunk]]
 """Returns stored chunks that may have the same bytes as this chunk, best first. Called in ascending order, not for
 holes, by one thread."""
 
-IN_FLIGHT_BYTES = 24 << 20
+MOST = 16
+"""So many of the smallest chunks are in flight beside the store."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +92,6 @@ class Unread:
     hash: bytes | None
     """The hash of its bytes as the new index states it; None when it must be computed."""
     read: Callable[[], Buffer]
-    """Its result need only stay valid until the same thread reads again."""
 
 
 class Limits(NamedTuple):
@@ -94,7 +100,7 @@ class Limits(NamedTuple):
     computing: int
     """The number of chunks that are hashed and compressed at once."""
     in_flight: int
-    """The number of chunks that were read and are not stored yet."""
+    """The number of chunks that were read and are not stored yet. At a distance there are more (`bank.pace`)."""
     journal_entries: int = JOURNAL_ENTRIES
     """The number of stored chunks after which the journal is written."""
 
@@ -114,14 +120,13 @@ class Pipeline:
     _writer: BackupWriter
     _progress: Progress
     _limits: Limits
-    _uploads: UploadSlots
+    _uploads: UploadSlots | None
     _known: Known = lambda index: ()
+    _source: BackupReader | None = None
+    """What the pieces are read from, in a copy."""
 
     def __post_init__(self) -> None:
         self._geometry = self._writer.geometry
-        self._room = threading.Semaphore(self._limits.in_flight)
-        self._queue: SimpleQueue[tuple[Chunk | Unread, Sequence[StoredChunk], Group | None] | None]
-        self._queue = SimpleQueue()
         # Each of these is a slot to compute: their zstd contexts take memory and serve one thread.
         self._envelopes: SimpleQueue[Envelope] = SimpleQueue()
         self._lock = threading.Lock()
@@ -135,31 +140,31 @@ class Pipeline:
     def run(self, pieces: Iterable[Chunk | Unread | Holes]) -> None:
         """Store all pieces; each chunk of the volume MUST come once, in order. Returns when every chunk and index part
         is stored. The first failure of any thread ends all threads, and is raised."""
-        threads = [
-            threading.Thread(target=self._work, name=f"chunk-{i}", daemon=True) for i in range(self._limits.in_flight)
-        ]
         for _ in range(self._limits.computing):
             self._envelopes.put(Envelope(self._writer.keys))
-        for thread in threads:
-            thread.start()
-        try:
-            self._read(pieces)
-        except BaseException as error:
-            self._fail(error)
-            raise
-        finally:
-            for _ in threads:
-                self._queue.put(None)
-            for thread in threads:
-                thread.join()
+        with self._flight() as flight:
+            try:
+                self._read(pieces, flight)
+            except BaseException as error:
+                self._fail(error)
+                raise
         if self._failure is not None:
             raise self._failure
+
+    def _flight(self) -> Flight:
+        chunk_bytes, lines, source = self._geometry.chunk_bytes, lines_of(self._writer.store), self._source
+        # A compressed and an encrypted copy of what is computed, and the open packs of two groups.
+        reserved_bytes = 2 * self._limits.computing * chunk_bytes
+        reserved_bytes += 2 * pack_bytes(chunk_bytes) if self._geometry.block_bytes else 0
+        if source is None:
+            return Flight(lines, chunk_bytes, self._limits.in_flight, pace.most_chunks(chunk_bytes, reserved_bytes))
+        return Flight([*lines, *source.lines], chunk_bytes, self._limits.in_flight, source.most_chunks(reserved_bytes))
 
     def _fail(self, error: BaseException) -> None:
         with self._lock:
             self._failure = self._failure or error
 
-    def _read(self, pieces: Iterable[Chunk | Unread | Holes]) -> None:
+    def _read(self, pieces: Iterable[Chunk | Unread | Holes], flight: Flight) -> None:
         group: Group | None = None
         for piece in pieces:
             if isinstance(piece, Holes):
@@ -169,12 +174,11 @@ class Pipeline:
             group = self._group_of(piece.index, group)
             if self._named_unread(piece, known, group):
                 continue
-            self._room.acquire()
-            if self._failure is not None:
-                return
             if group:
                 group.enter()
-            self._queue.put((piece, known, group))
+            flight.submit(self._work, [piece], known, group)
+            if self._failure is not None:
+                return
         if group:
             group.leave()
 
@@ -201,24 +205,25 @@ class Pipeline:
         end = min((holes.first + holes.count) * step, self._geometry.size_bytes)
         self._count(end - holes.first * step, zero=end - holes.first * step)
 
-    def _work(self) -> None:
-        while (item := self._queue.get()) is not None:
-            try:
-                if self._failure is None:
-                    piece, known, group = item
-                    chunk = piece if isinstance(piece, Chunk) else Chunk(piece.index, piece.read())
-                    store = self._prepared(chunk, known, group)
-                    del item, piece, chunk  # frees the memory: `store` may hold another copy
-                    if store is not None:
-                        store()
-                        del store
-                    if group and self._failure is None:
-                        group.leave()
-                    del group
-            # Every error must reach the caller's thread.
-            except BaseException as error:  # noqa: BLE001
-                self._fail(error)
-            self._room.release()
+    def _work(self, handed: list[Chunk | Unread], known: Sequence[StoredChunk], group: Group | None) -> None:
+        """Takes the piece out of `handed`, so that its plain bytes are freed before their encoded form is sent."""
+        try:
+            if self._failure is None:
+                piece = handed.pop()
+                chunk = piece if isinstance(piece, Chunk) else Chunk(piece.index, piece.read())
+                store = self._prepared(chunk, known, group)
+                del piece, chunk
+                if store is not None:
+                    store()
+                    del store
+                if group and self._failure is None:
+                    group.leave()
+        # Every error must reach the caller's thread.
+        except BaseException as error:  # noqa: BLE001
+            self._fail(error)
+
+    def _slot(self) -> AbstractContextManager[object]:
+        return nullcontext() if self._uploads is None else self._uploads.slot()
 
     @contextmanager
     def _computing(self) -> Iterator[Envelope]:
@@ -261,7 +266,7 @@ class Pipeline:
         return partial(self._upload, encoded, len(chunk.plain), group, row)
 
     def _upload(self, encoded: EncodedChunk, length: int, group: Group | None, row: Row | None) -> None:
-        with self._uploads.slot():
+        with self._slot():
             if self._failure is not None:
                 return
             stored = self._writer.store_chunk(encoded)
@@ -276,7 +281,7 @@ class Pipeline:
         self._count(length, reused=max(0, length - patched.patch.plain_bytes))
 
     def _put(self, number: int, body: Body) -> StoredObject:
-        with self._uploads.slot():
+        with self._slot():
             stored = self._writer.put_object(number, body)
         self._count(0, stored=stored.stored_bytes)
         return stored
@@ -311,50 +316,29 @@ class Pipeline:
         self._progress(length, stored, zero, reused)
 
 
-# Limits the number of concurrent uploads: the maximum, and fewer while the store returns SlowDown.
-
-FEWEST, MOST = 2, 16
 REFUSALS_SECONDS = 0.5
-"""Refusals within this time count once, as their requests were sent together."""
-
-RECOVERY_SECONDS = 5.0
-"""After each such period without a refusal the limit grows by one."""
+"""For `UploadSlots`, refusals within this time count once."""
 
 
-class UploadSlots:
-    """Limits concurrent uploads. Thread-safe; shared by all workers and the store, which reports SlowDown."""
+class UploadSlots(Line):
+    """A line for the uploads alone, for a caller whose store has none. Connect `slow_down` to that store."""
 
     def __init__(self, most: int = MOST, clock: Callable[[], float] = time.monotonic) -> None:
-        self.limit = self._most = most
-        self._clock = clock
-        self._changed = threading.Condition()
-        self._running = 0
-        self._refused_at = self._grown_at = clock() - RECOVERY_SECONDS
+        super().__init__(most, clock=clock)
 
-    @contextmanager
-    def slot(self) -> Iterator[None]:
+    @property
+    def limit(self) -> int:
+        return self.pace.allowed
+
+    def slot(self) -> AbstractContextManager[object]:
         """Wait for a free slot, and hold it during one upload."""
-        with self._changed:
-            while self._running >= self.limit:
-                self._changed.wait()
-            self._running += 1
-        try:
-            yield
-        finally:
-            with self._changed:
-                self._running -= 1
-                now = self._clock()
-                if now - max(self._refused_at, self._grown_at) >= RECOVERY_SECONDS:
-                    self.limit, self._grown_at = min(self._most, self.limit + 1), now
-                self._changed.notify_all()
+        return self.request()
 
     def slow_down(self) -> None:
         """Halve the limit, because the store returned SlowDown (503) or 429."""
         with self._changed:
             now = self._clock()
-            if now - self._refused_at >= REFUSALS_SECONDS:
-                self.limit = max(min(FEWEST, self._most), self.limit // 2)
-                self._refused_at = now
+            self.pace = pace.refused(self.pace, now, now - REFUSALS_SECONDS, self.limit)
 
 
 class Attempt:
@@ -372,9 +356,11 @@ class Attempt:
         meter: ProgressMeter,
         limits: Limits | None,
         uploads: UploadSlots | None,
+        original: BackupReader | None = None,
     ) -> None:
         """`about` is the description as far as it is known before the transfer. `image` is what is read: its id, and
-        the algorithm and value of its hash. Chunks are resumed only when all of that is the same."""
+        the algorithm and value of its hash. Chunks are resumed only when all of that is the same. A copy reads
+        from `original`."""
         store, session = bank.store, SessionRef(about.site, about.backup_id)
         moment, hash_key = about.snapshot_at.astimezone(UTC).isoformat(), None if keys is None else keys.hash_key_id
         source = SourceIdentity(about.volume_id, moment, geometry.size_bytes, geometry.chunk_bytes, *image, hash_key)
@@ -395,7 +381,7 @@ class Attempt:
         self._lent: Iterator[StoredChunk | None] = iter(()) if self._base is None else self._base.lent()
         self._following = 0
         """The number of the next chunk that `_lent` yields."""
-        self._pipeline = Pipeline(self._writer, meter.add, limits, uploads or UploadSlots(), self._known)
+        self._pipeline = Pipeline(self._writer, meter.add, limits, uploads, self._known, original)
 
     def _known(self, index: int) -> Sequence[StoredChunk]:
         """Return the stored chunks for one number: first those of our own session, then that of the base."""

@@ -8,12 +8,14 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from itertools import repeat
 
 import numpy as np
 
 from cinderbank.bank import state
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.flight import meanwhile
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import Buffer
@@ -55,10 +57,8 @@ def run_restore(
     the image does not exist or the backup was deleted; Conflict while an earlier upload still occupies the image; and
     what bank and Glance raise.
     """
-    bank.open()
     site, backup_id = transfer.site, transfer.backup_id
-    with deleted_meanwhile(bank, site, backup_id):
-        reader = BackupReader.open(bank.store, site, backup_id, bank.keys)
+    with _opened(bank, site, backup_id) as reader:
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes:
             raise DataCorrupt(f"backup {backup_id} has {size} bytes, {transfer.size_bytes} were asked for")
@@ -72,6 +72,15 @@ def run_restore(
     if lost is not None and _is_deleted(bank, site, backup_id):
         raise _deleted(site, backup_id)
     return Restored(reader.manifest.description.content_hash, lost)
+
+
+@contextmanager
+def _opened(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[BackupReader]:
+    """Open the bank and one of its backups, as `BackupReader.open` within `deleted_meanwhile`."""
+    with meanwhile(partial(state.committed, bank.store, site, backup_id)) as sealed:
+        bank.open()
+    with deleted_meanwhile(bank, site, backup_id):
+        yield BackupReader.of_seal(bank.store, site, backup_id, sealed.result(), bank.keys)
 
 
 def _upload(
@@ -214,9 +223,7 @@ def run_compare(
     belongs to another volume (ImageSizeMismatch) or was damaged in transfer; SourceGone when image or backup do not
     exist; Unsupported (an unsupported kind of image, or that of an encrypted volume); and what bank and Glance raise.
     """
-    bank.open()
-    with deleted_meanwhile(bank, transfer.site, transfer.backup_id):
-        reader = BackupReader.open(bank.store, transfer.site, transfer.backup_id, bank.keys)
+    with _opened(bank, transfer.site, transfer.backup_id) as reader:
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes or transfer.volume_bytes < size:
             raise DataCorrupt(

@@ -146,11 +146,13 @@ class Door:
     def __init__(self) -> None:
         self.stores = {"near": ShellStore(), "far": ShellStore()}
         self.bandwidths: dict[str, object] = {}
+        self.most_requests: dict[str, int] = {}
         self.authorities: dict[str, bytes | None] = {}
 
     def open(self, location: S3Location, credentials: S3Credentials, **options: Any) -> ShellStore:
         assert credentials.secret_key == f"secret-of-{location.bucket}"
         self.bandwidths[location.bucket] = options["bandwidth"]
+        self.most_requests[location.bucket] = options["line"].pace.most
         ca_file = location.ca_file
         self.authorities[location.bucket] = Path(ca_file).read_bytes() if ca_file else None
         return self.stores[location.bucket]
@@ -175,13 +177,14 @@ def done(request: Request, access: JobAccess) -> Any:
 
 def test_a_copy_opens_each_bank_by_its_own(door: Door) -> None:
     back_up(door.stores["near"], CONTENT, keks=[KEKS["near"]])
-    far = bank("far", bandwidth_bytes_per_second=1000, authorities=b"-----CA-----")
+    far = bank("far", bandwidth_bytes_per_second=1000, authorities=b"-----CA-----", concurrent_requests=3)
     copied = done(COPY, JobAccess(bank("near"), target=far))
     assert isinstance(copied, TransferSucceeded)
     assert copied.progress.bytes_processed == len(CONTENT)
     assert read_all(bank_on(door.stores["far"], keks=[KEKS["far"]]), BACKUP) == CONTENT
     assert door.bandwidths["near"] is None
     assert door.bandwidths["far"] is not None
+    assert door.most_requests["far"] == 3 < door.most_requests["near"]
     assert door.authorities == {"near": None, "far": b"-----CA-----"}
 
 

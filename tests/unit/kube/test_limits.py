@@ -28,7 +28,7 @@ def test_all_transfers_together_stay_below_the_banks_bandwidth(
     assert bandwidth_share(Limits.read(limits, "spec.limits"), slots) == share
 
 
-@pytest.mark.parametrize("field", ["bandwidthMiBPerSecond", "concurrentTransfers"])
+@pytest.mark.parametrize("field", ["bandwidthMiBPerSecond", "concurrentTransfers", "concurrentRequests"])
 def test_nothing_is_no_limit(field: str) -> None:
     with pytest.raises(InvalidSpec, match=f"spec.limits.{field} is 0"):
         Limits.read({field: 0}, "spec.limits")
@@ -64,6 +64,7 @@ def test_a_share_at_which_no_transfer_could_end_is_refused_with_figures() -> Non
         ({"bandwidthMiBPerSecond": 4}, 4, 64),
         ({"bandwidthMiBPerSecond": 1, "concurrentTransfers": 18}, 4, 64),
         ({"bandwidthMiBPerSecond": 1}, 4, 18),
+        ({"bandwidthMiBPerSecond": 1, "concurrentRequests": 1}, 4, 64),
         # Small chunks are fewer bytes on their way, large ones more.
         ({"bandwidthMiBPerSecond": 1, "concurrentTransfers": 28}, 1, 64),
         ({"bandwidthMiBPerSecond": 1, "concurrentTransfers": 14}, 16, 64),

@@ -64,6 +64,16 @@ def test_a_job_with_a_device_takes_at_most_200_mib(tmp_path: Path, chunk_mib: st
     assert found["rss_mib"] < 200
 
 
+@pytest.mark.nightly
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize(("chunk_mib", "fewest"), [("1", 60), ("4", 36), ("16", 6)])
+def test_a_job_with_a_distant_bank_takes_at_most_400_mib(tmp_path: Path, chunk_mib: str, fewest: int) -> None:
+    found = measured(PROGRAM.with_name("virtual_far.py"), str(tmp_path), chunk_mib, seconds=3600)
+    print(found)
+    assert (found["layers"], found["most_requests"] >= fewest) == (8, True)
+    assert found["rss_mib"] < 400
+
+
 def test_an_unchanged_volume_sends_nothing() -> None:
     found = measured(PROGRAM, "256", "pattern", "incremental")
     assert (found["reused_bytes"], found["stored_bytes"], found["requests"]) == (256 * MIB, 0, 2)

@@ -38,16 +38,15 @@ BACKUP_ID = text(layout.is_backup_id, "backup id (26 letters and digits)")
 KEY_ID = text(layout.is_kek_id, "key id (16 hex digits, as shown by `key ls`)")
 
 DEFAULT_WORKERS = max(4, os.cpu_count() or 1)
-"""The default number of threads, which mostly wait for the store."""
+"""Without --workers, an export reads about so many chunks at once from a store nearby."""
 BACKUP = Option("backup", type=BACKUP_ID, metavar="BACKUP_ID")
 BACKUPS = Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", nargs="+")
 SITE = Option("--site", type=SITE_NAME, help="site that wrote the backup; needed when several sites have this id")
 WORKERS = Option(
     "--workers",
     type=number(1, 64),
-    default=DEFAULT_WORKERS,
     metavar="1..64",
-    help="number of chunks to read in parallel",
+    help="number of chunks to read in parallel (default: more for a store that is far away)",
 )
 RUN = Option("--run", action="store_true", help="make the changes; without it nothing is written")
 _WHEN = "this time: 2026-11-22, 2026-11-22T20:00Z, or an age: 36h, 7d"

@@ -12,7 +12,6 @@ from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.bank.collect import CollectRules, KeptVolume, collect
 from cinderbank.bank.health import require_fit
 from cinderbank.bank.repair import Flaw
-from cinderbank.cli.bank.arguments import DEFAULT_WORKERS
 from cinderbank.facts import JobFailed
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS
 from cinderbank.ports.jobs import (
@@ -39,7 +38,7 @@ def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProg
         backup_id=request.backup_id,
         sample_percent=request.sample_percent,
         seed=request.seed,
-        workers=DEFAULT_WORKERS,
+        workers=None,
     )
     examples: list[DamagedBackup] = []
     flaws: list[str] = []

@@ -10,9 +10,8 @@ import hashlib
 import os
 import stat
 import sys
-from collections import deque
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -21,15 +20,17 @@ from typing import Any
 
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.flight import Flight, lines_of
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.marks import BaseRef
+from cinderbank.bank.pace import ROOM_BYTES, most_chunks
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.remains import Piece, Remains
 from cinderbank.bank.scrub import Ranges
 from cinderbank.bank.store import Buffer
 from cinderbank.bank.traces import Traces, find_traces_anywhere, volume_by_borrowers
 from cinderbank.cli.answers import Bar, json_text
-from cinderbank.cli.bank.arguments import BACKUP, SITE, WORKERS, volume_id
+from cinderbank.cli.bank.arguments import BACKUP, DEFAULT_WORKERS, SITE, WORKERS, volume_id
 from cinderbank.cli.bank_file import open_backup, open_bank, way_out_of_damage
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
@@ -79,7 +80,9 @@ def _export(bank: StoredBank, arguments: argparse.Namespace) -> int:
         Bar() as bar,
         way_out_of_damage(about.site, about.backup_id),
     ):
-        export = Export(backup.geometry, pieces_of(backup), sink, arguments.workers)
+        export = Export(
+            backup.geometry, pieces_of(backup), sink, arguments.workers or backup.flight(DEFAULT_WORKERS + 2)
+        )
         export.write_all(lambda done: bar.tell(*_progress(done, about.size_bytes)))
         sink.keep()
     _tell(arguments, about.size_bytes, about, None)
@@ -95,12 +98,18 @@ def _salvage(bank: StoredBank, arguments: argparse.Namespace) -> int:
         remains = Remains(bank.store, left, bank.keys)
         size_bytes = remains.geometry.size_bytes
         with open_sink(arguments.file, size_bytes, arguments.overwrite) as sink, Bar() as bar:
-            salvage = Salvage(remains, sink, arguments.workers)
+            salvage = Salvage(remains, sink, arguments.workers or _flight_of_remains(bank, remains))
             salvage.write_all(lambda done: bar.tell(*_progress(done, size_bytes)))
             sink.keep()
     about = None if remains.manifest is None else remains.manifest.description
     _tell(arguments, size_bytes, about, salvage)
     return DAMAGED if salvage.lost or salvage.unproven else OK
+
+
+def _flight_of_remains(bank: StoredBank, remains: Remains) -> Flight:
+    # Any chunk may turn out to have patches.
+    chunk_bytes = remains.geometry.chunk_bytes
+    return Flight(lines_of(bank.store), chunk_bytes, DEFAULT_WORKERS + 2, most_chunks(chunk_bytes, ROOM_BYTES // 2))
 
 
 def _volume(bank: StoredBank, left: Traces) -> VolumeId | None:
@@ -259,33 +268,23 @@ def pieces_of(backup: BackupReader) -> Iterator[Piece]:
 
 
 class Export:
-    """Writes chunks in order while threads fetch the next ones. Runs once. Memory: 2 chunks for each worker, and what
-    `pieces` holds."""
+    """Writes chunks in order while threads fetch the next ones. Runs once. Memory: the chunks of the flight, or 2 for
+    each worker, and what `pieces` holds."""
 
-    def __init__(self, geometry: Geometry, pieces: Iterator[Piece], sink: Sink, workers: int) -> None:
+    def __init__(self, geometry: Geometry, pieces: Iterator[Piece], sink: Sink, workers: int | Flight) -> None:
         self._geometry = geometry
         self._pieces = pieces
         self._sink = sink
-        self._workers = workers
+        self._flight = workers if isinstance(workers, Flight) else Flight.of_workers(workers)
         self._done = 0
 
     def write_all(self, progress: Callable[[int], None]) -> None:
         """Write everything; `progress` is called with the number of bytes written. Raises DataCorrupt, OSError of the
         sink, and what the store raises."""
-        ahead: deque[tuple[Piece, Future[Buffer] | None]] = deque()
-        with ThreadPoolExecutor(self._workers, thread_name_prefix="export") as pool:
-            try:
-                for piece in self._pieces:
-                    ahead.append((piece, None if piece.read is None else pool.submit(piece.read)))
-                    if len(ahead) > 2 * self._workers:
-                        self._write(*ahead.popleft())
-                        progress(self._done)
-                while ahead:
-                    self._write(*ahead.popleft())
-            finally:
-                # After a failure, do not wait for chunks that will not be written.
-                pool.shutdown(wait=True, cancel_futures=True)
-        progress(self._done)
+        with self._flight:
+            for piece, wanted in self._flight.ahead((piece, piece.read) for piece in self._pieces):
+                self._write(piece, wanted)
+                progress(self._done)
 
     def _write(self, piece: Piece, wanted: Future[Buffer] | None) -> None:
         length = self._geometry.chunk_length(piece.index)
@@ -303,7 +302,7 @@ class Export:
 class Salvage(Export):
     """As `Export`, with zeros in place of lost data."""
 
-    def __init__(self, remains: Remains, sink: Sink, workers: int) -> None:
+    def __init__(self, remains: Remains, sink: Sink, workers: int | Flight) -> None:
         super().__init__(remains.geometry, remains.pieces(), sink, workers)
         self._remains = remains
         self._hashes = hashlib.sha256()

@@ -1,0 +1,140 @@
+"""Tests how many chunks are in flight, on simulated lines with a clock of their own."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from math import inf
+
+import pytest
+
+from cinderbank.bank import pace
+
+MIB = 1 << 20
+CHUNK, LEAST, MOST = 4 * MIB, 6, 48
+FAR = 0.080
+
+
+@dataclass
+class Restore:
+    """Each request takes a round trip, then moves 1 MiB a round trip or its share of the line. Chunks then wait for the
+    receiver."""
+
+    round_trip: float
+    line_bytes_per_second: float = inf
+    receiver_bytes_per_second: float = inf
+    store_takes: int = 1000
+    known: pace.Pace = field(default_factory=pace.unknown)
+    step: float = 0.01
+
+    def __post_init__(self) -> None:
+        self.now, self.waiting, self.delivered, self.refusals = self.round_trip, 0.0, 0.0, 0
+        self.known = pace.answered(pace.ended(pace.began(self.known, 0.0, 0), self.now, 0), self.round_trip, 200)
+        self.requests: list[list[float]] = []
+        self.longest = 0.0
+
+    def run(self, seconds: float) -> tuple[int, float]:
+        """Return the most chunks in flight, and the bytes per second."""
+        most, before = 0, self.delivered
+        for _ in range(round(seconds / self.step)):
+            while self._held() < pace.chunks_in_flight([self.known], CHUNK, LEAST, MOST):
+                if not pace.may_begin(self.known, 0):
+                    break
+                self.known = pace.began(self.known, self.now, 0)
+                self.requests.append([self.now, CHUNK, self.known.running])
+            most = max(most, self._held())
+            self._move()
+        return most, (self.delivered - before) / seconds
+
+    def _held(self) -> int:
+        return len(self.requests) + int(-(-self.waiting // CHUNK))
+
+    def _move(self) -> None:
+        self.now += self.step
+        moving = [each for each in self.requests if self.now - each[0] > self.round_trip]
+        for request in moving:
+            began_at, _, at_once = request
+            request[1] -= self.step * min(MIB / self.round_trip, self.line_bytes_per_second / len(moving))
+            if at_once > self.store_takes:
+                self.refusals += 1
+                self.known = pace.ended(pace.refused(self.known, self.now, began_at, int(at_once)), self.now, 0)
+            elif request[1] <= 0:
+                self.known = pace.answered(pace.ended(self.known, self.now, 0), self.now - began_at, CHUNK)
+                self.waiting, self.longest = self.waiting + CHUNK, max(self.longest, self.now - began_at)
+            else:
+                continue
+            self.requests.remove(request)
+        taken = min(self.waiting, self.step * self.receiver_bytes_per_second)
+        self.waiting, self.delivered = self.waiting - taken, self.delivered + taken
+
+
+@pytest.mark.parametrize("line", [MIB, 100 * MIB, inf])
+def test_a_store_nearby_gets_no_more_however_slow_it_is(line: float) -> None:
+    assert Restore(0.002, line).run(10)[0] == LEAST
+
+
+def test_a_distant_store_gets_all_with_its_first_answers() -> None:
+    restore = Restore(FAR)
+    assert restore.run(4 * FAR)[0] == LEAST
+    assert restore.run(2 * FAR)[0] == MOST
+    assert restore.run(5)[1] > 32 * CHUNK / (5 * FAR)
+
+
+def test_a_store_at_half_a_distance_gets_some_more() -> None:
+    assert LEAST < Restore(0.020).run(3)[0] < MOST / 2
+
+
+@pytest.mark.parametrize(("mib", "fewer"), [(4, 7), (40, 15), (100, 26)])
+def test_a_slow_receiver_gets_what_it_takes_from_few_chunks(mib: int, fewer: int) -> None:
+    restore = Restore(FAR, receiver_bytes_per_second=mib * MIB, step=0.04)
+    restore.run(60)
+    most, speed = restore.run(10)
+    assert most <= fewer
+    assert speed == pytest.approx(mib * MIB, rel=0.01)
+
+
+@pytest.mark.parametrize("line", [56 << 10, 300 << 10, MIB, 4 * MIB])
+def test_on_a_thin_line_no_request_ends_later_than_it_must(line: int) -> None:
+    restore = Restore(FAR, line, step=0.5)
+    restore.run(2000)
+    assert 0 < restore.longest < max(1.1 * LEAST * CHUNK / line, 3 * pace.LATE_SECONDS)
+
+
+def test_a_bandwidth_that_few_chunks_fill_takes_no_more() -> None:
+    assert Restore(FAR, 2 * MIB, known=pace.unknown(None, 2 * MIB), step=0.1).run(100)[0] == LEAST
+
+
+def test_slow_down_finds_what_the_store_takes_and_is_forgotten() -> None:
+    restore = Restore(FAR, store_takes=10, step=0.04)
+    restore.run(5)
+    restore.refusals = 0
+    assert restore.run(60)[1] > 5 * CHUNK / (6 * FAR)
+    assert restore.refusals < 30
+    restore.store_takes = 1000
+    restore.run(60)
+    assert restore.run(1)[0] == MOST
+
+
+def test_requests_that_were_sent_together_halve_once_and_each_retry_again() -> None:
+    known = pace.unknown()
+    for _ in range(64):
+        known = pace.refused(known, 1.1, 1.0, 64)
+    seen = [known.allowed]
+    for retry in range(2, 8):
+        known = pace.refused(known, retry + 0.1, retry, known.allowed)
+        seen.append(known.allowed)
+    assert seen == [32, 16, 8, 4, 2, 2, 2]
+
+
+def test_a_fast_source_cannot_flood_a_target_of_which_nothing_is_known() -> None:
+    known, sent = pace.unknown(), 0
+    while pace.may_begin(known, CHUNK):
+        known, sent = pace.began(known, 0.0, CHUNK), sent + 1
+    assert sent == LEAST
+    assert pace.may_begin(known, 0)
+
+
+@pytest.mark.parametrize("chunk_mib", [1, 2, 4, 8, 16])
+def test_chunks_of_any_size_fit(chunk_mib: int) -> None:
+    most = pace.most_chunks(chunk_mib * MIB, 32 * MIB)
+    assert 10 <= most <= pace.MOST_CHUNKS
+    assert (most * chunk_mib + 32) * MIB <= pace.ROOM_BYTES

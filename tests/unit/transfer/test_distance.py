@@ -1,0 +1,215 @@
+"""Tests that every kind of job has more requests in flight to a distant bank, and only to that."""
+
+from __future__ import annotations
+
+import os
+import random
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
+from cinderbank.bank.flight import Line
+from cinderbank.bank.index import Geometry
+from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.store import Body
+from cinderbank.cli.bank.export import Export, open_sink, pieces_of
+from cinderbank.cli.bank_file import BankFile
+from cinderbank.errors import InvalidSpec, Unavailable
+from cinderbank.facts import Device
+from cinderbank.ports.jobs import RestoreTransfer
+from cinderbank.s3.store import Retries, S3Store
+from cinderbank.transfer.backup import run_backup
+from cinderbank.transfer.body import RawBody
+from cinderbank.transfer.pipeline import MOST, limits_for
+from cinderbank.transfer.progress import ProgressMeter
+from cinderbank.transfer.restore import run_restore
+from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, back_up, backup_transfer, bank_on
+from tests.fakes.copies import Pair, read_all
+from tests.fakes.object_store import MemoryStore
+from tests.fakes.s3_server import CREDENTIALS, error, on, serving
+from tests.fakes.volumes import BACKUPS, Volume, database
+
+CONTENT = random.Random(1).randbytes(100 * CHUNK)
+MANY = 40
+
+
+class Distant(MemoryStore):
+    """After `expect`, requests for chunks are answered only once so many were in flight together."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.expect(1, 0.0)
+
+    def expect(self, together: int, round_trip_seconds: float, most: int | None = None) -> None:
+        now = [0.0]
+        self.line = Line(most, clock=lambda: now[0])
+        with self.line.request() as outcome:
+            now[0], outcome.received_bytes = round_trip_seconds, 0
+        # Later answers would take no time by this clock, so they tell the line nothing.
+        self._together, self._met, self.most_at_once = together, threading.Event(), 0
+
+    @contextmanager
+    def _travelling(self, key: str) -> Iterator[None]:
+        if "/chunks/" not in key:
+            yield
+            return
+        with self.line.request():
+            with self._lock:
+                self.most_at_once = max(self.most_at_once, self.line.pace.running)
+            if self.most_at_once >= self._together:
+                self._met.set()
+            assert self._met.wait(60), f"only {self.most_at_once} requests came"
+            yield
+
+    def get(self, key: str, max_bytes: int) -> bytes | None:
+        with self._travelling(key):
+            return super().get(key, max_bytes)
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        with self._travelling(key):
+            return super().put(key, body, if_absent)
+
+
+def meter() -> ProgressMeter:
+    return ProgressMeter(len(CONTENT), lambda progress: None)
+
+
+def device(folder: Path, content: bytes) -> Device:
+    (folder / "device").write_bytes(content)
+    return Device(VOLUME, "", len(content), path=str(folder / "device"))
+
+
+def checked(store: MemoryStore, plan: Plan) -> list[Outcome]:
+    verdicts: list[Verdict] = []
+    Checker(bank_on(store), plan, verdicts.append).run()
+    return [each.outcome for each in verdicts]
+
+
+def backup_of_an_image(store: Distant, folder: Path) -> None:
+    Volume(CONTENT, store, in_flight=limits_for(CHUNK).in_flight).back_up(0)
+
+
+def backup_of_a_device(store: Distant, folder: Path) -> None:
+    bank = bank_on(store)
+    bank.open_session(SITE, BACKUP, VOLUME)
+    transfer = replace(backup_transfer(CONTENT), image=device(folder, CONTENT))
+    run_backup(transfer, bank, None, meter(), Geometry(len(CONTENT), CHUNK))
+
+
+def copy_to_it(store: Distant, folder: Path) -> None:
+    banks = Pair(target=store)
+    back_up(banks.source, CONTENT)
+    banks.copy(len(CONTENT), limits=limits_for(CHUNK))
+
+
+def restore_to_an_image(store: Distant, folder: Path) -> None:
+    assert b"".join(RawBody(BackupReader.open(store, SITE, BACKUP), meter())) == CONTENT
+
+
+def restore_to_a_device(store: Distant, folder: Path) -> None:
+    target = device(folder, os.urandom(len(CONTENT)))
+    run_restore(RestoreTransfer(SITE, BACKUP, 1, target, len(CONTENT)), bank_on(store), None, meter())
+    assert Path(target.path).read_bytes() == CONTENT
+
+
+def copy_from_it(store: Distant, folder: Path) -> None:
+    banks = Pair(source=store)
+    banks.copy(len(CONTENT), limits=limits_for(CHUNK))
+    assert read_all(banks.bank_b(), BACKUP) == CONTENT
+
+
+def check(store: Distant, folder: Path) -> None:
+    assert checked(store, Plan(Level.FULL, workers=None)) == [Outcome.OK]
+
+
+def export(store: Distant, folder: Path, workers: int | None = None) -> None:
+    reader = BackupReader.open(store, SITE, BACKUP)
+    with open_sink(str(folder / "file"), len(CONTENT), overwrite=False) as sink:
+        Export(reader.geometry, pieces_of(reader), sink, workers or reader.flight(6)).write_all(lambda done: None)
+        sink.keep()
+    assert (folder / "file").read_bytes() == CONTENT
+
+
+WRITERS = [backup_of_an_image, backup_of_a_device, copy_to_it]
+READERS = [restore_to_an_image, restore_to_a_device, copy_from_it, check, export]
+
+
+@pytest.mark.parametrize("job", WRITERS + READERS)
+@pytest.mark.parametrize(
+    ("round_trip_seconds", "cap", "fewest", "most"),
+    [(0.001, None, 4, MOST), (0.080, None, MANY, 64), (0.080, 3, 3, 3)],
+    ids=["near", "far", "capped"],
+)
+def test_requests_follow_the_distance(
+    tmp_path: Path,
+    job: Callable[[Distant, Path], None],
+    round_trip_seconds: float,
+    cap: int | None,
+    fewest: int,
+    most: int,
+) -> None:
+    store = Distant()
+    if job in READERS:
+        back_up(store, CONTENT)
+    store.expect(fewest, round_trip_seconds, cap)
+    job(store, tmp_path)
+    assert fewest <= store.most_at_once <= most
+    assert not store.line.watchers
+    assert not [each for each in threading.enumerate() if each.name.startswith("chunk-")]
+
+
+def test_workers_are_as_many_at_any_distance(tmp_path: Path) -> None:
+    store = Distant()
+    back_up(store, CONTENT)
+    store.expect(3, 0.080)
+    export(store, tmp_path, workers=3)
+    assert checked(store, Plan(Level.FULL, workers=3)) == [Outcome.OK]
+    assert store.most_at_once == 3
+
+
+def test_one_worker_fetches_a_chunk_and_all_its_packs_side_by_side() -> None:
+    rng, store = random.Random(1), Distant()
+    volume = database(rng, chunks=2, store=store)
+    for night in range(4):
+        volume.write(64 * night, b"changed")
+        volume.back_up(night)
+    assert len(volume.objects(3)[0]) == 4
+    store.expect(4, 0.080)
+    assert volume.read(3) == volume.content
+    store.expect(4, 0.080)
+    assert checked(store, Plan(Level.FULL, backup_id=BACKUPS[3], workers=1)) == [Outcome.OK]
+
+
+def test_an_s3_store_tells_its_line_of_answers_and_of_slow_down_but_not_of_failures() -> None:
+    line = Line()
+    with (
+        serving() as server,
+        closing(S3Store(server.location(), CREDENTIALS, Retries(sleep=lambda _: None), line=line)) as store,
+    ):
+        server.rules.append(on(error(500, "InternalError"), times=5))
+        with pytest.raises(Unavailable):
+            store.put("key", CONTENT)
+        assert (line.pace.carried_bytes, line.pace.allowed) == (0, line.pace.most)
+        server.rules.append(on(error(503, "SlowDown"), "GET", times=1))
+        store.put("key", CONTENT)
+        assert store.get("key", len(CONTENT)) == CONTENT
+    assert len(CONTENT) < line.pace.carried_bytes <= 2 * len(CONTENT)
+    assert line.pace.allowed < line.pace.most
+    assert (line.pace.running, line.pace.sending_bytes) == (0, 0)
+
+
+def test_a_bank_file_caps_its_requests_and_those_of_its_jobs(tmp_path: Path) -> None:
+    (tmp_path / "key").write_text("k")
+    path, place = tmp_path / "bank.yaml", "endpoint: http://127.0.0.1:9\nbucket: b\n"
+    path.write_text(f"{place}accessKeyIDFile: key\nsecretAccessKeyFile: key\nconcurrentRequests: 5")
+    file = BankFile.read(path)
+    with closing(file.store()) as store:
+        assert store.line.pace.most == file.for_job(bank_on(MemoryStore())).concurrent_requests == 5
+    path.write_text(f"{place}concurrentRequests: 0")
+    with pytest.raises(InvalidSpec, match="concurrentRequests: Input should be greater than or equal to 1"):
+        BankFile.read(path)
