@@ -28,7 +28,7 @@ class ShellBank:
         self.store = ShellStore()
         self.opened: list[tuple[S3Location, S3Credentials]] = []
 
-    def open(self, location: S3Location, credentials: S3Credentials) -> ShellStore:
+    def open(self, location: S3Location, credentials: S3Credentials, **options: object) -> ShellStore:
         location.check()
         self.opened.append((location, credentials))
         return self.store
