@@ -28,7 +28,7 @@ def offsite(shell: ShellBank, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
     back_up(shell.store, CHANGED, backup_id=OTHER_BACKUP)
     other = ShellStore()
 
-    def open_store(location: S3Location, credentials: S3Credentials) -> ShellStore:
+    def open_store(location: S3Location, credentials: S3Credentials, **options: object) -> ShellStore:
         found = shell.open(location, credentials)
         return other if location.prefix == "offsite" else found
 
@@ -115,7 +115,8 @@ def test_plain_to_encrypted_and_back_only_when_allowed(
     (tmp_path / "third.yaml").write_text(f"{text}site: {SITE}\n")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(
-            "cinderbank.cli.bank_file.S3Store", lambda location, _: third if location.prefix == "third" else offsite
+            "cinderbank.cli.bank_file.S3Store",
+            lambda location, _, **options: third if location.prefix == "third" else offsite,
         )
         back = ["bank", "copy", "--from", "offsite.yaml", "--to", "third.yaml", "--create", BACKUP]
         assert cli.main(back) == 64
