@@ -1,7 +1,10 @@
-"""Wrote the banks of tests/golden/patches: `python -m tests.golden.make_patches DIRECTORY`. Never run it for them again.
+"""Wrote the banks of tests/golden/patches: `python -m tests.golden.make_patches DIRECTORY NAME`. Never run it for them again.
 
-Backup 0 is from before the bank had patches. The volume has two groups and a short last chunk. Backup 10 merges layers,
-and backups 1, 3 to 8 are deleted.
+`base` has two backups, on whose block hashes a next one can build. Those of `plain` and `encrypted` were made by another
+function than that of the format, so they match no block.
+
+In these two, backup 0 is from before the bank had patches. The volume has two groups and a short last chunk.
+Backup 10 merges layers, and backups 1, 3 to 8 are deleted.
 """
 
 import random
@@ -29,6 +32,19 @@ def make(*, is_encrypted):
         volume.bank().delete(SITE, BACKUPS[number])
         del volume.contents[number]
     collect(volume.store, SITE, volume.bank().keys, CollectRules(max_delete_percent=100))
+    return story_of(volume, is_encrypted=is_encrypted)
+
+
+def base():
+    rng = random.Random(1)
+    volume = database(rng, 2)
+    for number in range(2):
+        volume.scatter(rng, 2)
+        volume.back_up(number)
+    return story_of(volume, is_encrypted=False)
+
+
+def story_of(volume, *, is_encrypted):
     story = Story(*[bytes(range(32))] * is_encrypted)
     story.store = volume.store
     story.backups = {(SITE, BACKUPS[number]): content for number, content in volume.contents.items()}
@@ -36,5 +52,5 @@ def make(*, is_encrypted):
 
 
 if __name__ == "__main__":
-    for name in ("plain", "encrypted"):
-        make(is_encrypted=name == "encrypted").save(Path(sys.argv[1]) / name)
+    folder, name = sys.argv[1:]
+    (base() if name == "base" else make(is_encrypted=name == "encrypted")).save(Path(folder) / name)

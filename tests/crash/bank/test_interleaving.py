@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterator
 from functools import partial
 from itertools import count
+from random import Random
 from typing import Any
 
 import pytest
@@ -15,10 +16,11 @@ from cinderbank.bank.inventory import Inventory, read_rolls
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.marks import BaseRef, Roll
 from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.store import THREADS
 from tests.crash.bank.actors import CHUNKS, Invariant, Lost, collection, eight_layers, restore, sealed_backups, write
 from tests.crash.bank.interleaving import Interleaving
 from tests.crash.bank.patched import BLOCK, after_nights
-from tests.crash.bank.scheduler import Scheduler
+from tests.crash.bank.scheduler import Scheduler, Shuffled
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, bank_on, sample
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import read_backup
@@ -153,6 +155,8 @@ def test_what_an_open_session_has_borrowed_stays() -> None:
 
 def test_a_schedule_is_the_same_for_the_same_seed() -> None:
     def requests() -> list[str]:
+        # The invariant reads packs side by side in this thread. The fixture resets this.
+        THREADS.set(lambda _: Shuffled(Random(0)))
         schedule = Interleaving(3, has_patches=True)
         schedule.run(800)
         # A probe of a store's clock has a random name.

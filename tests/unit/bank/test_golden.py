@@ -15,8 +15,10 @@ from cinderbank.bank import catalog
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.keyring import read_key_file
 from tests.fakes.object_store import MemoryStore
+from tests.fakes.volumes import Volume
 from tests.unit.bank.test_independent_reader import restore
 from tests.unit.bank.test_round_trip import read_all
+from tests.unit.bank.test_upgrade import Golden
 
 GOLDEN = Path(__file__).parents[2] / "golden"
 BANKS = sorted(
@@ -40,7 +42,7 @@ def expected(golden: Path) -> list[dict[str, str]]:
 
 
 def test_all_are_there() -> None:
-    assert [path.name for path in BANKS] == ["encrypted", "incremental", "plain", "encrypted", "plain"]
+    assert [path.name for path in BANKS] == ["encrypted", "incremental", "plain", "base", "encrypted", "plain"]
 
 
 def test_a_golden_bank_restores(golden: Path) -> None:
@@ -64,3 +66,13 @@ def test_the_independent_reader_restores_it(golden: Path, tmp_path: Path) -> Non
         done = restore(golden / "bank", tmp_path / "out", *key_files(golden), site=row["site"], backup_id=row["id"])
         assert (done.returncode, done.stderr) == (0, "")
         assert hashlib.sha512((tmp_path / "out").read_bytes()).hexdigest() == row["sha512"]
+
+
+@pytest.mark.parametrize(("name", "last", "objects"), [("base", 1, range(2, 4)), ("plain", 11, [1])])
+def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(name, last, objects) -> None:
+    volume = Volume(b"", Golden(f"patches/{name}").store, block_bytes=64)
+    volume.content = volume.read(last)
+    volume.write(0, b"changed")
+    volume.back_up(last + 1)
+    assert volume.read(last + 1) == volume.content
+    assert len(volume.objects(last + 1)[0]) in objects
