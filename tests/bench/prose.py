@@ -30,7 +30,7 @@ restored and compared.
   further full backup, which is its best case. restic ran the first 3 nights.
 
 **Run `fstrim` before a backup, or mount with `discard`**, if the volume type passes it on. Deleted files stay on a disk,
-and are backed up like any data. With scratch files it saves {saved_percent} % of each night.
+and are backed up like any data.{saved}
 
 What the month costs, with its first backup. The requests are all those of session, Job and seal.
 

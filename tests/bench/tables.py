@@ -79,8 +79,10 @@ def _nights(rows: Rows) -> Blanks:
     return {
         "stored": table(("MiB a night", "changed", "cinderbank", "cinder-backup", "ratio", "restic", "ratio"), stored),
         "month": table(("", "first backup, MiB", "all, MiB", "requests", "cinder-backup, MiB", "its PUTs"), month),
-        "saved_percent": _number(100 * (1 - trimmed / kept) if kept and trimmed else None, 0),
-        "year": table(("after 365 nights (worst seen)", "requests", "bytes"), year),
+        "saved": f" With scratch files it saves {100 - 100 * trimmed / kept:.0f} % of each night."
+        if kept and trimmed
+        else "",
+        "year": table(("after 365 nights (worst seen)", "requests", "bytes"), year) or "This has not been run.",
         "peak_mib": _peak_mib(rows),
     }
 
