@@ -26,13 +26,16 @@ def test_second_backup_of_a_volume(scene: Scene, a: Running, b: Running, stage: 
     with open(nfs_file(stage.rig.site("b"), volume_id), "r+b") as disk:
         disk.seek(512 * MIB)
         disk.write(os.urandom(MIB))
+        for offset, _ in content.pieces():
+            disk.seek(offset)
+            disk.write(os.urandom(8192))
     second_sha256 = b.site.volume_sha256(volume_id)
     assert second_sha256 != first_sha256
     scene.at_b.apply(backup("second", source={"volumeID": volume_id}))
     second = scene.at_b.wait_phase("vbk", "second", "Completed", seconds=900)["status"]
     assert second["baseBackupID"] == first["backupID"]
     assert second["progress"]["bytesReused"] > 0
-    # One chunk of 4 MiB changed, in part or whole.
+    # Without patches it would be all 33 MiB.
     assert 0 < second["progress"]["bytesStored"] < 5 * MIB
 
     scene.at_b.delete("vbk", "first")

@@ -102,7 +102,7 @@ def test_backup_and_restore_go_on_after_kill_9(scene: Scene, a: Running, b: Runn
     assert a.site.cloud.temporaries() == []
 
     scene.at_b.apply(b.site.bank("main", prefix=scene.prefix, endpoint=gate.url))
-    last = max(key.rpartition("/")[2] for key in gate.done("PUT", "/chunks/"))
+    last = f"{max(offset for offset, _ in content.pieces()) // (4 << 20):08x}"
     moments = {
         "the reader is pinned": Hold("PUT", "/intents/"),
         "some chunks are read": Hold("GET", "/chunks/", passing=5),

@@ -11,7 +11,8 @@ import pytest
 from cinderbank.bank import index
 from cinderbank.bank.chunk import Envelope
 from cinderbank.bank.index import Geometry
-from cinderbank.bank.writer import JOURNAL_BYTES, JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES
+from cinderbank.bank.patching import geometry_for
+from cinderbank.bank.writer import JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES
 from tests.e2e.conftest import Running, Scene
 from tests.stage.cloud import GIB, MIB, Content, until
 from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
@@ -24,6 +25,7 @@ pytestmark = pytest.mark.timeout(2400)
 CONTENT = Content(size_gib=2, used_mib=1150, seed=23, random_bytes=4096)
 STORED_BEFORE_THE_KILL = 1100
 """More than a journal object holds; each MiB of data is a chunk."""
+GEOMETRY = geometry_for(Geometry(CONTENT.size_gib * GIB, MIB), has_patches=True)
 
 
 def kill_the_transfer(operator: OperatorProcess) -> int:
@@ -51,10 +53,10 @@ def chunks_stored(gate: Gate, attempt: int) -> list[int]:
 def chunks_noted(scene: Scene) -> set[int]:
     """What the journal in the bank says."""
     (key,) = [key for key in scene.bucket.keys(scene.prefix) if "/journal/" in key]
-    plain = Envelope().decode(scene.bucket.read(f"{scene.prefix}/{key}"), JOURNAL_BYTES, key)
-    geometry = Geometry(CONTENT.size_gib * GIB, MIB)
-    offsets = range(JOURNAL_HEADER_BYTES, JOURNAL_BYTES, index.ENTRY_BYTES)
-    return {index.unpack_entry(plain, at, geometry, 1, key).index for at in offsets}
+    plain_bytes = JOURNAL_HEADER_BYTES + JOURNAL_ENTRIES * GEOMETRY.entry_bytes
+    plain = Envelope().decode(scene.bucket.read(f"{scene.prefix}/{key}"), plain_bytes, key)
+    offsets = range(JOURNAL_HEADER_BYTES, plain_bytes, GEOMETRY.entry_bytes)
+    return {index.unpack_entry(plain, at, GEOMETRY, 1, key).index for at in offsets}
 
 
 def test_a_killed_transfer_is_gone_on_with(scene: Scene, a: Running, b: Running, gate: Gate) -> None:
@@ -79,7 +81,8 @@ def test_a_killed_transfer_is_gone_on_with(scene: Scene, a: Running, b: Running,
     assert "SIGKILL" in str(scene.at_a.events("transfer")), "and the user is told"
     assert done["status"]["transferAttempt"] == 2
 
-    first, second = chunks_stored(gate, 1), chunks_stored(gate, 2)
+    first = chunks_stored(gate, 1)
+    second = [each for each in chunks_stored(gate, 2) if each < GEOMETRY.chunk_count]  # without the block hashes
     assert len(noted) == JOURNAL_ENTRIES
     assert noted <= set(first)
     assert STORED_BEFORE_THE_KILL <= len(first) < CONTENT.used_mib
