@@ -124,6 +124,8 @@ def rebuild_with_reserved_volumes(life):
     if not (wanted := _lose_the_cluster(life, with_volumes=life.rng.random() < 0.5)):
         return False
     done = restore(life, "--all", "--claims")
+    if "Not possible: team/copy" in done.text and "ClaimInOtherBank" in done.text:  # it has only just expired
+        done = restore(life, "--all", "--claims", "--bank=main")
     assert done.code == 0, f"rebuild: {done.text}"
     for name in (raw["metadata"]["name"] for raw in json.loads(done.out)["items"]):
         if name.startswith("copy-"):  # the bank has its backups, but Git has no such claim

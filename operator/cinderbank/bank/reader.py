@@ -265,6 +265,9 @@ class BackupReader:
         found, objects = [], self.manifest.objects(entry)
         for pack, fetched in zip(packs, futures, strict=True):
             with self._naming(entry):
+                if isinstance(error := fetched.exception(), Permanent):
+                    # A new one: the remembered error would keep the frames, and so the bytes, of all its chunks.
+                    raise type(error)(error.message, reason=error.reason)
                 patch, below = fetched.result().get(entry.index), objects[: objects.index(pack, 1)]
                 is_last = pack == objects[-1]
                 if (

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import argparse
 import time
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
@@ -97,11 +97,12 @@ class _Survey:
             self._excuse(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in left})
 
     def _in_other_banks(
-        self, backend: InCluster, own: Container[str]
+        self, backend: InCluster, own: Collection[str]
     ) -> Iterator[tuple[str, Mapping[str, Sequence[str]]]]:
         """Unless the user has chosen the bank: each other BackupBank of the namespace, and its claims for it.
 
         Copies outlive their originals. So a claim whose backups have ended, and have expired in the bank, is only named.
+        Not if the bank has none of the namespace's claims: it may have been lost.
         """
         arguments = self.arguments
         banks = {it.metadata.name: it for it in map(BackupBank, backend.cluster.all(BACKUP_BANK))}
@@ -112,7 +113,7 @@ class _Survey:
             self.notes += [each.message for each in other.gaps()]
             points = [each for each in other.history() if arguments.site in (None, each.key.site)]
             claims = lost_claims.contents_of(points, dict(arguments.map_namespace)).claims.get(backend.namespace, {})
-            ended = lost_claims.given_up(points) if copy_to and copy_to.name == name else set()
+            ended = lost_claims.given_up(points) if own and copy_to and copy_to.name == name else set()
             expired = [it for it, old in claims.items() if it not in own and all((ns, it) in ended for ns in old)]
             if expired:
                 self.notes.append(

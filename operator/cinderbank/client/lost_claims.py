@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from cinderbank.bank.choice import Point, by_volume
-from cinderbank.bank.succession import COPY_ENDED, ORIGINAL_ENDED
+from cinderbank.bank.succession import ORIGINAL_ENDED
 from cinderbank.client.advice import Problem
 from cinderbank.client.one_run import apart, run_of
 from cinderbank.client.plan import Planned
@@ -58,10 +58,10 @@ def only_left(points: Iterable[Point]) -> set[tuple[str, str]]:
 
 
 def given_up(points: Sequence[Point]) -> set[tuple[str, str]]:
-    """The claims that have missed the last run of each site that had them."""
+    """The claims that have missed the last two nightly runs of each site that had them."""
     readable = [each for each in points if not each.unreadable]
     last_at = last_backups(readable, None)
-    recent = {each.last_claim for each in readable if last_at[each.key.site] - each.at <= COPY_ENDED}
+    recent = {each.last_claim for each in readable if last_at[each.key.site] - each.at <= ORIGINAL_ENDED}
     return {each.last_claim for each in readable if each.last_claim} - recent
 
 

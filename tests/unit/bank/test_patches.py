@@ -1,6 +1,8 @@
 """A backup stores the blocks that have changed, and is complete by itself all the same."""
 
+import gc
 import random
+import sys
 from dataclasses import replace
 from datetime import timedelta
 
@@ -255,6 +257,21 @@ def test_a_trimmed_chunk_does_not_keep_its_old_data():
     volume.back_up(1)
     [first] = volume.objects(1)[0]
     assert first.stored_bytes < 300
+
+
+def test_a_lost_pack_keeps_no_chunk_in_memory():
+    volume, _ = nights(2, blocks=200)
+    for key in stored(volume, Holds.PATCHES):
+        del volume.store.objects[key]
+    reader = BackupReader.open(volume.store, SITE, BACKUPS[1])
+    patched = [each for each in reader.entries() if each.packs]
+    keys = [reader.manifest.objects(each)[0].key for each in patched]
+    before = [sys.getrefcount(volume.store.objects[key]) for key in keys]
+    for each in patched:
+        with pytest.raises(DataCorrupt, match="is missing"):
+            reader.read_chunk(each)
+    gc.collect()
+    assert len(keys) > 50 and [sys.getrefcount(volume.store.objects[key]) for key in keys] == before
 
 
 def test_an_outage_while_a_pack_is_fetched_is_not_remembered():

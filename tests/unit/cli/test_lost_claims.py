@@ -90,7 +90,7 @@ def test_a_claim_that_only_another_bank_of_the_namespace_has_is_not_missed(site,
 
 
 @pytest.mark.parametrize(
-    ("copy_to", "hours", "is_missed"), [("offsite", 25, False), ("offsite", 2, True), ("other", 25, True)]
+    ("copy_to", "hours", "is_missed"), [("offsite", 49, False), ("offsite", 25, True), ("other", 49, True)]
 )
 def test_a_claim_that_was_given_up_and_only_has_copies_does_not_hold_up_the_sync(
     site, capsys, copy_to, hours, is_missed
@@ -101,6 +101,14 @@ def test_a_claim_that_was_given_up_and_only_has_copies_does_not_hold_up_the_sync
     found = plan(site, capsys)
     assert reasons(found) == ({"team/old": "ClaimInOtherBank"} if is_missed else {})
     assert any(each.endswith("--bank offsite restores them: old") for each in found["warnings"]) != is_missed
+
+
+def test_a_bank_that_has_lost_all_claims_has_not_given_one_up(site, capsys):
+    site.bank("team", "offsite", "data")
+    site.bank("team", "offsite", "weekly", hours=100)
+    site.kube.merge_patch(object_path("BackupBank", "team", "main"), {"spec": {"copyTo": {"name": "offsite"}}})
+    site.kube.merge_patch(object_path("RecoveryPoint", "team", "main-paris-data"), {"status": {"tags": None}})
+    assert reasons(plan(site, capsys)) == {"team/weekly": "ClaimInOtherBank"}
 
 
 def test_a_claim_that_only_the_bank_of_another_namespace_has_is_named(site, capsys):
