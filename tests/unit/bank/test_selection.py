@@ -205,7 +205,7 @@ def test_a_slow_bank_is_not_verified_for_ever() -> None:
     found = bank.select(VERIFIED)
     assert isinstance(found, NoneChosen)
     assert found.reason == "SelectorTooWide"
-    assert ": 0 of " in found.message, "no chunk was checked"
+    assert ": 3 of 4 chunks" in found.message, "only those of the first index part were checked"
     assert len([key for _, key in store.requests if "/index/" in key and backup_id(1) in key]) == 0
 
 
