@@ -62,6 +62,7 @@ class ControlPlane:
         self.on_provision = lambda volume: None
         self.history = []
         """What has happened to Pods and claims: "start", "stop" or "provision"."""
+        self.started_at = {}
         self.mounted = {}
         """The volumes of each running Pod, by its name."""
         self._ends = {}
@@ -171,6 +172,7 @@ class ControlPlane:
             self.mounted[name] = [self.cloud.volumes[each] for each in handles]
             for volume in self.mounted[name]:
                 volume.status = "in-use"
+            self.started_at[name] = self.clock.now()
             self.history.append("start")
             self.kube.merge_patch(path, {"status": {"phase": "Running"}})
 

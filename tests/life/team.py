@@ -212,7 +212,9 @@ class Team:
         run, at = made_by["metadata"].get("labels", {}).get("cinderbank.io/run", ""), snapshot.created_at
         frozen = {pod for (pod, _), each in self.site.containers.freezes.items() if each.since <= at <= each.until}
         is_frozen = transfer.tags.get("cinderbank.io/consistent") == "true"
-        assert not is_frozen or len(frozen) == len(PODS), f"consistent: only {frozen} were frozen at {at}"
+        # After a rebuild, a run may come before the second Pod has its volume.
+        running = {pod for pod in self.site.plane.mounted if self.site.plane.started_at[pod] <= at}
+        assert not is_frozen or (frozen and frozen >= running), f"consistent: only {frozen} were frozen at {at}"
         about = transfer.source.id, at, snapshot.content, run, is_frozen, is_encrypted
         disk.backups.append(Backup(transfer.backup_id, disk, *about))
 
