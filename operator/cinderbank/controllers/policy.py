@@ -100,6 +100,8 @@ LONGEST_DELAY_SECONDS = 600.0
 """Longest time between two ticks, to find new and deleted volumes."""
 SHORTEST_DELAY_SECONDS = 0.5
 """Shortest time between two ticks: by then the watches have reported what the last tick has created."""
+JUST_APPLIED = timedelta(minutes=2)
+"""Longer than a list of volumes is kept."""
 BATCH = 20
 """Maximum number of VolumeBackups that one tick creates or deletes."""
 
@@ -215,6 +217,8 @@ class PolicyReconciler:
         is_waiting = standing.error or coverage.lost or selection.unseen or (checks and checks.is_running)
         is_waiting = is_waiting or (recalled is not None and recalled.left is None)
         is_waiting = is_waiting or (not selected and tick.spec.volumes.persistent_volume_claims is not None)
+        # The list of volumes that policies share may be older than this policy, and than its volumes.
+        is_waiting = is_waiting or (not selected and now - tick.since < JUST_APPLIED)
         longest = self._context.retry_seconds if is_waiting else LONGEST_DELAY_SECONDS
         check_at = checks.status.next_run_time if checks and checks.status else None
         return min(longest, *(_until(at, now) for at in (turns_at, judged.next_at, repeat_at, check_at)))
@@ -225,7 +229,7 @@ class PolicyReconciler:
         """Returns all volumes of the project, and the selected ones."""
         include, claimed = self._pattern(tick, tick.spec.volumes)
         exclude, unwanted = self._pattern(tick, tick.spec.volumes.exclude)
-        volumes = self.objects.volumes(tick.project, claimed.volumes)
+        volumes = self.objects.volumes(tick.project, claimed.volumes.union(map(VolumeId, tick.spec.volumes.volume_ids)))
         selection = select(volumes, include, exclude, claims_cut=claimed.cut or unwanted.cut)
         servers, asked = self._servers(tick, tick.spec.volumes), tick.spec.volumes.servers
         absent = (set(asked.ids if asked else ()) - {each.id for each in servers}).union(selection.absent)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.errors import InvalidSpec, Unavailable
+from cinderbank.kube.inventory import Project
 from cinderbank.kube.objects import key_of
 from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.test_work import HOUR, House
@@ -189,6 +190,18 @@ def test_a_trigger_waits_for_something_to_back_up() -> None:
     house.settle()
     assert len(house.children()) == 3
     assert house.status["lastTrigger"] == "now"
+
+
+@pytest.mark.parametrize(("selector", "seconds"), [({"volumeIDs": [volume_id(4)]}, 0), ({"volumeNames": ["v4"]}, 120)])
+def test_a_new_policy_finds_a_volume_that_is_newer_than_the_shared_list(selector: dict, seconds: float) -> None:
+    house = House(selector=selector, trigger="now")
+    house.runs.objects.volumes(Project("team", "openstack", "a"), frozenset())
+    house.clouds.found = [*house.clouds.found, volume(4)]
+    waited = 0.0
+    while (delay := house.runs.reconcile(key_of(house.policy()), house.policy())) and not house.children():
+        house.clock.advance(delay)
+        waited += delay
+    assert waited <= seconds and house.clouds.lists == 2
 
 
 def test_a_run_whose_volumes_went_away_before_it_made_any_is_missed() -> None:
