@@ -56,6 +56,7 @@ AT_ONCE = 3
 ALONE = {
     "hooks": pytest("-s", "tests/e2e/test_hooks.py", "tests/integration/test_sample_hooks.py"),
     "servers": pytest("-s", "tests/e2e/test_servers.py"),
+    "waits": pytest("-m", "nightly", "tests/integration/test_kubernetes_jobs.py", "tests/e2e/test_images_on_ceph.py"),
     "upgrade": pytest("tests/e2e/test_upgrade.py", "tests/integration/test_earlier_installations.py"),
     "in-cluster": pytest("-s", "tests/e2e/test_in_cluster.py"),
     "devices": pytest(

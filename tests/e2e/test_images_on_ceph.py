@@ -12,7 +12,7 @@ from tests.stage.cloud import Content
 from tests.stage.namespace import condition
 from tests.stage.site import Stage, backup, restore
 
-pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone]
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.nightly]
 
 
 def test_an_image_goes_as_soon_as_ceph_lets_it(scene: Scene, a: Running, stage: Stage) -> None:

@@ -169,6 +169,7 @@ def test_an_evicted_pod_is_replaced(
         gate.close()
 
 
+@pytest.mark.nightly
 def test_a_pod_that_a_quota_refuses_is_named(site: Site, home: Namespace, operator: OperatorProcess) -> None:  # noqa: F811
     """Only an Event of the Job says so."""
     system = site.namespace(OPERATOR_NAMESPACE)
