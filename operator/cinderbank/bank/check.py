@@ -280,7 +280,9 @@ class BackupCheck:
         if full in sizes:
             shared.chosen.add(full.ref, index)
         is_due = shared.chosen.has(full.ref, index) and not any(shared.intact.has(each.ref, index) for each in objects)
-        is_due |= bool(packs) and self._is_newest and self._checker.plan.is_sampled(last, index)
+        if packs and self._is_newest:
+            # Only with what the older backups have read, too: they have their verdicts already.
+            is_due |= all(self._checker.plan.is_sampled(each.ref, each.number) for each in objects)
         is_whole = is_due and index != self._refused_at and shared.put_together.add(last, index)
         if wanted := [each for each in packs if is_whole or each in self._new_packs] + [full] * is_whole:
             while self._reading and (self._reading[0][-1].done() or len(self._reading) >= 2 * MOST_CHUNKS):

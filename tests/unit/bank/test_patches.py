@@ -157,6 +157,24 @@ def test_a_check_names_each_chunk_that_a_lost_object_harms_and_the_next_backup_i
     assert key not in needed(volume, 4) and volume.read(4) == volume.content
 
 
+@pytest.mark.parametrize("oldest", [0, 1])
+@pytest.mark.parametrize("holds", [Holds.BY_KEY, Holds.PATCHES])
+def test_a_sample_that_finds_damage_names_every_backup_that_it_harms(holds, oldest):
+    volume, _ = nights(4)
+    key = min(stored(volume, holds) & needed(volume, 1) & needed(volume, 3))
+    volume.store.flip(key, 8 * 700)
+    harmed = {BACKUPS[number] for number in range(oldest, 4) if key in needed(volume, number)}
+    if oldest:
+        volume.bank().delete(SITE, BACKUPS[0])
+    before, found = dict(volume.store.objects), []
+    for seed in range(10):
+        verdicts = check_with(volume.bank(), Plan(Level.SAMPLE, sample_percent=10, seed=seed)).verdicts
+        found.append({backup for backup, verdict in verdicts.items() if verdict.outcome is Outcome.DAMAGED})
+        for report in volume.store.objects.keys() - before:
+            del volume.store.objects[report]
+    assert harmed in found and all(each in (harmed, set()) for each in found)
+
+
 def test_a_full_check_reads_each_object_once_and_the_newest_backup_once_more():
     volume, _ = nights(12)
     volume.store.requests.clear()
