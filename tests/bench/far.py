@@ -21,7 +21,7 @@ from tests.bench.shell import measured
 
 MIB = 1 << 20
 LINE = Line(round_trip_seconds=0.080, window_bytes=MIB)
-FIRST_BACKUP_ROUNDS = 3
+FIRST_BACKUP_ROUNDS = 5
 
 
 def run(bench: Bench, _stage: object) -> None:
