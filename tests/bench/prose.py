@@ -50,6 +50,9 @@ Volumes of 1 GiB on Ceph, four each 5, 50 and 100 % used, with the defaults of b
 here, 15 operations there. The time is from the order until the last one is done. All restored bytes are compared.
 
 {seconds}
+
+Both cores are busy. Our Jobs take {own_cpu} CPU seconds for the backups and cinder-backup {peer_cpu}, but our snapshots, attachments and Pods
+use the same two cores ([the profile, and what was tried](adr/0035-auto-takes-the-faster-transport.md#many-volumes-at-once)).
 """,
     "peers": """
 ### One volume at a time

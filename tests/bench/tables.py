@@ -92,7 +92,12 @@ def _fleet(rows: Rows) -> Blanks:
     for action in (names.FULL, names.RESTORE):
         own, peer = (_median(rows, action, tool, names.FLEET) for tool in (names.OWN, names.ZSTD))
         lines.append((action, _number(own, 0), _number(peer, 0), _ratio(peer, own)))
-    return {"seconds": table(("seconds", "cinderbank", "cinder-backup", "ratio"), lines)}
+    own, peer = (_median(rows, names.FULL, tool, names.FLEET, "mover_cpu_seconds") for tool in (names.OWN, names.ZSTD))
+    return {
+        "seconds": table(("seconds", "cinderbank", "cinder-backup", "ratio"), lines),
+        "own_cpu": _number(own, 0),
+        "peer_cpu": _number(peer, 0),
+    }
 
 
 def _peers(rows: Rows) -> Blanks:
