@@ -21,7 +21,8 @@ from tests.bench.shell import measured
 
 MIB = 1 << 20
 LINE = Line(round_trip_seconds=0.080, window_bytes=MIB)
-FIRST_BACKUP_ROUNDS = 5
+FIRST_BACKUP_ROUNDS = 6
+"""Even, as the second of a pair may be much faster than the first."""
 
 
 def run(bench: Bench, _stage: object) -> None:
