@@ -25,7 +25,8 @@ restored and compared.
 
 - PostgreSQL has 3 million rows and its WAL on the disk. A day updates 500 rows anywhere (light), 5,000 mostly among a few
   (hot rows), or 5,000 anywhere (heavy).
-- The system disk gets logs and new packages. Of 50 MiB of scratch files a day, 3 are kept.
+- The system disk gets logs and new packages. Of 50 MiB of scratch files a day, 3 are kept. They are random and fill
+  much of the chunks that they touch, so these are stored in full.
 - cinder-backup's figures are from Cinder's own driver code, run without its service, into files. It makes one chain with no
   further full backup, which is its best case. restic ran the first 3 nights.
 
