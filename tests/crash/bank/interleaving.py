@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import timedelta
 from itertools import count
 
-from cinderbank.bank import layout
+from cinderbank.bank import layout, state
 from cinderbank.bank.marks import BaseRef
 from cinderbank.errors import BrokenInvariant, DataCorrupt, SourceGone, Unavailable
 from cinderbank.facts import BackupId
@@ -138,8 +138,10 @@ class Interleaving:
             try:
                 write(store, site, backup_id, content, bases, attempt, block_bytes)
             except DataCorrupt:
-                # What it wrote went under its hands: only a session that is over may say so.
-                assert layout.intent(site, backup_id) not in self.store.objects
+                # What it wrote went under its hands: only a session that is over may say so. A late writer can
+                # bring the intent back, but not take the tombstone away.
+                has_intent = layout.intent(site, backup_id) in self.store.objects
+                assert not has_intent or state.has_tomb(self.store, site, backup_id)
                 return
             self.invariant.completed.add(layout.SealKey(site, backup_id, VOLUME))
 
