@@ -113,6 +113,11 @@ class S3Server(ThreadingHTTPServer):
     def handle_error(self, *args: Any) -> None:
         """Ignore broken connections: some tests disconnect on purpose."""
 
+    @property
+    def bank_file(self) -> str:
+        """The text of a bank file that names this server."""
+        return f"endpoint: {self.url}\nbucket: {BUCKET}\n"
+
     def location(self, prefix: str = "") -> S3Location:
         return S3Location(self.url, BUCKET, prefix)
 

@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fakes.s3_server import BUCKET, S3Server, serving
-from tests.fakes.shell_bank import BANK_FILE, ShellBank
+from tests.fakes.s3_server import S3Server, serving
 
 
 @pytest.fixture
@@ -26,14 +25,5 @@ def bank_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def s3(bank_file: Path) -> Iterator[S3Server]:
     """The bank file names this server."""
     with serving() as server:
-        bank_file.write_text(f"endpoint: {server.url}\nbucket: {BUCKET}\n")
+        bank_file.write_text(server.bank_file)
         yield server
-
-
-@pytest.fixture
-def shell(bank_file: Path, monkeypatch: pytest.MonkeyPatch) -> ShellBank:
-    """A store in memory replaces our S3 client, so that a test can raise any error in it. Prefer `s3`."""
-    bank = ShellBank()
-    bank_file.write_text(BANK_FILE)
-    monkeypatch.setattr("cinderbank.cli.bank_file.S3Store", bank.open)
-    return bank

@@ -13,6 +13,8 @@ import pytest
 from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.cli.bank_file import BankFile, open_bank
+from cinderbank.cli.exit_codes import exit_code
 from cinderbank.errors import (
     AuthRefused,
     BrokenInvariant,
@@ -24,17 +26,19 @@ from cinderbank.errors import (
     Unavailable,
     Unsupported,
 )
+from tests.fakes import s3_server
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
-from tests.fakes.shell_bank import BANK_FILE, ShellBank
+from tests.fakes.s3_server import S3Server
 from tests.unit.transfer import test_escrow as escrowed
 
 CONTENT = sample("tzrszz", tail=77)
+PLACE = "endpoint: http://127.0.0.1:9\nbucket: bucket\n"
 
 
 @pytest.fixture
-def bank(shell: ShellBank) -> ShellBank:
-    back_up(shell.store, CONTENT)
-    return shell
+def bank(s3: S3Server) -> S3Server:
+    back_up(s3.store, CONTENT)
+    return s3
 
 
 def bank_command(*arguments: str) -> int:
@@ -58,32 +62,32 @@ def bank_command(*arguments: str) -> int:
         ("gc", "--max-delete-percent", "101"),
     ],
 )
-def test_a_wrong_command_line_is_64(bank: ShellBank, arguments: tuple[str, ...]) -> None:
+def test_a_wrong_command_line_is_64(bank: S3Server, arguments: tuple[str, ...]) -> None:
     try:
         code = bank_command(*arguments)
     except SystemExit as ended:
         code = int(str(ended.code))
     assert code == 64
-    assert bank.opened == []
+    assert bank.requests == []
 
 
 @pytest.mark.parametrize(
     ("text", "told"),
     [
         ("bucket: b", "endpoint: missing"),
-        (f"{BANK_FILE}buket: x", "buket: unknown"),
-        (f"{BANK_FILE}readOnly: yes please", "readOnly: Input should be a valid boolean"),
-        (f"{BANK_FILE}keyFiles: one", "keyFiles: Input should be a valid list"),
-        (f"{BANK_FILE}site: Paris!", "site: not a DNS label"),
-        (f"{BANK_FILE}secretAccessKeyFile: nowhere", "nowhere cannot be read"),
+        (f"{PLACE}buket: x", "buket: unknown"),
+        (f"{PLACE}readOnly: yes please", "readOnly: Input should be a valid boolean"),
+        (f"{PLACE}keyFiles: one", "keyFiles: Input should be a valid list"),
+        (f"{PLACE}site: Paris!", "site: not a DNS label"),
+        (f"{PLACE}secretAccessKeyFile: nowhere", "nowhere cannot be read"),
         ("[1, 2]", "not a mapping"),
         ("a: &a [*a", "not YAML"),
         ("\x00", "not YAML"),
-        (BANK_FILE.replace("https://", "ftp://"), "endpoint"),
+        (PLACE.replace("http://", "ftp://"), "endpoint"),
     ],
 )
 def test_a_wrong_bank_file_is_64_and_says_which_field(
-    bank: ShellBank, tmp_path: Path, capsys: pytest.CaptureFixture[str], text: str, told: str
+    bank: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str], text: str, told: str
 ) -> None:
     (tmp_path / "bank.yaml").write_text(text)
     assert bank_command("ls") == 64
@@ -91,7 +95,7 @@ def test_a_wrong_bank_file_is_64_and_says_which_field(
 
 
 def test_without_a_bank_file_it_says_how(
-    bank: ShellBank, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    bank: S3Server, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.delenv("CINDERBANK_BANK_FILE")
     with pytest.raises(SystemExit) as ended:
@@ -102,17 +106,18 @@ def test_without_a_bank_file_it_says_how(
 
 
 def test_credentials_come_from_files_or_the_environment_and_are_never_told(
-    bank: ShellBank, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    bank: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "id").write_text("file-id\n")
     (tmp_path / "secret").write_text("file-secret\n")
-    named = f"{BANK_FILE}accessKeyIDFile: id\nsecretAccessKeyFile: secret\n"
+    named = f"{bank.bank_file}accessKeyIDFile: id\nsecretAccessKeyFile: secret\n"
     (tmp_path / "bank.yaml").write_text(named)
     assert bank_command("ls") == 0
-    assert bank.opened[0][1].access_key == "file-id"
-    assert bank.opened[0][1].secret_key == "file-secret"
+    assert "Credential=file-id/" in bank.requests[0].headers["Authorization"]
+    with open_bank(tmp_path / "bank.yaml") as opened:
+        assert BankFile.read(tmp_path / "bank.yaml").for_job(opened).credentials.secret_key == "file-secret"
     monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
-    (tmp_path / "bank.yaml").write_text(BANK_FILE)
+    (tmp_path / "bank.yaml").write_text(bank.bank_file)
     assert bank_command("ls") == 64
     said = "".join(capsys.readouterr())
     assert "AWS_SECRET_ACCESS_KEY" in said
@@ -136,22 +141,35 @@ def test_credentials_come_from_files_or_the_environment_and_are_never_told(
         (BrokenInvariant("x"), 70),
     ],
 )
-def test_the_exit_status_of_every_error(
-    bank: ShellBank, capsys: pytest.CaptureFixture[str], error: CinderbankError, code: int
+def test_the_exit_status_of_every_error(error: CinderbankError, code: int) -> None:
+    assert exit_code(error) == code
+
+
+@pytest.mark.parametrize(
+    ("answer", "reason", "code"),
+    [
+        (s3_server.error(403, "InvalidAccessKeyId"), "BankCredentialsRefused", 66),
+        (s3_server.error(403, "AccessDenied"), "BankAccessDenied", 66),
+        (s3_server.error(404, "NoSuchBucket"), "BucketNotFound", 66),
+        (s3_server.error(500, "InternalError"), "BankUnavailable", 75),
+    ],
+)
+def test_a_refusal_of_the_store_is_told_with_its_exit_status(
+    bank: S3Server, capsys: pytest.CaptureFixture[str], answer: s3_server.Answer, reason: str, code: int
 ) -> None:
-    bank.store.fail_next("LIST", error)
+    bank.rules.append(s3_server.on(answer))
     assert bank_command("ls") == code
-    assert error.reason in capsys.readouterr().err
+    assert reason in capsys.readouterr().err
 
 
-def test_no_bank_is_ever_made(shell: ShellBank) -> None:
+def test_no_bank_is_ever_made(s3: S3Server) -> None:
     for verb in ("ls", "stats", "check", "verify-store", "gc"):
         assert bank_command(verb) == 66
-    assert shell.store.objects == {}
+    assert s3.store.objects == {}
 
 
-def test_a_read_only_bank_file_writes_nothing(bank: ShellBank, tmp_path: Path) -> None:
-    (tmp_path / "bank.yaml").write_text(f"{BANK_FILE}readOnly: true\n")
+def test_a_read_only_bank_file_writes_nothing(bank: S3Server, tmp_path: Path) -> None:
+    (tmp_path / "bank.yaml").write_text(f"{bank.bank_file}readOnly: true\n")
     bank.store.flip(layout.chunk(SITE, BACKUP, 1, 2), 500)
     before = dict(bank.store.objects)
     assert bank_command("check", "--level", "full") == 1
@@ -162,7 +180,7 @@ def test_a_read_only_bank_file_writes_nothing(bank: ShellBank, tmp_path: Path) -
     assert bank.store.objects == before
 
 
-def test_a_difference_is_taken_back_by_a_full_check(bank: ShellBank, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_difference_is_taken_back_by_a_full_check(bank: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     bank_on(bank.store).report_difference(SITE, BACKUP, VOLUME, VOLUME)
     assert bank_command("check", BACKUP) == 0
     assert f"backup {BACKUP}: a restore drill got other bytes" in "".join(capsys.readouterr())
@@ -171,30 +189,25 @@ def test_a_difference_is_taken_back_by_a_full_check(bank: ShellBank, capsys: pyt
     assert bank_on(bank.store).damaged_backups() == frozenset()
 
 
-def test_one_wrong_id_deletes_nothing(bank: ShellBank) -> None:
+def test_one_wrong_id_deletes_nothing(bank: S3Server) -> None:
     before = dict(bank.store.objects)
     assert bank_command("delete", BACKUP, OTHER_BACKUP, "--yes") == 65
     assert bank.store.objects == before
 
 
 @pytest.mark.parametrize("lie", ["list", "read"])
-def test_nothing_is_deleted_on_a_store_that_lies(bank: ShellBank, lie: str) -> None:
+def test_nothing_is_deleted_on_a_store_that_lies(bank: S3Server, lie: str) -> None:
     before = dict(bank.store.objects)
     for arguments in (("delete", BACKUP, "--yes"), ("gc", "--run")):
         if lie == "list":
             bank.store.lag_lists(1)
         else:
-
-            def stale(count: int, verb: str, key: str) -> None:
-                if verb == "PUT" and "/probes/" in key:
-                    bank.store.stale_reads = 1
-
-            bank.store.after_request = stale
+            bank.rules.append(s3_server.on(s3_server.error(404, "NoSuchKey"), "GET", times=1, key="/probes/"))
         assert bank_command(*arguments) == 69
         assert bank.store.objects == before
 
 
-def test_verify_store_tells_a_liar(bank: ShellBank, capsys: pytest.CaptureFixture[str]) -> None:
+def test_verify_store_tells_a_liar(bank: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     bank.store.lag_lists(1)
     assert bank_command("verify-store", "-o", "json") == 69
     told = json.loads(capsys.readouterr().out)
@@ -205,21 +218,21 @@ def test_verify_store_tells_a_liar(bank: ShellBank, capsys: pytest.CaptureFixtur
 # Export.
 
 
-def test_an_export_is_sparse_whole_and_leaves_no_pin(bank: ShellBank, tmp_path: Path) -> None:
+def test_an_export_is_sparse_whole_and_leaves_no_pin(bank: S3Server, tmp_path: Path) -> None:
     assert bank_command("export", BACKUP, "out.raw") == 0
     assert (tmp_path / "out.raw").read_bytes() == CONTENT
     assert not [key for key in bank.store.objects if "/intents/" in key]
     assert [path.name for path in tmp_path.iterdir() if "out" in path.name] == ["out.raw"]
 
 
-def test_keys_that_may_only_read_are_enough(bank: ShellBank, tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    bank.store.fail_next("PUT", Forbidden("only reading", reason="BankAccessDenied"))
+def test_keys_that_may_only_read_are_enough(bank: S3Server, tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    bank.rules.append(s3_server.on(s3_server.error(403, "AccessDenied"), "PUT", "POST", "DELETE"))
     assert bank_command("export", BACKUP, "out.raw") == 0
     assert (tmp_path / "out.raw").read_bytes() == CONTENT
     assert "has no pin" in caplog.text
 
 
-def test_a_file_that_is_there_stays(bank: ShellBank, tmp_path: Path) -> None:
+def test_a_file_that_is_there_stays(bank: S3Server, tmp_path: Path) -> None:
     (tmp_path / "out.raw").write_text("precious")
     assert bank_command("export", BACKUP, "out.raw") == 64
     assert (tmp_path / "out.raw").read_text() == "precious"
@@ -227,7 +240,7 @@ def test_a_file_that_is_there_stays(bank: ShellBank, tmp_path: Path) -> None:
     assert (tmp_path / "out.raw").read_bytes() == CONTENT
 
 
-def test_a_damaged_export_leaves_no_file_and_no_pin(bank: ShellBank, tmp_path: Path) -> None:
+def test_a_damaged_export_leaves_no_file_and_no_pin(bank: S3Server, tmp_path: Path) -> None:
     bank.store.flip(layout.chunk(SITE, BACKUP, 1, 2), 500)
     assert bank_command("export", BACKUP, "out.raw") == 65
     assert [path.name for path in tmp_path.iterdir()] == ["bank.yaml"]
@@ -235,7 +248,7 @@ def test_a_damaged_export_leaves_no_file_and_no_pin(bank: ShellBank, tmp_path: P
 
 
 def test_a_hash_that_differs_at_the_end_is_refused_and_salvaged(
-    bank: ShellBank, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    bank: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Every chunk is right, and yet it is not the volume: the manifest was forged."""
     from cinderbank.bank.manifest import object_digest
@@ -253,7 +266,7 @@ def test_a_hash_that_differs_at_the_end_is_refused_and_salvaged(
     assert (tmp_path / "out.raw").read_bytes() == CONTENT
 
 
-def test_a_device_is_written_with_its_zeros(bank: ShellBank, tmp_path: Path) -> None:
+def test_a_device_is_written_with_its_zeros(bank: S3Server, tmp_path: Path) -> None:
     """A FIFO stands for a device: what is no regular file keeps its name and gets every byte."""
     fifo = tmp_path / "device"
     os.mkfifo(fifo)
@@ -265,21 +278,21 @@ def test_a_device_is_written_with_its_zeros(bank: ShellBank, tmp_path: Path) -> 
     assert reader.communicate(timeout=120)[0] == CONTENT
 
 
-def test_a_full_disk_is_74(bank: ShellBank) -> None:
+def test_a_full_disk_is_74(bank: S3Server) -> None:
     assert bank_command("export", BACKUP, "/dev/full", "--overwrite") == 74
     assert bank_command("export", BACKUP, "no/such/folder/x") == 74
 
 
 def test_an_encrypted_bank_needs_the_files_of_its_keys(
-    shell: ShellBank, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     kek = KeyEncryptionKey(bytes(range(32)))
-    back_up(shell.store, CONTENT, keks=[kek])
+    back_up(s3.store, CONTENT, keks=[kek])
     assert bank_command("ls") == 0, "what there is can be listed without a key"
     assert bank_command("export", BACKUP, "out.raw") == 66
     assert "BankKeyMissing" in capsys.readouterr().err
     (tmp_path / "kek").write_bytes(encoded_kek(kek))
-    (tmp_path / "bank.yaml").write_text(f"{BANK_FILE}keyFiles: [kek]\n")
+    (tmp_path / "bank.yaml").write_text(f"{s3.bank_file}keyFiles: [kek]\n")
     assert bank_command("export", BACKUP, "out.raw") == 0
     assert (tmp_path / "out.raw").read_bytes() == CONTENT
     capsys.readouterr()
@@ -287,7 +300,7 @@ def test_an_encrypted_bank_needs_the_files_of_its_keys(
     assert json.loads(capsys.readouterr().out)["encrypted"] is True
 
 
-def test_names_of_a_bank_do_not_move_the_cursor(shell: ShellBank, capsys: pytest.CaptureFixture[str]) -> None:
+def test_names_of_a_bank_do_not_move_the_cursor(s3: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     from cinderbank.cli.answers import clean, print_table
 
     assert clean("a\x1b[2Jb\nc\u202e") == "a?[2Jb?c?"
@@ -311,11 +324,11 @@ def test_help_needs_no_bank() -> None:
 
 
 def test_an_export_of_an_encrypted_volume_says_that_it_is_ciphertext(
-    shell: ShellBank, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    escrowed.back_up(shell.store)
+    escrowed.back_up(s3.store)
     (tmp_path / "kek").write_bytes(encoded_kek(escrowed.KEK))
-    (tmp_path / "bank.yaml").write_text(f"{BANK_FILE}keyFiles: [kek]\n")
+    (tmp_path / "bank.yaml").write_text(f"{s3.bank_file}keyFiles: [kek]\n")
     assert bank_command("show", BACKUP) == 0
     assert bank_command("export", BACKUP, "volume.luks") == 0
     said = capsys.readouterr()

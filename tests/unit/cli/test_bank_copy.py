@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -11,10 +12,10 @@ import pytest
 from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
-from cinderbank.s3.http import S3Credentials, S3Location
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.copies import read_all
-from tests.fakes.shell_bank import BANK_FILE, ShellBank, ShellStore
+from tests.fakes.object_store import MemoryStore
+from tests.fakes.s3_server import S3Server, serving
 
 CONTENT = sample("tzrszz", tail=77)
 CHANGED = sample("tzrtzz", tail=77)
@@ -22,37 +23,35 @@ KEK = KeyEncryptionKey(os.urandom(32))
 
 
 @pytest.fixture
-def offsite(shell: ShellBank, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ShellStore:
-    """Bank `backups` is the shell's own and has two backups; bank `offsite` is an empty place."""
-    back_up(shell.store, CONTENT)
-    back_up(shell.store, CHANGED, backup_id=OTHER_BACKUP)
-    other = ShellStore()
+def far() -> Iterator[S3Server]:
+    with serving() as server:
+        yield server
 
-    def open_store(location: S3Location, credentials: S3Credentials, **options: object) -> ShellStore:
-        found = shell.open(location, credentials)
-        return other if location.prefix == "offsite" else found
 
-    monkeypatch.setattr("cinderbank.cli.bank_file.S3Store", open_store)
-    text = BANK_FILE.replace("backups", "offsite")
-    (tmp_path / "offsite.yaml").write_text(f"{text}site: {SITE}\n")
-    return other
+@pytest.fixture
+def offsite(s3: S3Server, far: S3Server, tmp_path: Path) -> MemoryStore:
+    """The bank of bank.yaml has two backups; offsite.yaml names an empty place."""
+    back_up(s3.store, CONTENT)
+    back_up(s3.store, CHANGED, backup_id=OTHER_BACKUP)
+    (tmp_path / "offsite.yaml").write_text(f"{far.bank_file}site: {SITE}\n")
+    return far.store
 
 
 def copy(*arguments: str) -> int:
     return cli.main(["bank", "copy", "--from", "bank.yaml", "--to", "offsite.yaml", *arguments])
 
 
-def test_backups_are_copied_and_told(shell: ShellBank, offsite: ShellStore, capsys: pytest.CaptureFixture[str]) -> None:
+def test_backups_are_copied_and_told(s3: S3Server, offsite: MemoryStore, capsys: pytest.CaptureFixture[str]) -> None:
     assert copy("--create", BACKUP, OTHER_BACKUP) == 0
     out, err = capsys.readouterr()
     assert err == ""
     assert [line.split()[0] for line in out.splitlines()] == ["BACKUP", BACKUP, OTHER_BACKUP]
-    shell.store.objects.clear()
+    s3.store.objects.clear()
     assert read_all(bank_on(offsite), BACKUP) == CONTENT
     assert read_all(bank_on(offsite), OTHER_BACKUP) == CHANGED
 
 
-def test_the_answer_for_programs(offsite: ShellStore, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_answer_for_programs(offsite: MemoryStore, capsys: pytest.CaptureFixture[str]) -> None:
     assert copy("--create", "-o", "json", BACKUP) == 0
     (told,) = json.loads(capsys.readouterr().out)["backups"]
     about = bank_on(offsite).find(BACKUP)
@@ -71,61 +70,59 @@ def test_the_answer_for_programs(offsite: ShellStore, capsys: pytest.CaptureFixt
     }
 
 
-def test_again_is_no_harm(offsite: ShellStore) -> None:
+def test_again_is_no_harm(offsite: MemoryStore) -> None:
     assert copy("--create", BACKUP) == 0
     before = {key: body for key, body in offsite.objects.items() if "/probes/" not in key}
     assert copy(BACKUP) == 0
     assert {k: v for k, v in offsite.objects.items() if "/probes/" not in k} == before
 
 
-def test_a_bank_is_made_only_when_asked(offsite: ShellStore, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_bank_is_made_only_when_asked(offsite: MemoryStore, capsys: pytest.CaptureFixture[str]) -> None:
     assert copy(BACKUP) == 66
     assert "BankNotFound" in capsys.readouterr().err
     assert offsite.objects == {}
 
 
-def test_one_wrong_id_copies_nothing(offsite: ShellStore, capsys: pytest.CaptureFixture[str]) -> None:
+def test_one_wrong_id_copies_nothing(offsite: MemoryStore, capsys: pytest.CaptureFixture[str]) -> None:
     assert copy("--create", BACKUP, BACKUP[:-1] + "Z") == 65
     assert "BackupNotFound" in capsys.readouterr().err
     assert [key for key in offsite.objects if key.startswith("sites/")] == []
 
 
-def test_another_site_is_refused(offsite: ShellStore, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    (tmp_path / "offsite.yaml").write_text(BANK_FILE.replace("backups", "offsite"))
+def test_another_site_is_refused(
+    offsite: MemoryStore, far: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "offsite.yaml").write_text(far.bank_file)
     assert copy("--create", BACKUP) == 64
     assert "CopySiteMismatch" in capsys.readouterr().err
 
 
-def test_the_same_bank_is_refused(offsite: ShellStore, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    (tmp_path / "offsite.yaml").write_text(f"{BANK_FILE}site: {SITE}\n")
+def test_the_same_bank_is_refused(
+    offsite: MemoryStore, s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "offsite.yaml").write_text(f"{s3.bank_file}site: {SITE}\n")
     assert copy(BACKUP) == 64
     assert "CopyToItself" in capsys.readouterr().err
 
 
 def test_plain_to_encrypted_and_back_only_when_allowed(
-    offsite: ShellStore, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    offsite: MemoryStore, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "kek").write_bytes(encoded_kek(KEK))
     text = (tmp_path / "offsite.yaml").read_text()
     (tmp_path / "offsite.yaml").write_text(f"{text}keyFiles: [kek]\n")
     assert copy("--create", BACKUP) == 0
     assert read_all(bank_on(offsite, keks=[KEK]), BACKUP) == CONTENT
-    third = ShellStore()
-    text = BANK_FILE.replace("backups", "third")
-    (tmp_path / "third.yaml").write_text(f"{text}site: {SITE}\n")
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(
-            "cinderbank.cli.bank_file.S3Store",
-            lambda location, _, **options: third if location.prefix == "third" else offsite,
-        )
+    with serving() as third:
+        (tmp_path / "third.yaml").write_text(f"{third.bank_file}site: {SITE}\n")
         back = ["bank", "copy", "--from", "offsite.yaml", "--to", "third.yaml", "--create", BACKUP]
         assert cli.main(back) == 64
         assert "CopyWouldBePlain" in capsys.readouterr().err
         assert cli.main([*back, "--allow-plain"]) == 0
-    assert read_all(bank_on(third), BACKUP) == CONTENT
+    assert read_all(bank_on(third.store), BACKUP) == CONTENT
 
 
-def test_a_deleted_copy_comes_back_under_another_id(offsite: ShellStore, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_deleted_copy_comes_back_under_another_id(offsite: MemoryStore, capsys: pytest.CaptureFixture[str]) -> None:
     assert copy("--create", BACKUP) == 0
     bank_on(offsite).delete(SITE, BACKUP)
     assert copy(BACKUP) == 65

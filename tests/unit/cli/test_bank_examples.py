@@ -17,18 +17,19 @@ from cinderbank.bank import layout, repair
 from cinderbank.bank.marks import BankHeader
 from cinderbank.cli import exit_codes
 from tests.fakes.backups import CHUNK, READER, SITE, VOLUME, sample
-from tests.fakes.shell_bank import ShellBank
+from tests.fakes.s3_server import S3Server
 from tests.fakes.volumes import BACKUPS, Volume
 
 PAGE = Path(__file__).parents[3] / "docs" / "bank-cli.md"
+WHERE = "https://s3.example.org:9000/cinderbank/backups"
 BLOCK = re.compile(r"```console\n\$ (?P<command>[^\n]*)\n(?P<output>.*?)```", re.DOTALL)
 
 
-def example_bank(shell: ShellBank) -> Volume:
+def example_bank(s3: S3Server) -> Volume:
     """Three backups of one volume; the second one changed two chunks, the third one of these."""
     header = BankHeader(READER, "2026-11-22T20:00:00+00:00")
-    shell.store.spoil(layout.BANK, header.dump())
-    volume = Volume(sample("tzrsrtrttzz" * 3, tail=500), store=shell.store, part_entries=65_536)
+    s3.store.spoil(layout.BANK, header.dump())
+    volume = Volume(sample("tzrsrtrttzz" * 3, tail=500), store=s3.store, part_entries=65_536)
     volume.back_up(0)
     volume.write(4 * CHUNK, b"changed")
     volume.write(9 * CHUNK, b"changed, too")
@@ -38,24 +39,25 @@ def example_bank(shell: ShellBank) -> Volume:
     return volume
 
 
-def test_every_example_of_the_page(shell: ShellBank, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    volume = example_bank(shell)
+def test_every_example_of_the_page(s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    volume = example_bank(s3)
     text, told = PAGE.read_text(), []
-    repair.mend_copies(shell.store)
+    repair.mend_copies(s3.store)
 
     def answer(found: re.Match[str]) -> str:
         if "--level full" in found["command"]:
-            shell.store.flip(layout.chunk(SITE, BACKUPS[1], 1, 4), 999)
+            s3.store.flip(layout.chunk(SITE, BACKUPS[1], 1, 4), 999)
         if found["command"].endswith("bank repair"):
-            del shell.store.objects[layout.manifest(SITE, BACKUPS[0], VOLUME)]
-            shell.store.lose(layout.seal(SITE, BACKUPS[2], VOLUME))
+            del s3.store.objects[layout.manifest(SITE, BACKUPS[0], VOLUME)]
+            s3.store.lose(layout.seal(SITE, BACKUPS[2], VOLUME))
         program, *arguments = shlex.split(found["command"])
         assert program == "cinderbank"
         code = cli.main(arguments)
         out, err = capsys.readouterr()
         status = f"(exit status {code})\n" if code else ""
         told.append(found["command"])
-        return f"```console\n$ {found['command']}\n{out}{err}{status}```"
+        said = (out + err).replace(s3.client().where(), WHERE)
+        return f"```console\n$ {found['command']}\n{said}{status}```"
 
     answered = BLOCK.sub(answer, text)
     assert len(told) >= 12

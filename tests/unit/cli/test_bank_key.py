@@ -11,7 +11,7 @@ from cinderbank import cli
 from cinderbank.bank.keyring import read_key_file
 from cinderbank.errors import InvalidSpec
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, sample
-from tests.fakes.shell_bank import BANK_FILE, ShellBank
+from tests.fakes.s3_server import S3Server
 from tests.unit.bank.test_round_trip import read_all
 
 CONTENT = sample("tzrs", tail=7)
@@ -23,7 +23,8 @@ def key_command(*arguments: str) -> int:
 
 def use(*names: str) -> None:
     files = "".join(f"  - {name}\n" for name in names)
-    Path("bank.yaml").write_text(f"{BANK_FILE}\nkeyFiles:\n{files}")
+    place = Path("bank.yaml").read_text().partition("keyFiles:")[0]
+    Path("bank.yaml").write_text(f"{place}keyFiles:\n{files}")
 
 
 def key_id(name: str) -> str:
@@ -31,18 +32,18 @@ def key_id(name: str) -> str:
 
 
 @pytest.fixture
-def encrypted(shell: ShellBank, capsys: pytest.CaptureFixture[str]) -> ShellBank:
+def encrypted(s3: S3Server, capsys: pytest.CaptureFixture[str]) -> S3Server:
     """A bank that a.key opens, and b.key, which it does not know."""
     for name in ("a.key", "b.key"):
         assert key_command("generate", name) == 0
-    back_up(shell.store, CONTENT, keks=[read_key_file(Path("a.key"))])
+    back_up(s3.store, CONTENT, keks=[read_key_file(Path("a.key"))])
     use("a.key")
     capsys.readouterr()
-    return shell
+    return s3
 
 
 def test_generate_needs_no_bank_and_never_overwrites(
-    shell: ShellBank, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    s3: S3Server, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("CINDERBANK_BANK_FILE")
     assert key_command("generate", "new.key") == 0
@@ -53,9 +54,7 @@ def test_generate_needs_no_bank_and_never_overwrites(
     assert Path("new.key").read_bytes() == before
 
 
-def test_a_rotation_from_the_first_command_to_the_last(
-    encrypted: ShellBank, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_rotation_from_the_first_command_to_the_last(encrypted: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     a, b = key_id("a.key"), key_id("b.key")
     assert key_command("add", "b.key") == 0
     assert key_command("ls", "-o", "json") == 0
@@ -74,7 +73,7 @@ def test_a_rotation_from_the_first_command_to_the_last(
     assert read_all(encrypted.store, bank_on(encrypted.store, keks=keks).keys) == CONTENT
 
 
-def test_a_key_is_replaced_by_adding_and_removing(encrypted: ShellBank, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_key_is_replaced_by_adding_and_removing(encrypted: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     a, b = key_id("a.key"), key_id("b.key")
     assert key_command("add", "b.key") == 0
     use("b.key")
@@ -90,18 +89,18 @@ def test_a_key_is_replaced_by_adding_and_removing(encrypted: ShellBank, capsys: 
     assert "nightly" in capsys.readouterr().out
 
 
-def test_remove_is_refused_when_it_would_lose_backups(encrypted: ShellBank, capsys: pytest.CaptureFixture[str]) -> None:
+def test_remove_is_refused_when_it_would_lose_backups(encrypted: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     before = dict(encrypted.store.objects)
     assert key_command("remove", key_id("a.key")) == 66
     assert "BankKeyInUse" in capsys.readouterr().err
-    Path("bank.yaml").write_text(BANK_FILE)
+    Path("bank.yaml").write_text(encrypted.bank_file)
     assert key_command("remove", key_id("a.key")) == 66
     assert "BankKeyMissing" in capsys.readouterr().err
     assert encrypted.store.objects == before
 
 
-def test_ls_needs_no_key_and_writes_nothing(encrypted: ShellBank, capsys: pytest.CaptureFixture[str]) -> None:
-    Path("bank.yaml").write_text(BANK_FILE)
+def test_ls_needs_no_key_and_writes_nothing(encrypted: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
+    Path("bank.yaml").write_text(encrypted.bank_file)
     before = dict(encrypted.store.objects)
     assert key_command("ls") == 0
     out = capsys.readouterr().out
@@ -109,17 +108,17 @@ def test_ls_needs_no_key_and_writes_nothing(encrypted: ShellBank, capsys: pytest
     assert encrypted.store.objects == before
 
 
-def test_add_begins_the_encryption_of_a_plain_bank(shell: ShellBank, capsys: pytest.CaptureFixture[str]) -> None:
-    back_up(shell.store, CONTENT)
+def test_add_begins_the_encryption_of_a_plain_bank(s3: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
+    back_up(s3.store, CONTENT)
     key_command("generate", "a.key")
     assert key_command("add", "a.key") == 0
     with pytest.raises(InvalidSpec) as raised:
-        bank_on(shell.store).open_session(SITE, "01KAPZ5J3VQ6Z0C4M8T2R7W9XF", "x")
+        bank_on(s3.store).open_session(SITE, "01KAPZ5J3VQ6Z0C4M8T2R7W9XF", "x")
     assert raised.value.reason == "BankKeyMissing"
 
 
 @pytest.mark.parametrize("arguments", [(), ("turn",), ("remove",), ("remove", "x"), ("add",)])
-def test_a_wrong_command_line_is_64(encrypted: ShellBank, arguments: tuple[str, ...]) -> None:
+def test_a_wrong_command_line_is_64(encrypted: S3Server, arguments: tuple[str, ...]) -> None:
     try:
         code = key_command(*arguments)
     except SystemExit as ended:
@@ -127,7 +126,7 @@ def test_a_wrong_command_line_is_64(encrypted: ShellBank, arguments: tuple[str, 
     assert code == 64
 
 
-def test_no_key_is_ever_shown(encrypted: ShellBank, capsys: pytest.CaptureFixture[str]) -> None:
+def test_no_key_is_ever_shown(encrypted: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     a = key_id("a.key")
     for arguments in (("ls",), ("add", "b.key"), ("remove", a), ("ls",)):
         key_command(*arguments)

@@ -10,18 +10,18 @@ from cinderbank import cli
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.keyring import generate_kek
 from tests.fakes.backups import BACKUP, back_up, bank_on, rotate_kek, sample
-from tests.fakes.shell_bank import BANK_FILE, ShellBank
+from tests.fakes.s3_server import S3Server
 
 CONTENT = sample("tzr", tail=9)
 READS = [("show", BACKUP), ("export", BACKUP, "out.raw"), ("gc",)]
 
 
 @pytest.fixture
-def keks(shell: ShellBank, tmp_path: Path) -> dict[str, KeyEncryptionKey]:
+def keks(s3: S3Server, tmp_path: Path) -> dict[str, KeyEncryptionKey]:
     """`good` opens the bank; `old` did, and was removed; `wrong` never did."""
     made = {name: generate_kek(tmp_path / f"{name}.key") for name in ("good", "old", "wrong")}
-    back_up(shell.store, CONTENT, keks=[made["old"]])
-    ring = bank_on(shell.store, keks=[made["old"]]).keys
+    back_up(s3.store, CONTENT, keks=[made["old"]])
+    ring = bank_on(s3.store, keks=[made["old"]]).keys
     assert ring is not None
     rotate_kek(ring, made["old"].id, made["good"])
     return made
@@ -29,7 +29,8 @@ def keks(shell: ShellBank, tmp_path: Path) -> dict[str, KeyEncryptionKey]:
 
 def run(tmp_path: Path, names: tuple[str, ...], *arguments: str) -> int:
     files = "".join(f"\n  - {name}.key" for name in names)
-    (tmp_path / "bank.yaml").write_text(BANK_FILE + (f"keyFiles:{files}\n" if names else ""))
+    place = (tmp_path / "bank.yaml").read_text().partition("keyFiles:")[0]
+    (tmp_path / "bank.yaml").write_text(place + (f"keyFiles:{files}\n" if names else ""))
     return cli.main(["bank", *arguments])
 
 

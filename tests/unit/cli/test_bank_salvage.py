@@ -11,22 +11,21 @@ import pytest
 from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
-from cinderbank.errors import Unavailable
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, back_up, sample
-from tests.fakes.shell_bank import BANK_FILE, ShellBank
+from tests.fakes.s3_server import S3Server, error, on
 from tests.fakes.volumes import BACKUPS, Volume
 
 KINDS = ("seals", "manifest", "index")
 LOSSES = [each for count in (1, 2, 3) for each in combinations(KINDS, count)]
 
 
-def harm(shell: ShellBank, backup_id: str, kinds: tuple[str, ...], *, lose: bool) -> None:
-    for key in list(shell.store.objects):
+def harm(s3: S3Server, backup_id: str, kinds: tuple[str, ...], *, lose: bool) -> None:
+    for key in list(s3.store.objects):
         if backup_id in key and "/chunks/" not in key and any(kind in key for kind in kinds):
             if lose:
-                del shell.store.objects[key]
+                del s3.store.objects[key]
             else:
-                shell.store.flip(key, 8 * (len(shell.store.objects[key]) // 2))
+                s3.store.flip(key, 8 * (len(s3.store.objects[key]) // 2))
 
 
 def salvage(capsys: pytest.CaptureFixture[str], backup_id: str) -> tuple[int, dict[str, object]]:
@@ -40,73 +39,61 @@ def salvage(capsys: pytest.CaptureFixture[str], backup_id: str) -> tuple[int, di
 @pytest.mark.parametrize("kinds", LOSSES, ids="+".join)
 @pytest.mark.parametrize("number", [0, 1, 2])
 def test_every_whole_chunk_of_an_incremental_backup(
-    shell: ShellBank,
-    tmp_path: Path,
-    capsys: pytest.CaptureFixture[str],
-    number: int,
-    kinds: tuple[str, ...],
-    lose: bool,
+    s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str], number: int, kinds: tuple[str, ...], lose: bool
 ) -> None:
-    volume = Volume(sample("rtsrtsrt"), store=shell.store, part_entries=65_536)
+    volume = Volume(sample("rtsrtsrt"), store=s3.store, part_entries=65_536)
     for each in range(3):
         volume.write(each * CHUNK, bytes([each + 1]) * CHUNK)
         volume.back_up(each)
-    harm(shell, BACKUPS[number], kinds, lose=lose)
+    harm(s3, BACKUPS[number], kinds, lose=lose)
     _, told = salvage(capsys, BACKUPS[number])
     assert (tmp_path / "out.raw").read_bytes() == volume.contents[number]
     assert told["lost"] == []
-    assert not [key for key in shell.store.objects if "/intents/" in key]
+    assert not [key for key in s3.store.objects if "/intents/" in key]
 
 
 @pytest.mark.parametrize("kinds", LOSSES, ids="+".join)
 def test_every_whole_chunk_of_an_encrypted_backup(
-    shell: ShellBank, tmp_path: Path, capsys: pytest.CaptureFixture[str], kinds: tuple[str, ...]
+    s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str], kinds: tuple[str, ...]
 ) -> None:
     kek, content = KeyEncryptionKey(bytes(range(32))), sample("rtzrsz")
-    back_up(shell.store, content, keks=[kek])
+    back_up(s3.store, content, keks=[kek])
     (tmp_path / "kek").write_bytes(encoded_kek(kek))
-    (tmp_path / "bank.yaml").write_text(f"{BANK_FILE}keyFiles: [kek]\n")
-    harm(shell, BACKUP, kinds, lose=True)
+    (tmp_path / "bank.yaml").write_text(f"{s3.bank_file}keyFiles: [kek]\n")
+    harm(s3, BACKUP, kinds, lose=True)
     salvage(capsys, BACKUP)
     # Nothing tells of zeros at the very end when all three are lost.
     assert (tmp_path / "out.raw").read_bytes().ljust(len(content), b"\0") == content
 
 
 def test_what_is_guessed_is_told_unless_the_content_hash_proves_it(
-    shell: ShellBank, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    volume = Volume(sample("rtsr"), store=shell.store)
+    volume = Volume(sample("rtsr"), store=s3.store)
     volume.back_up(0)
     volume.write(CHUNK, bytes(CHUNK))
     volume.back_up(1)
-    harm(shell, BACKUPS[0], ("index",), lose=True)
+    harm(s3, BACKUPS[0], ("index",), lose=True)
     assert salvage(capsys, BACKUPS[0])[0] == 0, "all of it is its own, and has the hash"
-    harm(shell, BACKUPS[1], ("index",), lose=True)
+    harm(s3, BACKUPS[1], ("index",), lose=True)
     code, told = salvage(capsys, BACKUPS[1])
     assert (code, told["whole"]) == (1, False)
     assert told["unproven"]
 
 
-def test_a_chunk_that_is_lost_as_well_is_told(
-    shell: ShellBank, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_chunk_that_is_lost_as_well_is_told(s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     content = sample("rtsr")
-    back_up(shell.store, content)
-    harm(shell, BACKUP, ("manifest",), lose=True)
-    del shell.store.objects[layout.chunk(SITE, BACKUP, 1, 2)]
+    back_up(s3.store, content)
+    harm(s3, BACKUP, ("manifest",), lose=True)
+    del s3.store.objects[layout.chunk(SITE, BACKUP, 1, 2)]
     code, told = salvage(capsys, BACKUP)
     assert (code, told["lost"]) == (1, [{"first": 2 * CHUNK, "last": 3 * CHUNK - 1}])
     assert (tmp_path / "out.raw").read_bytes()[: 2 * CHUNK] == content[: 2 * CHUNK]
 
 
-def test_an_outage_is_no_loss(shell: ShellBank, capsys: pytest.CaptureFixture[str]) -> None:
-    back_up(shell.store, sample("rtsr"))
-    harm(shell, BACKUP, ("manifest",), lose=True)
-
-    def away(number: int, verb: str, key: str) -> None:
-        if verb == "GET" and key == layout.chunk(SITE, BACKUP, 1, 2):
-            raise Unavailable("away", reason="BankUnavailable")
-
-    shell.store.before_request = away
+def test_an_outage_is_no_loss(s3: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
+    back_up(s3.store, sample("rtsr"))
+    harm(s3, BACKUP, ("manifest",), lose=True)
+    s3.rules.append(on(error(500, "InternalError"), "GET", key=layout.chunk(SITE, BACKUP, 1, 2)))
     assert cli.main(["bank", "export", BACKUP, "out.raw", "--salvage", "--volume", VOLUME]) == 75
     assert not Path("out.raw").exists()

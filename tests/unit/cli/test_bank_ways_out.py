@@ -16,7 +16,7 @@ from cinderbank import cli
 from cinderbank.bank import layout, repair
 from cinderbank.bank.marks import VOID, Cause, Tomb
 from tests.fakes.backups import BACKUP, CHUNK, READER, SITE, VOLUME, bank_on, sample, write_chunks
-from tests.fakes.shell_bank import BANK_FILE, ShellBank
+from tests.fakes.s3_server import S3Server
 from tests.fakes.volumes import BACKUPS, Volume
 
 COMMAND = re.compile(r"`?cinderbank (bank (?:repair --run|delete [^`;,]*--yes))`?")
@@ -25,14 +25,14 @@ MANIFEST = layout.manifest(SITE, BACKUPS[1], VOLUME)
 INDEX = layout.index_part(SITE, BACKUPS[1], VOLUME, 1, 0)
 
 
-Harm = Callable[[ShellBank], None]
+Harm = Callable[[S3Server], None]
 
 
 @pytest.fixture
-def bank(shell: ShellBank, tmp_path: Path) -> ShellBank:
+def bank(s3: S3Server, tmp_path: Path) -> S3Server:
     """Three backups that share chunks, one of them deleted; a session that is open and one that was ended."""
-    (tmp_path / "bank.yaml").write_text(f"{BANK_FILE}site: {SITE}\n")
-    store = shell.store
+    (tmp_path / "bank.yaml").write_text(f"{s3.bank_file}site: {SITE}\n")
+    store = s3.store
     store.now = datetime.now(UTC) - timedelta(days=40)
     volume = Volume(sample("rtrstr"), store=store)
     for number in range(3):
@@ -44,7 +44,7 @@ def bank(shell: ShellBank, tmp_path: Path) -> ShellBank:
     store.put(layout.chunk(SITE, BACKUP, 1, 0), b"?" * 100)
     repair.mend_copies(store)
     store.now = datetime.now(UTC)
-    return shell
+    return s3
 
 
 def command(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
@@ -54,7 +54,7 @@ def command(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, s
 
 
 def spoil(*keys: str) -> Harm:
-    def harm(bank: ShellBank) -> None:
+    def harm(bank: S3Server) -> None:
         for key in keys:
             bank.store.spoil(key)
 
@@ -62,7 +62,7 @@ def spoil(*keys: str) -> Harm:
 
 
 def lose(*keys: str) -> Harm:
-    def harm(bank: ShellBank) -> None:
+    def harm(bank: S3Server) -> None:
         for key in keys:
             bank.store.lose(key)
 
@@ -70,7 +70,7 @@ def lose(*keys: str) -> Harm:
 
 
 def spoil_once(prefix: str) -> Harm:
-    def harm(bank: ShellBank) -> None:
+    def harm(bank: S3Server) -> None:
         found = [key for key in bank.store.objects if key.startswith(f"sites/{SITE}/{prefix}")]
         assert found
         for key in found:
@@ -79,18 +79,18 @@ def spoil_once(prefix: str) -> Harm:
     return harm
 
 
-def lose_rolls(bank: ShellBank) -> None:
+def lose_rolls(bank: S3Server) -> None:
     for key in [key for key in bank.store.objects if "/rolls/" in key]:
         del bank.store.objects[key]
 
 
-def spoil_pin(bank: ShellBank) -> None:
+def spoil_pin(bank: S3Server) -> None:
     name = layout.intent(SITE, READER)
     bank.store.objects[name] = b"{"
     bank.store.modified[name] = datetime.now(UTC) - timedelta(days=2)
 
 
-def half_written(bank: ShellBank) -> None:
+def half_written(bank: S3Server) -> None:
     """Its operator died between manifest and seal, three days ago."""
     other, now = BACKUPS[9], bank.store.now
     bank.store.now = now - timedelta(days=3)
@@ -123,7 +123,7 @@ ENDS_IT = {name for name in HARM if name.startswith(("manifest", "index", "seal 
 
 
 @pytest.mark.parametrize("name", HARM)
-def test_the_way_out(bank: ShellBank, capsys: pytest.CaptureFixture[str], name: str) -> None:
+def test_the_way_out(bank: S3Server, capsys: pytest.CaptureFixture[str], name: str) -> None:
     assert command(capsys, "check")[0] == 0
     assert command(capsys, "gc", "--run", "--max-delete-percent", "100")[0] == 0
     HARM[name](bank)
@@ -152,7 +152,7 @@ def test_the_way_out(bank: ShellBank, capsys: pytest.CaptureFixture[str], name: 
 
 
 @pytest.mark.parametrize("left", ["/chunks/", "/rolls/", "/tombs/", "/intents/"])
-def test_delete_works_on_whatever_is_left(bank: ShellBank, capsys: pytest.CaptureFixture[str], left: str) -> None:
+def test_delete_works_on_whatever_is_left(bank: S3Server, capsys: pytest.CaptureFixture[str], left: str) -> None:
     store = bank.store
     gone = {"/tombs/": BACKUPS[0], "/intents/": BACKUPS[8]}.get(left, BACKUPS[1])
     if left == "/intents/":
@@ -170,7 +170,7 @@ def test_delete_works_on_whatever_is_left(bank: ShellBank, capsys: pytest.Captur
 @pytest.mark.parametrize("verb", ["show", "check", "export"])
 @pytest.mark.parametrize("harm", [lose(SEAL), spoil(SEAL)], ids=["lost", "spoiled"])
 def test_who_asks_for_a_backup_without_its_seal_is_sent_to_the_repair(
-    bank: ShellBank, capsys: pytest.CaptureFixture[str], harm: Harm, verb: str
+    bank: S3Server, capsys: pytest.CaptureFixture[str], harm: Harm, verb: str
 ) -> None:
     harm(bank)
     arguments = [verb, BACKUPS[1], *(["found.raw"] if verb == "export" else [])]
@@ -181,12 +181,12 @@ def test_who_asks_for_a_backup_without_its_seal_is_sent_to_the_repair(
     assert command(capsys, *arguments)[0] == 0
 
 
-def interrupt_deletion(bank: ShellBank) -> None:
+def interrupt_deletion(bank: S3Server) -> None:
     bank.store.put(layout.tomb(SITE, BACKUPS[1]), Tomb(VOLUME, Cause.DELETING).dump())
     bank.store.now += timedelta(hours=1)
 
 
-def lose_all_but_chunks(bank: ShellBank) -> None:
+def lose_all_but_chunks(bank: S3Server) -> None:
     """Nothing says whose chunks these are, and another backup cannot be read."""
     lose(MANIFEST)(bank)
     bank.store.put(layout.chunk(SITE, BACKUPS[9], 1, 0), b"?" * 100)
@@ -202,7 +202,7 @@ REFUSED: dict[str, tuple[Harm, tuple[str, ...]]] = {
 
 
 @pytest.mark.parametrize("told", REFUSED)
-def test_the_commands_that_a_refusal_names(bank: ShellBank, capsys: pytest.CaptureFixture[str], told: str) -> None:
+def test_the_commands_that_a_refusal_names(bank: S3Server, capsys: pytest.CaptureFixture[str], told: str) -> None:
     harm, arguments = REFUSED[told]
     harm(bank)
     code, said = command(capsys, *arguments)

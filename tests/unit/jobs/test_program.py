@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import socket
+import ssl
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -23,11 +24,12 @@ from cinderbank.jobs.job import Job, JobAccess, JobBank, Request
 from cinderbank.jobs.processes import environment, job_command
 from cinderbank.ports.jobs import CheckEnded, CheckRequest, CollectionEnded, CollectionRequest, CopyTransfer
 from cinderbank.s3.http import S3Credentials, S3Location
+from cinderbank.s3.store import S3Store
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, backup_transfer, bank_on, sample
 from tests.fakes.copies import read_all
-from tests.fakes.s3_server import Answer, serving
+from tests.fakes.s3_server import Answer, S3Server, serving
 from tests.fakes.s3_server import Request as Asked
-from tests.fakes.shell_bank import ShellStore
+from tests.unit.s3.test_s3_tls import write_certificate
 
 SECRET = "very-secret-key-0123456789"
 CONTENT = sample("tzrszz", tail=77)
@@ -140,68 +142,69 @@ def test_it_imports_no_kubernetes_and_openstack_only_when_it_needs_it() -> None:
     assert found.stdout.strip() == b"[]"
 
 
-class Door:
-    """Where the S3 SDK's door is: knows who may open which bucket."""
-
-    def __init__(self) -> None:
-        self.stores = {"near": ShellStore(), "far": ShellStore()}
-        self.bandwidths: dict[str, object] = {}
-        self.most_requests: dict[str, int] = {}
-        self.authorities: dict[str, bytes | None] = {}
-
-    def open(self, location: S3Location, credentials: S3Credentials, **options: Any) -> ShellStore:
-        assert credentials.secret_key == f"secret-of-{location.bucket}"
-        self.bandwidths[location.bucket] = options["bandwidth"]
-        self.most_requests[location.bucket] = options["line"].pace.most
-        ca_file = location.ca_file
-        self.authorities[location.bucket] = Path(ca_file).read_bytes() if ca_file else None
-        return self.stores[location.bucket]
-
-
 @pytest.fixture
-def door(monkeypatch: pytest.MonkeyPatch) -> Door:
-    found = Door()
-    monkeypatch.setattr("cinderbank.cli.job.S3Store", found.open)
-    return found
+def near() -> Iterator[S3Server]:
+    """Its bank has one backup."""
+    with serving() as server:
+        back_up(server.store, CONTENT, keks=[KEKS["near"]])
+        yield server
 
 
-def bank(bucket: str, **options: Any) -> JobBank:
-    location = S3Location("http://127.0.0.1:9", bucket)
-    credentials = S3Credentials("user", f"secret-of-{bucket}")
-    return JobBank(location, credentials, SITE, keks=(KEKS[bucket],), **options)
+def bank(server: S3Server, name: str, **options: Any) -> JobBank:
+    return JobBank(server.location(), S3Credentials(f"user-of-{name}", SECRET), SITE, keks=(KEKS[name],), **options)
+
+
+def users(server: S3Server) -> set[str]:
+    return {each.headers["Authorization"].partition("Credential=")[2].partition("/")[0] for each in server.requests}
 
 
 def done(request: Request, access: JobAccess) -> Any:
     return do(Job(request=request, access=access))
 
 
-def test_a_copy_opens_each_bank_by_its_own(door: Door) -> None:
-    back_up(door.stores["near"], CONTENT, keks=[KEKS["near"]])
-    far = bank("far", bandwidth_bytes_per_second=1000, authorities=b"-----CA-----", concurrent_requests=3)
-    copied = done(COPY, JobAccess(bank("near"), target=far))
+def test_a_copy_opens_each_bank_with_its_own_keys_and_authorities(near: S3Server, tmp_path: Path) -> None:
+    ca_file, key_file = write_certificate(tmp_path)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(ca_file, key_file)
+    with serving(tls=tls) as far:
+        copied = done(COPY, JobAccess(bank(near, "near"), target=bank(far, "far", authorities=ca_file.read_bytes())))
     assert isinstance(copied, TransferSucceeded)
     assert copied.progress.bytes_processed == len(CONTENT)
-    assert read_all(bank_on(door.stores["far"], keks=[KEKS["far"]]), BACKUP) == CONTENT
-    assert door.bandwidths["near"] is None
-    assert door.bandwidths["far"] is not None
-    assert door.most_requests["far"] == 3 < door.most_requests["near"]
-    assert door.authorities == {"near": None, "far": b"-----CA-----"}
+    assert read_all(bank_on(far.store, keks=[KEKS["far"]]), BACKUP) == CONTENT
+    assert (users(near), users(far)) == ({"user-of-near"}, {"user-of-far"})
+
+
+def test_each_bank_of_a_copy_has_its_own_limits(near: S3Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    limits: dict[str, tuple[bool, int]] = {}
+
+    class Watched(S3Store):
+        def __init__(self, location: S3Location, credentials: S3Credentials, **options: Any) -> None:
+            limits[credentials.access_key] = (options["bandwidth"] is not None, options["line"].pace.most)
+            super().__init__(location, credentials, **options)
+
+    # The real client does the work: a server sees a limit only as a duration.
+    monkeypatch.setattr("cinderbank.cli.job.S3Store", Watched)
+    with serving() as far:
+        target = bank(far, "far", bandwidth_bytes_per_second=1 << 30, concurrent_requests=3)
+        assert isinstance(done(COPY, JobAccess(bank(near, "near"), target=target)), TransferSucceeded)
+    assert limits["user-of-far"] == (True, 3)
+    is_limited, most_requests = limits["user-of-near"]
+    assert not is_limited and most_requests > 3
 
 
 @pytest.mark.parametrize(("request_", "missing"), [(COPY, "target"), (backup_transfer(CONTENT), "cloud")])
-def test_a_job_that_lacks_something_is_refused(door: Door, request_: Request, missing: str) -> None:
+def test_a_job_that_lacks_something_is_refused(near: S3Server, request_: Request, missing: str) -> None:
     with pytest.raises(InvalidSpec, match=missing):
-        done(request_, JobAccess(bank("near")))
+        done(request_, JobAccess(bank(near, "near")))
 
 
-def test_a_check_tells_what_is_damaged(door: Door) -> None:
-    store = door.stores["near"]
-    back_up(store, CONTENT, keks=[KEKS["near"]])
-    access = JobAccess(bank("near", bandwidth_bytes_per_second=1))
+def test_a_check_tells_what_is_damaged(near: S3Server) -> None:
+    """Only transfers share the bandwidth: at a byte a second this check would not end."""
+    store = near.store
+    access = JobAccess(bank(near, "near", bandwidth_bytes_per_second=1))
     whole = done(CheckRequest("full"), access)
     assert isinstance(whole, CheckEnded)
     assert (whole.progress.ok, whole.progress.damaged, whole.progress.percent) == (1, 0, 100.0)
-    assert door.bandwidths["near"] is None, "only transfers share the bandwidth"
     store.delete_many([row.key for row in store.list_keys("") if "/chunks/" in row.key][:1])
     found = done(CheckRequest("existence", BACKUP), access)
     assert (found.progress.ok, found.progress.damaged) == (0, 1)
@@ -209,6 +212,5 @@ def test_a_check_tells_what_is_damaged(door: Door) -> None:
     assert found.progress.examples[0].lost
 
 
-def test_a_collection_tells_what_it_freed(door: Door) -> None:
-    back_up(door.stores["near"], CONTENT, keks=[KEKS["near"]])
-    assert done(CollectionRequest(50), JobAccess(bank("near"))) == CollectionEnded(0, 0, 0, True)
+def test_a_collection_tells_what_it_freed(near: S3Server) -> None:
+    assert done(CollectionRequest(50), JobAccess(bank(near, "near"))) == CollectionEnded(0, 0, 0, True)
