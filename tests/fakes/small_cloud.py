@@ -1,4 +1,4 @@
-"""An OpenStack project on loopback that completes every request at once. It supports whole backups."""
+"""An OpenStack project on loopback that completes every request at once. It supports whole backups, and has no quota."""
 
 from __future__ import annotations
 
@@ -36,6 +36,8 @@ class SmallCloud(Cloud):
         _, _, path = request.path.partition(f"/{PROJECT}/" if PROJECT in request.path else "/image/v2/")
         kind, name, action = [*path.split("/", 2), "", ""][:3]
         things = self.things.get(kind, {})
+        if kind == "limits":
+            return Answer(body={"limits": {"absolute": {}}})
         if request.method == "POST" and not name:
             return Answer(202, {kind[:-1]: self._add(kind, request.json[kind[:-1]])})
         if request.method == "GET" and name in ("", "detail"):
@@ -75,7 +77,7 @@ class SmallCloud(Cloud):
 
 
 class RestoringCloud(SmallCloud):
-    """Also supports whole restores. It has no quota, volume types or zones, and its clock is that of this machine."""
+    """Also supports whole restores. It has no volume types or zones, and its clock is that of this machine."""
 
     def __init__(self, volume_ids: Iterable[str]) -> None:
         self._uploads: dict[str, bytes] = {}
@@ -90,8 +92,6 @@ class RestoringCloud(SmallCloud):
                 return Answer(body={"volume_types": []})
             case "GET", "os-availability-zone":
                 return Answer(body={"availabilityZoneInfo": []})
-            case "GET", "limits":
-                return Answer(body={"limits": {"absolute": {}}})
             case "POST", "images":
                 return Answer(201, self._add("images", {**request.json, "status": "queued", "size": None}))
             case "PUT", "file":

@@ -1,7 +1,6 @@
-"""Which modules somebody reads who follows one backup, from the watch event to the seal.
+"""One backup from the watch event to the seal, without a rig.
 
-The operator and its transfer are the real ones; Keystone, Cinder, Glance, S3 and the API server are stand-ins. A module
-counts when a function that is written in it runs. `pytest -s tests/unit/test_one_backup.py` prints them.
+The operator and its transfer are the real ones; Keystone, Cinder, Glance, S3 and the API server are stand-ins.
 """
 
 from __future__ import annotations
@@ -22,22 +21,11 @@ from cinderbank.app import Operator
 from cinderbank.bank.bank import StoredBank
 from cinderbank.config import Settings
 from cinderbank.controllers.context import CLOUDS_YAML
-from cinderbank.jobs.job import TRANSFER
-from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP
 from cinderbank.kube.paths import object_path, secret_path
 from tests.fakes.kube import FakeKube, Object
 from tests.fakes.s3_server import BUCKET, CREDENTIALS, S3Server, serving
 from tests.fakes.small_cloud import SmallCloud
-from tests.traced import traced
-
-RULES_AND_EFFECTS = ("backup/", "runs/")
-"""The folders of the modules that decide on the steps of a backup and do them."""
-FIELDS = {"api/volume_backup.py", "model.py"}
-"""They are in these folders and declare the fields of the custom resource: neither rules nor effects."""
-NOT_TRACED = {"kube/watch.py", "kube/client.py", "kube/lease.py"}
-"""They bring the event, send requests to the API server, and allow each write: the stand-in for the API server takes
-their place."""
 
 SECONDS = 300
 VOLUME = "11111111-2222-4333-8444-555555555555"
@@ -84,32 +72,21 @@ def cluster(store: S3Server) -> Iterator[Cluster]:
         yield cluster
 
 
-def test_a_reader_can_follow_one_backup(
+def test_an_event_leads_to_a_sealed_backup(
     cluster: Cluster, store: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PYTHONPATH", os.pathsep.join(filter(None, map(os.path.abspath, sys.path))))
     settings = Settings(namespaces=("team",), listen_port=0, listen_address="127.0.0.1")
     operator = Operator(settings, cluster, tmp_path, threading.Event())  # type: ignore[arg-type]
-    of_job = tmp_path / "of-job"
-    operator._context.transfers = JobProcesses(
-        TRANSFER,
-        tmp_path / "jobs",
-        1,
-        operator._on_progress,
-        operator._queue.add,
-        lambda job: [sys.executable, "-m", "tests.traced", str(of_job), str(job)],
-    )
     spec = {
         "source": {"volumeID": VOLUME},
         "cloudCredentialsRef": {"secretName": "openstack", "cloudName": "here"},
         "bankRef": {"name": "main"},
     }
-    seen = set(NOT_TRACED)
     try:
-        with traced(seen.add):
-            operator._on_event(False, cluster.add(VOLUME_BACKUP, "nightly", spec))
-            operator._workers.start()
-            cluster.ended.wait(SECONDS)
+        operator._on_event(False, cluster.add(VOLUME_BACKUP, "nightly", spec))
+        operator._workers.start()
+        cluster.ended.wait(SECONDS)
     finally:
         operator._queue.close()
         operator._workers.join(SECONDS)
@@ -117,9 +94,3 @@ def test_a_reader_can_follow_one_backup(
     status = cluster.objects[object_path(VOLUME_BACKUP, "team", "nightly")]["status"]
     assert status["phase"] == "Completed", json.dumps(status, indent=1)
     assert any("/seals/" in key for key in store.store.objects)
-    seen |= set(of_job.read_text().split())
-    modules = sorted(seen)
-    steps = [each for each in modules if each.startswith(RULES_AND_EFFECTS) and each not in FIELDS]
-    print(
-        f"\none backup passes {len(modules)} modules; {len(steps)} of them are rules and effects:", *modules, sep="\n  "
-    )
