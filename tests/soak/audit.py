@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import hashlib
 import re
+import struct
 from pathlib import Path
+from typing import Any
 
 from tests.independent_reader.read_bank import Bank
 from tests.soak.ledger import Ledger, State
@@ -16,15 +18,21 @@ KEPT = re.compile("(second/)?bank[.]json|sites/[^/]+/(second/)?(tombs|writers|se
 
 
 class Reader(Bank):
-    """The independent reader; remembers every object that it was asked for."""
+    """The independent reader; remembers every object that it was asked for, and the block hashes that entries name."""
 
     def __init__(self, directory: Path) -> None:
-        self.read_keys: set[str] = set()
+        self.needed_keys: set[str] = set()
         super().__init__(directory, [])
 
     def get(self, key: str, most: int) -> bytes:
-        self.read_keys.add(key)
+        self.needed_keys.add(key)
         return super().get(key, most)
+
+    def chunk(self, found: dict[str, Any], entry: Any, at: int, length: int, hash_key: bytes | None) -> bytes:
+        *_, block_hashes, _ = entry
+        if any(block_hashes):
+            self.needed_keys.add(self.place(found, *struct.unpack("<HHI", block_hashes))[0])
+        return super().chunk(found, entry, at, length, hash_key)
 
 
 def audit_bank(bucket: Bucket, prefix: str, ledger: Ledger, directory: Path) -> int:
@@ -57,8 +65,9 @@ def audit_bank(bucket: Bucket, prefix: str, ledger: Ledger, directory: Path) -> 
         assert whole.hexdigest() == entry.sha256, f"{entry} has other bytes"
     left = {key for key in keys if not KEPT.fullmatch(key)}
     # A second copy is needed as long as the first one is.
-    unneeded = {key for key in left if key.replace("/second/", "/") not in reader.read_keys}
+    unneeded = {key for key in left if key.replace("/second/", "/") not in reader.needed_keys}
     assert not unneeded, f"{len(unneeded)} objects that no backup needs, such as {min(unneeded)}"
+    assert reader.needed_keys <= set(keys), f"block hashes are gone, such as {min(reader.needed_keys - set(keys))}"
     return len(there)
 
 

@@ -18,6 +18,7 @@ from tests.stage.site import Site, backup, restore
 LIMIT_SECONDS = 900.0
 """Only what never comes is given up."""
 LEAVE = 1
+PAGE_BYTES = 8192
 COLLECT_SECONDS = 10.0
 """Rest between two collections: the machine has other work, too."""
 
@@ -67,12 +68,15 @@ class SiteWork:
                 self._ledger.count(f"{self.letter} backup that borrows")
 
     def _change(self, volume_id: str) -> None:
-        """One MiB of it, as a server would; where volumes are files (an RBD volume stays as it is)."""
+        """A MiB anywhere, and a page of the first MiB, which gives a patch. Only where volumes are files: an RBD volume
+        stays as it is."""
         if self.site.stage.rig.backend(self.letter) != "nfs":
             return
         with open(nfs_file(self.site.stage.rig.site(self.letter), volume_id), "r+b") as disk:
             disk.seek(self._chance.randrange(GIB // MIB) * MIB)
             disk.write(self._chance.randbytes(MIB))
+            disk.seek(self._chance.randrange(0, MIB, PAGE_BYTES))
+            disk.write(self._chance.randbytes(PAGE_BYTES))
 
     def _restore(self) -> None:
         while not self._stop.is_set():

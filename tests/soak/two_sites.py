@@ -22,7 +22,7 @@ from tests.soak.ledger import Ledger
 from tests.soak.site_work import LIMIT_SECONDS, SiteWork
 from tests.stage.bank_shell import BankShell
 from tests.stage.bucket import Bucket
-from tests.stage.cloud import Content, until
+from tests.stage.cloud import MIB, Content, until
 from tests.stage.gate import Gate
 from tests.stage.namespace import Namespace
 from tests.stage.site import Site, Stage
@@ -114,9 +114,8 @@ def _keys(stage: Stage, prefix: str, letter: str) -> Keys:
 
 def _volumes(site: Site) -> list[str]:
     """Two, small and mostly empty: what counts here is how often, not how much."""
-    return [
-        site.cloud.make_volume(f"soak-{number}", Content(size_gib=1, used_mib=10, seed=number)) for number in range(2)
-    ]
+    head = random.Random(0).randbytes(MIB)
+    return [site.cloud.make_volume(f"soak-{number}", Content(1, 10, number, head)) for number in range(2)]
 
 
 def _run(

@@ -13,6 +13,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.collect import CollectRules, collect
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, VOLUME, back_up, bank_on, sample
 from tests.fakes.object_store import MemoryStore
+from tests.fakes.volumes import BACKUPS, database
 from tests.independent_reader.read_bank import Refused
 from tests.soak.audit import audit_bank, audit_trace
 from tests.soak.ledger import Entry, Ledger, State
@@ -78,6 +79,26 @@ def test_what_nobody_needs(store: MemoryStore, ledger: Ledger, tmp_path: Path, k
     store.objects[f"sites/site-b/{kind}/{OTHER_BACKUP}"] = b"{}"
     with pytest.raises(AssertionError, match="no backup needs"):
         audited(store, ledger, tmp_path)
+
+
+@pytest.mark.parametrize("harm", ["", "no backup needs", "block hashes are gone"])
+def test_a_bank_with_patches(tmp_path: Path, harm: str) -> None:
+    chance = random.Random(1)
+    volume, ledger = database(chance, chunks=3), Ledger(chance)
+    for number in range(2):
+        volume.scatter(chance, 1)
+        volume.back_up(number)
+        ledger.add(Entry("a", f"night-{number}", BACKUPS[number], hashlib.sha256(volume.content).hexdigest()))
+    hashes = layout.chunk("site-a", BACKUPS[1], 1, 3)
+    if not harm:
+        assert audited(volume.store, ledger, tmp_path) == 2
+        return
+    if harm == "no backup needs":
+        volume.store.objects[layout.chunk("site-a", BACKUPS[1], 2, 3)] = volume.store.objects[hashes]
+    else:
+        del volume.store.objects[hashes]
+    with pytest.raises(AssertionError, match=harm):
+        audited(volume.store, ledger, tmp_path)
 
 
 def test_what_is_lost(store: MemoryStore, ledger: Ledger, tmp_path: Path) -> None:
