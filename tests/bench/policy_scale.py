@@ -39,6 +39,7 @@ class Cost:
 class Scale(House):
     def __init__(self, policies: int, volumes_each: int) -> None:
         super().__init__()
+        self._told: set[tuple[str, str]] = set()
         self.kube.objects.clear()
         self.clouds.found = [volume(number) for number in range(policies * volumes_each)]
         self.api_calls: Counter[str] = Counter()
@@ -98,8 +99,12 @@ class Scale(House):
         return Cost(ticks, cpu_seconds, dict(self.api_calls), len(self.asked))
 
     def _watch(self) -> None:
+        """Tells each version once, as a watch does."""
         for raw in self.children():
-            self.inventory.see(raw)
+            version = raw["metadata"]["uid"], raw["metadata"]["resourceVersion"]
+            if version not in self._told:
+                self._told.add(version)
+                self.inventory.see(raw)
 
     def children(self) -> list[Object]:
         return [each for path, each in self.kube.objects.items() if path.startswith(BACKUPS + "/")]
