@@ -217,8 +217,10 @@ class PoliciesJob:
     def _complete(self, path: str, number: int) -> None:
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         outcome = {"phase": "Completed", "reason": "Committed", "message": "", "time": now}
+        holds = {"status": "True", "reason": "Committed", "message": "", "lastTransitionTime": now}
         status = {
             "phase": "Completed",
+            "conditions": [{"type": name, **holds} for name in ("Ready", "Banked")],
             "outcome": {**outcome, "final": True},
             "snapshotTime": now,
             "completionTime": now,
