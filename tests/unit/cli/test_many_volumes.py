@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import multiprocessing
 import resource
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import closing
 from copy import deepcopy
 
@@ -66,7 +68,7 @@ def test_many_objects_are_followed_with_one_list(monkeypatch):
         next(states)
 
 
-def test_a_command_takes_more_runs_than_it_may_open_files_at_first(tmp_path):
+def busy_runs_with_few_files(path):
     specs = [
         {
             "cloudCredentialsRef": {"secretName": "file", "cloudName": "file"},
@@ -74,11 +76,13 @@ def test_a_command_takes_more_runs_than_it_may_open_files_at_first(tmp_path):
         }
         for number in range(300)
     ]
-    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (256, limits[1]))
-    try:
-        with closing(RunFolder(tmp_path)) as folder:
-            folder.begin([(spec, new(VOLUME_RESTORE, "all", spec)) for spec in specs])
-            assert [run.is_busy for run in folder.all()] == [True] * 300
-    finally:
-        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (256, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
+    with closing(RunFolder(path)) as folder:
+        folder.begin([(spec, new(VOLUME_RESTORE, "all", spec)) for spec in specs])
+        return [run.is_busy for run in folder.all()]
+
+
+def test_a_command_takes_more_runs_than_it_may_open_files_at_first(tmp_path):
+    """In a new process, like a command: this one has the open files of other tests."""
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        assert pool.submit(busy_runs_with_few_files, tmp_path).result() == [True] * 300
