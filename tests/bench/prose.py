@@ -148,7 +148,7 @@ OpenStack, Ceph, Kubernetes and MinIO are real, and share one machine with what 
 and a load above the number of cores makes seconds too long. The rig has no hypervisor: a device is a loop device over FUSE,
 which is slower than the librbd of cinder-backup. TLS and packet loss are not measured.
 
-Each part keeps its figures until `make bench PARTS=...` runs it again. The JSON also has volumes on NFS,
+Each part keeps its figures until `make bench PARTS=...` runs it again. The JSON also has volumes on NFS, Glance with its images in Ceph,
 compressible data, the versions and the noise.
 
 {runs}
