@@ -263,11 +263,11 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: cinderbank
-        app.kubernetes.io/part-of: cinderbank
-        app.kubernetes.io/component: operator
+        "app.kubernetes.io/component": "operator"
+        "app.kubernetes.io/name": "cinderbank"
+        "app.kubernetes.io/part-of": "cinderbank"
       annotations:
-        kubectl.kubernetes.io/default-container: operator
+        "kubectl.kubernetes.io/default-container": "operator"
     spec:
       serviceAccountName: cinderbank-operator
       automountServiceAccountToken: true
@@ -337,9 +337,12 @@ metadata:
 template:
   metadata:
     labels:
-      app.kubernetes.io/name: cinderbank
-      app.kubernetes.io/part-of: cinderbank
-      app.kubernetes.io/component: job
+      "app.kubernetes.io/component": "job"
+      "app.kubernetes.io/name": "cinderbank"
+      "app.kubernetes.io/part-of": "cinderbank"
+    annotations:
+      "cluster-autoscaler.kubernetes.io/safe-to-evict": "false"
+      "karpenter.sh/do-not-disrupt": "true"
   spec:
     restartPolicy: Never
     automountServiceAccountToken: false

@@ -22,11 +22,11 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: cinderbank
-        app.kubernetes.io/part-of: cinderbank
-        app.kubernetes.io/component: operator
+        "app.kubernetes.io/component": "operator"
+        "app.kubernetes.io/name": "cinderbank"
+        "app.kubernetes.io/part-of": "cinderbank"
       annotations:
-        kubectl.kubernetes.io/default-container: operator
+        "kubectl.kubernetes.io/default-container": "operator"
     spec:
       serviceAccountName: cinderbank-operator
       automountServiceAccountToken: true

@@ -110,9 +110,12 @@ metadata:
 template:
   metadata:
     labels:
-      app.kubernetes.io/name: cinderbank
-      app.kubernetes.io/part-of: cinderbank
-      app.kubernetes.io/component: job
+      "app.kubernetes.io/component": "job"
+      "app.kubernetes.io/name": "cinderbank"
+      "app.kubernetes.io/part-of": "cinderbank"
+    annotations:
+      "cluster-autoscaler.kubernetes.io/safe-to-evict": "false"
+      "karpenter.sh/do-not-disrupt": "true"
   spec:
     restartPolicy: Never
     automountServiceAccountToken: false

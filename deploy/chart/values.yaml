@@ -1,8 +1,11 @@
 # Every value of the chart. One that is not here is refused (values.schema.json).
 
+# Where this is a part of another chart: for `condition: cinderbank.enabled` there. `global` is accepted, and not read.
+enabled: true
+
 image:
   repository: localhost/cinderbank   # as `make image` names it; the chart of a release names the release's
-  tag: ""                            # also a digest, sha256:...; empty: the chart's appVersion
+  tag: ""                            # also sha256:..., or TAG@sha256:...; empty: the chart's appVersion
   pullPolicy: IfNotPresent
   pullSecrets: []                    # names of Secrets
 
@@ -22,6 +25,8 @@ operator:
     requests: {cpu: 200m, memory: 384Mi}
     limits: {memory: 1280Mi}
   placement: {}                      # nodeSelector, tolerations, affinity, priorityClassName
+  podLabels: {}                      # any but app.kubernetes.io/name and app.kubernetes.io/component
+  podAnnotations: {}
 
 # The Pods of transfers, checks and collections, where they run as Kubernetes Jobs.
 jobs:
@@ -29,7 +34,10 @@ jobs:
     # A Job takes up to 400 MiB with a distant store: request that much then (docs/sizing.md).
     requests: {cpu: 200m, memory: 256Mi}
     limits: {memory: 512Mi}
-  placement: {}
+  placement: {}                      # as above
+  podLabels: {}                      # the Jobs get them, too
+  # Unless they are set here, cluster-autoscaler.kubernetes.io/safe-to-evict is "false" and karpenter.sh/do-not-disrupt is "true".
+  podAnnotations: {}
 
 # Rights for backups and restores of PersistentVolumeClaims: docs/kubernetes-volumes.md.
 # It needs Kubernetes 1.30, for the admission policy that limits them.

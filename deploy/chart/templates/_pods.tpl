@@ -5,6 +5,37 @@ app.kubernetes.io/name: cinderbank
 app.kubernetes.io/part-of: cinderbank
 {{- end }}
 
+{{- /* Labels and annotations of a Pod. Takes the root, its key in the values, its component, and default annotations. */}}
+{{- define "cinderbank.podMetadata" -}}
+{{- $key := index . 1 }}
+{{- $given := index (index . 0).Values $key }}
+{{- $labels := include "cinderbank.labels" (index . 0) | fromYaml }}
+{{- $_ := set $labels "app.kubernetes.io/component" (index . 2) }}
+{{- range $name, $value := $given.podLabels }}
+{{- if has $name (list "app.kubernetes.io/name" "app.kubernetes.io/component") }}
+{{- fail (printf "%s.podLabels has %s, by which the chart selects its Pods: remove it" $key $name) }}
+{{- end }}
+{{- $_ := set $labels $name $value }}
+{{- end }}
+{{- $annotations := index . 3 }}
+{{- range $name, $value := $given.podAnnotations }}
+{{- $_ := set $annotations $name $value }}
+{{- end -}}
+labels:
+  {{- range $name, $value := $labels }}
+  {{ $name | quote }}: {{ include "cinderbank.text" $value }}
+  {{- end }}
+annotations:
+  {{- range $name, $value := $annotations }}
+  {{ $name | quote }}: {{ include "cinderbank.text" $value }}
+  {{- end }}
+{{- end }}
+
+{{- /* A value as a quoted text. Of a number Helm's own text may be 1e+06. */}}
+{{- define "cinderbank.text" -}}
+{{ kindIs "string" . | ternary . (toJson .) | quote }}
+{{- end }}
+
 {{- define "cinderbank.pod" -}}
 enableServiceLinks: false
 securityContext:
@@ -18,7 +49,7 @@ securityContext:
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
 {{- range . }}
-- name: {{ . }}
+- name: {{ . | quote }}
 {{- end }}
 {{- end }}
 volumes:
@@ -30,7 +61,7 @@ volumes:
 {{- with .Values.caBundleConfigMap }}
 - name: ca-bundle
   configMap:
-    name: {{ . }}
+    name: {{ . | quote }}
 {{- end }}
 {{- end }}
 

@@ -7,8 +7,9 @@ metadata:
   labels: {{- include "cinderbank.labels" . | nindent 4 }}
 template:
   metadata:
-    labels: {{- include "cinderbank.labels" . | nindent 6 }}
-      app.kubernetes.io/component: job
+    {{- /* An evicted transfer reads its whole volume again. A drain by a person still evicts it. */}}
+    {{- $annotations := dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "false" "karpenter.sh/do-not-disrupt" "true" }}
+    {{- include "cinderbank.podMetadata" (list . "jobs" "job" $annotations) | nindent 4 }}
   spec:
     restartPolicy: Never
     automountServiceAccountToken: false

@@ -1,3 +1,6 @@
+{{- if eq (toString .Values.enabled) "false" }}
+{{- fail (printf "enabled=false has no effect by itself: give this dependency `condition: %s.enabled` in the Chart.yaml of its parent" .Chart.Name) }}
+{{- end -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -40,10 +43,8 @@ spec:
       app.kubernetes.io/component: operator
   template:
     metadata:
-      labels: {{- include "cinderbank.labels" . | nindent 8 }}
-        app.kubernetes.io/component: operator
-      annotations:
-        kubectl.kubernetes.io/default-container: operator
+      {{- $annotations := dict "kubectl.kubernetes.io/default-container" "operator" }}
+      {{- include "cinderbank.podMetadata" (list . "operator" "operator" $annotations) | nindent 6 }}
     spec:
       serviceAccountName: cinderbank-operator
       automountServiceAccountToken: true
@@ -70,8 +71,7 @@ spec:
         {{- end }}
         {{- range $name, $value := .Values.settings }}
         - name: {{ $name }}
-          # Of a number Helm's own text may be 1e+06.
-          value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+          value: {{ include "cinderbank.text" $value }}
         {{- end }}
         {{- with include "cinderbank.env" . | trim }}
         {{- . | nindent 8 }}

@@ -283,7 +283,8 @@ class KubeJobs:
             if template is None:
                 where = f"{self._namespace}/{TEMPLATE}"
                 raise Unavailable(
-                    f"PodTemplate {where} does not exist; install the operator's manifests again", reason="JobRefused"
+                    f"PodTemplate {where} does not exist; run `helm upgrade`, or without Helm apply the manifests again",
+                    reason="JobRefused",
                 )
             secret = f"{self._name(key)}-{secrets.token_hex(4)}"
             body = self._job(key, access, template, secret)

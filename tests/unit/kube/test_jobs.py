@@ -30,7 +30,10 @@ HOME = "namespaces/here"
 JOBS, PODS, SECRETS = f"/apis/batch/v1/{HOME}/jobs", f"/api/v1/{HOME}/pods", f"/api/v1/{HOME}/secrets"
 JOB = f"{JOBS}/transfer-{KEY.uid}"
 TEMPLATE = {
-    "metadata": {"labels": {"app.kubernetes.io/component": "job"}},
+    "metadata": {
+        "labels": {"app.kubernetes.io/component": "job"},
+        "annotations": {"karpenter.sh/do-not-disrupt": "true"},
+    },
     "spec": {
         "restartPolicy": "Never",
         "nodeSelector": {"disk": "fast"},
@@ -151,7 +154,7 @@ def test_a_refusal_of_the_cluster_is_nobody_s_failure(cluster: Cluster, jobs: Ku
         assert ours.observe() == JobAbsent()
     cluster.refused = {}
     del cluster.objects[f"/api/v1/{HOME}/podtemplates/cinderbank-job"]
-    with pytest.raises(Unavailable, match="install the operator's manifests"):
+    with pytest.raises(Unavailable, match="helm upgrade"):
         ours.start(REQUEST)
 
 
@@ -165,6 +168,7 @@ def test_a_job_keeps_the_template_and_never_runs_twice(cluster: Cluster, jobs: K
     assert (pod["nodeSelector"], pod["securityContext"]) == ({"disk": "fast"}, {"runAsNonRoot": True})
     assert {"name": "HTTPS_PROXY", "value": "http://proxy:3128"} in container["env"]
     assert job["metadata"]["labels"]["app.kubernetes.io/component"] == "job"
+    assert job["spec"]["template"]["metadata"]["annotations"] == TEMPLATE["metadata"]["annotations"]
 
 
 def test_secrets_are_only_in_the_secret_of_the_job(cluster: Cluster, jobs: KubeJobs) -> None:
