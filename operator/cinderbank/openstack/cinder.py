@@ -45,6 +45,7 @@ from cinderbank.openstack.calls import (
     write,
 )
 from cinderbank.openstack.quota import QuotaReader, read_limits
+from cinderbank.openstack.token import Token
 from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
 
 T = TypeVar("T")
@@ -72,6 +73,7 @@ class OpenStackCinder:
     def __init__(self, connection: Connection, lists: ProjectLists | None = None) -> None:
         self._cinder = connection.block_storage
         self._session = connection.session
+        self._token = Token(connection.session)
         self._lists = lists or ProjectLists()
         self._quota = QuotaReader(connection, self.volume_types)
 
@@ -215,6 +217,8 @@ class OpenStackCinder:
             "availability_zone": availability_zone,
         }
         given = {key: value for key, value in wanted.items() if value is not None}
+        if image_id is not None:
+            self._token.freshen()
         return self._create_volume(given, call)
 
     def upload_to_image(self, volume_id: VolumeId, *, image_name: str, disk_format: str) -> ImageId:
@@ -231,6 +235,7 @@ class OpenStackCinder:
             "force": False,
         }
         action = "os-volume_upload_image"
+        self._token.freshen()
         response = self._act(volume_id, action, upload, call, UPLOAD_MICROVERSION)
         image_id = made(response, call, lambda it: Body(it, call).inner(action).id("image_id"))
         return ImageId(image_id)

@@ -1,0 +1,66 @@
+"""Cinder gets a new token with each request after which it calls Glance."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from tests.unit.openstack.cloud import Answer, Cloud
+
+ID = "aaaaaaaa-1111-4222-8333-444444444444"
+VOLUME = {
+    "name": "db",
+    "description": "",
+    "size_gib": 1,
+    "volume_type": None,
+    "availability_zone": None,
+    "metadata": {},
+}
+COPIES = {
+    "into an image": lambda cinder: cinder.upload_to_image(ID, image_name="copy", disk_format="vdi"),
+    "from an image": lambda cinder: cinder.create_volume(ID, **VOLUME),
+}
+
+
+class AgedCloud(Cloud):
+    """Tokens are valid for an hour, and the first one is 55 minutes old."""
+
+    def _token(self):
+        body, issued = super()._token(), datetime.now(UTC) - timedelta(minutes=55 if self.tokens == 1 else 0)
+        body["token"] |= {"issued_at": issued.isoformat(), "expires_at": (issued + timedelta(hours=1)).isoformat()}
+        return body
+
+
+@pytest.fixture
+def cloud():
+    with AgedCloud() as cloud:
+        cloud.cinder("POST", f"/volumes/{ID}/action", Answer(202, {"os-volume_upload_image": {"image_id": ID}}))
+        cloud.cinder("POST", "/volumes", Answer(202, {"volume": {"id": ID, "status": "creating", "size": 1}}))
+        yield cloud
+
+
+def tokens_sent(cloud):
+    """Their numbers."""
+    sent = [each for each in cloud.requests if each.method == "POST" and "/volumes" in each.path]
+    return [int(each.headers["X-Auth-Token"][-5:]) for each in sent]
+
+
+@pytest.mark.parametrize("copy", COPIES)
+def test_copies_that_begin_together_share_one_new_token(cloud, cinder, copy):
+    with ThreadPoolExecutor(4) as threads:
+        list(threads.map(COPIES[copy], [cinder] * 4))
+    assert (tokens_sent(cloud), cloud.tokens) == ([2] * 4, 2)
+
+
+def test_an_empty_volume_needs_none(cloud, cinder):
+    cinder.create_volume(None, **VOLUME)
+    assert tokens_sent(cloud) == [1]
+
+
+@pytest.mark.parametrize("status", [401, 503])
+def test_the_old_token_serves_if_keystone_gives_no_new_one(cloud, cinder, status):
+    cloud.login = Answer(status, {})
+    COPIES["into an image"](cinder)
+    assert tokens_sent(cloud) == [1]
