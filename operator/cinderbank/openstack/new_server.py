@@ -11,10 +11,25 @@ from urllib.parse import quote
 from openstack.connection import Connection
 
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.openstack.calls import Body, Call, endpoint, is_uuid, made, optional_service, pages, read, tidy, write
+from cinderbank.openstack.calls import (
+    Body,
+    Call,
+    endpoint,
+    is_uuid,
+    made,
+    mapped,
+    optional_service,
+    pages,
+    read,
+    tidy,
+    write,
+)
 
 MICROVERSION = "2.60"
 """The first that accepts multi-attach volumes."""
+
+OWNER_FIELDS = {"network": "project_id", "image": "owner"}
+"""By service: the field and filter that names the project of a resource."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +66,7 @@ class ServerCreator:
     def __init__(self, connection: Connection) -> None:
         self._services = {name: optional_service(connection, name) for name in ("compute", "image", "network")}
         self._nova = self._services["compute"]
+        self._session = connection.session
 
     def resolve(self, server: NewServer) -> dict[str, Any]:
         """Returns the request for Nova, without volumes. Raises InvalidSpec for a part that this cloud does not have."""
@@ -91,12 +107,20 @@ class ServerCreator:
         return tidy(server.needed_text("status") + fault)
 
     def _id(self, kind: str, service: str, version: str, name: str) -> str:
+        """The project's own comes first: an administrator sees those of all, and each has a security group `default`."""
         call = Call("find", f"{kind} {name!r}")
         url = f"{self._root(service, call).removesuffix(version)}{version}/{kind}s"
         # The id of a flavor may be any text.
         params = {} if kind == "flavor" else {"id" if is_uuid(name) else "name": name}
-        listed = pages(self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=params)
-        found = [Body(each, call).needed_text("id") for each in listed if name in (each.get("id"), each.get("name"))]
+
+        def ids(of: dict[str, str]) -> list[str]:
+            listed = pages(self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=params | of)
+            fitting = (it for it in listed if name in (it.get("id"), it.get("name")) and of.items() <= it.items())
+            return [Body(each, call).needed_text("id") for each in fitting]
+
+        with mapped(call):
+            project = self._session.get_project_id() or ""
+        found = (ids({OWNER_FIELDS[service]: project}) if service in OWNER_FIELDS else []) or ids({})
         if len(found) != 1:
             amount = "more than one" if found else "no"
             raise InvalidSpec(f"this project has {amount} {kind} {name!r}; choose one with --{kind}")

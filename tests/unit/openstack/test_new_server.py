@@ -11,7 +11,7 @@ from openstack.connection import Connection
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.openstack.new_server import NewServer, ServerCreator
-from tests.unit.openstack.cloud import Answer, Cloud
+from tests.unit.openstack.cloud import PROJECT, Answer, Cloud
 
 ID = "aaaaaaaa-1111-4222-8333-444444444444"
 SERVER = NewServer("db", "small", "", ["inner"], ["default"], "ops")
@@ -22,7 +22,10 @@ def creator(cloud: Cloud, connect_to: Callable[..., Connection]) -> ServerCreato
     cloud.regions |= {"compute": ["One"], "network": ["One"]}
     networks = [{"id": "n1", "name": "inner"}, {"id": "n2", "name": "twice"}, {"id": "n3", "name": "twice"}]
     cloud.neutron("GET", "/networks", Answer(body={"networks": networks}))
-    cloud.neutron("GET", "/security-groups", Answer(body={"security_groups": [{"id": "g", "name": "default"}]}))
+    # An administrator sees the group `default` of every project.
+    groups = [{"id": name, "name": "default", "project_id": of} for name, of in (("theirs", "f" * 32), ("g", PROJECT))]
+    groups.append({"id": "s", "name": "shared", "project_id": "f" * 32})
+    cloud.neutron("GET", "/security-groups", Answer(body={"security_groups": groups}))
     cloud.nova("GET", "/flavors", Answer(body={"flavors": [{"id": "2", "name": "small"}]}))
     cloud.nova("GET", "/os-keypairs/ops", Answer(body={}))
     cloud.nova("POST", "/servers", Answer(202, {"server": {"id": ID}}))
@@ -52,3 +55,9 @@ def test_names_become_the_ids_of_this_cloud(cloud: Cloud, creator: ServerCreator
 def test_a_missing_or_ambiguous_part_names_its_option(creator: ServerCreator, change: Any, option: str) -> None:
     with pytest.raises(InvalidSpec, match=option):
         creator.resolve(replace(SERVER, **change))
+
+
+def test_the_security_group_of_the_own_project_comes_first(cloud: Cloud, creator: ServerCreator) -> None:
+    found = creator.resolve(replace(SERVER, security_groups=["default", "shared"]))
+    assert found["security_groups"] == [{"name": "g"}, {"name": "s"}]
+    assert cloud.asked("GET", "/security-groups")[0].query == {"name": "default", "project_id": PROJECT}
