@@ -184,7 +184,8 @@ def test_what_can_not_be_put_back_never_spoils_the_bytes(verb: str, error: Excep
     memory = simulation.stored.record.memory
     assert memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
     assert "could not be" in memory.outcome.message
-    assert simulation.faults.tried.count(verb) == 3
+    step = "".join(word.capitalize() for word in verb.split("_"))
+    assert simulation.steps.count(step) == 3
     (volume,) = simulation.cloud.volumes.values()
     assert volume.content == "data"
     assert simulation.cloud.images == {}

@@ -37,7 +37,7 @@ def told(stage: Stage, a: Running, b: Running) -> Iterator[Told]:
     volume_id = cloud.make_volume("books", Content(size_gib=1, used_mib=16, seed=7))
     cinder = cloud.connection.block_storage
     cinder.update_volume(volume_id, description=DESCRIPTION)
-    image = {"os-set_image_metadata": {"metadata": IMAGE_METADATA}}
+    image = {"os-set_image_metadata": {"metadata": {**IMAGE_METADATA, "license": "too long for a bank " * 300}}}
     assert cinder.post(f"/volumes/{volume_id}/action", json=image).status_code == 200
     done = []
     for name in ("first", "second"):
@@ -72,6 +72,7 @@ def test_the_newest_before_a_moment_with_all_that_it_was(told: Told, b: Running)
     assert (volume.name, volume.description, volume.volume_type) == ("books", DESCRIPTION, own)
     old = told.first["source"]
     assert old["imageMetadata"].items() >= IMAGE_METADATA.items()
+    assert all("too long for it (license)" in each["outcome"]["message"] for each in (told.first, back))
     assert volume.is_bootable and old["bootable"]
     assert volume.volume_image_metadata == old["imageMetadata"]
     assert volume.metadata["owner"] == "stage"

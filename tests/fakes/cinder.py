@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
@@ -29,6 +30,16 @@ NOT_CONVERTED = ("VOLUME_VOLUME_005_029", "The image disk format must be the sam
 REFUSED_PROPERTIES = {"stores", "direct_url", "self", "file", "schema", "location", "deleted", "deleted_at"}
 """Glance lets nobody set these, and Cinder passes a volume's image metadata on to it."""
 DELETABLE = ("available", "error", "error_restoring", "error_extending", "error_managing")
+
+
+def require_valid(metadata: Mapping[str, str], longest: int = 255) -> None:
+    """As the schemas in cinder/api/validation/parameter_types.py: one entry refuses the whole request."""
+    for key, value in metadata.items():
+        if not re.fullmatch("[a-zA-Z0-9_:. /-]{1,255}", key):
+            said = f"Invalid input for field/attribute metadata. {key!r} does not match any of the regexes"
+            raise InvalidSpec(f"HTTP 400: {said}", status_code=400)
+        if len(value) > longest:
+            raise InvalidSpec(f"HTTP 400: Invalid input for field/attribute {key}. It is too long", status_code=400)
 
 
 class FakeCinder:
@@ -120,7 +131,7 @@ class FakeCinder:
                 raise Conflict(f"snapshot {snapshot.id} is {origin.status}")
             source = cloud.volumes.get(origin.volume_id)
             self.quota.require("volumes", origin.size_gib, source.volume_type if source else cloud.volume_types[0])
-            volume = self._new_volume(name, origin.size_gib, origin.content, description, metadata)
+            volume = self._new_volume(name, cloud.rounded_gib(origin.size_gib), origin.content, description, metadata)
             volume.snapshot_id, volume.parent = snapshot.id, snapshot.id
             if source is not None:
                 volume.bootable, volume.volume_type = source.bootable, source.volume_type
@@ -143,10 +154,11 @@ class FakeCinder:
     ) -> VolumeFacts:
         cloud = self.cloud
         with self._faults.effect("create_volume"):
+            require_valid(metadata)
             cloud.settle()
             self.quota.require("volumes", size_gib, volume_type or cloud.volume_types[0])
             if image_id is None:
-                volume = self._new_volume(name, size_gib, "", description, metadata)
+                volume = self._new_volume(name, cloud.rounded_gib(size_gib), "", description, metadata)
                 volume.volume_type = volume_type or cloud.volume_types[0]
                 if kind := cloud.encrypted_types.get(volume.volume_type):
                     volume.encryption = replace(kind, key_id=cloud.add_secret(b"new"))
@@ -159,7 +171,7 @@ class FakeCinder:
                 raise Conflict(f"image {image_id} is {image.status}")
             if volume_type is not None and volume_type not in cloud.volume_types:
                 raise InvalidSpec(f"volume type {volume_type} unknown", reason="VolumeTypeNotFound")
-            gib = -(-(image.facts().size_bytes or 0) // GIB)
+            gib = -(-max(image.facts().size_bytes or 0, image.facts().virtual_size_bytes or 0) // GIB)
             if gib > size_gib:
                 raise InvalidSpec(f"Size of specified image {gib}GB is larger than volume size {size_gib}GB.")
             if availability_zone not in (None, *cloud.availability_zones):
@@ -173,6 +185,7 @@ class FakeCinder:
                 "image_name": image.name,
                 "disk_format": image.disk_format,
                 "os_distro": "of the temporary image",
+                **cloud.added_properties,
             }
             becomes = cloud.becomes("volume", "available")
             if image.disk_format != "raw" and not cloud.converts:
@@ -235,7 +248,8 @@ class FakeCinder:
             if volume.status != "available":
                 raise Conflict(f"volume {volume_id} status must be available")
             cloud.refuse_format(disk_format)
-            if refused := REFUSED_PROPERTIES & volume.image_metadata.keys():
+            reserved = {key for key in volume.image_metadata if key.startswith("os_glance") and cloud.passes_reserved}
+            if refused := REFUSED_PROPERTIES & volume.image_metadata.keys() | reserved:
                 said = f"HTTP 400: HTTP 403 Forbidden: Attribute '{min(refused)}' is read-only."
                 raise Unsupported(said, reason="ImagePropertyProtected", status_code=400)
             if volume.encryption is not None and disk_format != "raw":
@@ -269,6 +283,7 @@ class FakeCinder:
 
     def update_volume(self, volume_id: VolumeId, *, name: str, metadata: Mapping[str, str]) -> None:
         with self._faults.effect("update_volume"):
+            require_valid(metadata)
             volume = self._volume(volume_id)
             volume.name, volume.metadata = name, dict(metadata)
 
@@ -305,6 +320,7 @@ class FakeCinder:
 
     def set_image_metadata(self, volume_id: VolumeId, metadata: Mapping[str, str]) -> None:
         with self._faults.effect("set_image_metadata"):
+            require_valid(metadata, self.cloud.longest_property)
             self._volume(volume_id).image_metadata.update(metadata)
 
     def _volume(self, volume_id: VolumeId) -> Volume:

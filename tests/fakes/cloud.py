@@ -168,6 +168,16 @@ class FakeCloud:
     """The name of the quota, for each request that was answered with 413."""
     image_size_bytes: int | None = None
     """The size of the image that upload-to-image creates, if it differs from that of the volume."""
+    extra_bytes: int = field(default=0, kw_only=True)
+    """By how much the back end makes each disk larger than Cinder says."""
+    gib_at_once: int = field(default=1, kw_only=True)
+    """Disks are multiples of this. As with PowerFlex, Cinder learns that unless the volume is made from an image."""
+    longest_property: int = field(default=65_535, kw_only=True)
+    """Of os-set_image_metadata. Up to Zed it is 255."""
+    passes_reserved: bool = field(default=False, kw_only=True)
+    """True if Cinder passes os_glance_* on to Glance, which refuses them (Cinder bug 1945500)."""
+    added_properties: dict[str, str] = field(default_factory=dict, kw_only=True)
+    """What this Glance adds to every image, and so to the volumes from them."""
     clones_images: bool = False
     """Glance keeps its images in the Ceph of the volumes, in clone format 1."""
     backend: str = "rbd"
@@ -290,11 +300,17 @@ class FakeCloud:
             text = f"Unable to set 'disk_format' to '{disk_format}': it is not one of {self.disk_formats}"
             raise Unsupported(text, reason="ImageFormatRefused", status_code=400)
 
+    def rounded_gib(self, size_gib: int) -> int:
+        return -(-size_gib // self.gib_at_once) * self.gib_at_once
+
+    def disk_bytes(self, volume: Volume) -> int:
+        return self.rounded_gib(volume.size_gib) * GIB + self.extra_bytes
+
     def uploaded(self, volume: Volume, disk_format: str) -> tuple[str, int] | None:
         """Content and size of the disk in the image that upload-to-image makes; None: none is made."""
         if disk_format != "raw" and not self.converts:
             return None
-        size = volume.size_gib * GIB
+        size = self.disk_bytes(volume)
         if volume.encryption is not None:
             return volume.content, size + self.header_bytes
         made = contents.uploaded(volume.content, size, self.backend, disk_format)

@@ -137,9 +137,10 @@ class FakeTransfers:
             different = None if volume.content == session.content else LostRanges(1, 512, ((1024, 1535),))
             return TransferSucceeded(progress, sha512_of(session.content), compared=True, different=different)
         if isinstance(transfer, BackupTransfer):
-            session.manifest, session.content, session.size_bytes = True, volume.content, transfer.size_bytes
+            session.manifest, session.content, session.size_bytes = True, volume.content, self.cloud.disk_bytes(volume)
             session.source, session.snapshot_at = transfer.source, transfer.snapshot_at
         else:
+            assert session.size_bytes <= self.cloud.disk_bytes(volume)
             volume.content = session.content
         return TransferSucceeded(progress, sha512_of(session.content))
 
@@ -153,6 +154,8 @@ class FakeTransfers:
             return JobFailed("SourceNotFound", "the image is gone", False)
         if self._unreadable is not None and self._unreadable[0](image):
             return self._unreadable[1]
+        if image.full_size_bytes != transfer.volume_bytes:
+            return JobFailed("ImageSizeMismatch", "a disk of another size is inside", False)
         found = sha512_of(session.content)
         if image.content == session.content:
             return TransferSucceeded(progress, found, compared=True)

@@ -9,12 +9,12 @@ encrypts. docs/adr/0011-key-escrow.md.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from datetime import timedelta
 
-from cinderbank.backup.steps import BackupMemory, BackupObserved, EncryptedVolumes
+from cinderbank.backup.size import with_image_size as with_image_size
+from cinderbank.backup.steps import BackupObserved, EncryptedVolumes
 from cinderbank.errors import InvalidSpec, Unsupported
-from cinderbank.facts import GIB, ImageFacts, ImageId, VolumeFacts
+from cinderbank.facts import ImageFacts, ImageId, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.device import why_no_device
 from cinderbank.runs.record import Memory, Transport, known
@@ -24,7 +24,7 @@ PROVIDERS = frozenset({"luks", "luks2"})
 """With these the volume contains a LUKS container, which records its own cipher."""
 
 MOST_HEADER_BYTES = 64 << 20
-"""The image may be larger than the volume by this much. Measured on RBD with LUKS1: 2,068,480; LUKS2 has 16 MiB."""
+"""The header of an encryption. Measured on RBD with LUKS1: 2,068,480; LUKS2 has 16 MiB."""
 
 CLOCKS_APART_SECONDS = 60.0
 """Glance's clock may be behind ours by this much."""
@@ -87,21 +87,6 @@ def refuse_upload(o: BackupObserved, volume: VolumeFacts) -> None:
         " spec.encryptedVolumes: EscrowKey",
         reason="EncryptedVolume",
     )
-
-
-def with_image_size(memory: BackupMemory, images: Sequence[ImageFacts]) -> BackupMemory:
-    """Memory with the size of the ciphertext, which may have its header in addition to the volume's size."""
-    source, size = memory.source, memory.size_bytes
-    if source is None or source.encryption is None or size is None:
-        return memory
-    lowest = source.size_gib * GIB
-    for image in images:
-        found = image.size_bytes
-        if image.status != "active" or found is None or found % 512:
-            continue
-        if lowest <= found <= lowest + MOST_HEADER_BYTES:
-            return replace(memory, size_bytes=found)
-    return memory
 
 
 def key_first(o: BackupObserved, step: Step) -> Step:

@@ -35,16 +35,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.backup.adoption import adopting
-from cinderbank.backup.encryption import (
-    key_first,
-    own_image_ids,
-    refuse_source,
-    refuse_upload,
-    require_device,
-    with_image_size,
-)
+from cinderbank.backup.encryption import key_first, own_image_ids, refuse_source, refuse_upload, require_device
 from cinderbank.backup.room import quota_step
 from cinderbank.backup.set_rules import busy_reason, set_step
+from cinderbank.backup.size import with_disk_size
 from cinderbank.backup.steps import (
     BackupMemory,
     BackupObserved,
@@ -66,7 +60,9 @@ from cinderbank.runs import intents
 from cinderbank.runs.claim import source_problem
 from cinderbank.runs.clean_up import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of
 from cinderbank.runs.device import clean_device, device_choice, device_kept, device_of, not_attached
+from cinderbank.runs.disk_size import in_cinder_bytes
 from cinderbank.runs.failure import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
+from cinderbank.runs.properties import not_backed_up
 from cinderbank.runs.record import Outcome, Phase, Transport, TransportChoice, known
 from cinderbank.runs.rules import (
     HELD,
@@ -152,7 +148,7 @@ def with_updated_memory(o: BackupObserved) -> BackupObserved:
         memory = replace(memory, content_format=o.bank.content_format)
     if isinstance(o.transfer, TransferSucceeded):
         memory = replace(memory, content_hash=o.transfer.content_hash)
-    memory = with_image_size(_with_recovery_point(o, memory), o.images)
+    memory = with_disk_size(o, _with_recovery_point(o, memory))
     return replace(o, memory=_with_busy_since(o, memory))
 
 
@@ -228,6 +224,8 @@ def committed(o: BackupObserved) -> Step | None:
         raise DataCorrupt(o.bank.not_ours, reason=o.bank.not_ours_reason)
     # Even if the run was about to fail or to be canceled: with a seal the backup exists.
     message = f"backup {o.memory.backup_id} is committed to the bank"
+    if lacks := not_backed_up(o.memory.source_tags or {}):
+        message += f", but {lacks}"
     return Conclude(Outcome(Phase.COMPLETED, "Committed", message, o.now))
 
 
@@ -300,7 +298,7 @@ def weighed(o: BackupObserved) -> Weighed:
         return Weighed(False, "Cinder encrypts it")
     if previous is None:
         return Weighed(False, "it is not known yet how much of it is used")
-    if previous.size_bytes != volume.size_gib * GIB:
+    if in_cinder_bytes(previous.size_bytes) != volume.size_gib * GIB:
         return Weighed(False, "its size has changed since its last backup")
     if previous.data_bytes == 0:
         return Weighed(False, "it was blank at its last backup, so it is not known what it is for")

@@ -27,6 +27,7 @@ from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
 from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
+from cinderbank.runs.properties import NOT_BACKED_UP, not_backed_up, storable
 from cinderbank.runs.record import Memory, Observed, Request, known
 from cinderbank.runs.steps import Effect, Step, TickContext
 
@@ -143,14 +144,17 @@ class PinSource(Step):
         backup_id = memory.backup_id or context.identities.mint_backup_id()
         if o.subject.gap:
             context.records.event(NOT_DESCRIBED, o.subject.gap, warning=True)
+        source, left_out = storable(self.source)
+        if left_out:
+            context.records.event(NOT_BACKED_UP, not_backed_up(left_out), warning=True)
         return replace(
             memory,
             backup_id=backup_id,
             site=context.site,
             started_at=o.now,
-            source=self.source,
+            source=source,
             claim=self.claim,
-            source_tags=o.subject.tags or None,
+            source_tags={**o.subject.tags, **left_out} or None,
             # When an existing snapshot was taken, the server may have had other volumes.
             server_description=None if o.request.snapshot_id else o.subject.server,
         )

@@ -39,6 +39,8 @@ class Cinder(Protocol):
     Deletes are idempotent and asynchronous. 404 counts as success, the resource is gone once a later read does not find
     it, and a busy resource raises Conflict.
 
+    A copy into or from an image is requested with a new token, because Cinder calls Glance with it, maybe much later.
+
     A tag is one metadata entry (key, value). A resource that carries it was created by cinderbank.
     """
 
@@ -88,10 +90,10 @@ class Cinder(Protocol):
         metadata: Mapping[str, str],
     ) -> VolumeFacts:
         """Create a volume from an active image, or an empty one. Also raises OverQuota, Conflict, InvalidSpec (unknown
-        type or zone, size too small)."""
+        type or zone, size too small, an entry of the metadata)."""
 
     def update_volume(self, volume_id: VolumeId, *, name: str, metadata: Mapping[str, str]) -> None:
-        """Replace the name and all metadata. Idempotent. Also raises SourceGone."""
+        """Replace the name and all metadata. Idempotent. Also raises SourceGone, and InvalidSpec for an entry."""
 
     def offer_volume(self, volume_id: VolumeId) -> VolumeOffer:
         """Offer an `available` volume to another project. It becomes `awaiting-transfer`. Also raises Conflict."""
@@ -117,7 +119,7 @@ class Cinder(Protocol):
 
     def set_image_metadata(self, volume_id: VolumeId, metadata: Mapping[str, str]) -> None:
         """Set entries of the volume's image metadata, replacing existing values. Idempotent. Also raises SourceGone, and
-        InvalidSpec if Cinder does not accept a key or a value."""
+        InvalidSpec if Cinder does not accept a key or a value; it then sets none."""
 
     def delete_snapshot(self, snapshot_id: SnapshotId) -> None: ...
 

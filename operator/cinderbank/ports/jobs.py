@@ -35,7 +35,7 @@ class BackupTransfer:
     """1, 2, ... It is part of every chunk's key, so that no key is written twice."""
     image: ImageFacts | Device
     size_bytes: int
-    """Size of the volume. The image MUST have exactly this size."""
+    """Size of the volume. The image MUST have exactly this size. A device that is a little larger is stored whole."""
     source: VolumeFacts
     backup_name: str
     description: str
@@ -68,7 +68,7 @@ class CompareTransfer:
     target: ImageId | Device
     size_bytes: int
     volume_bytes: int
-    """Size of the scratch volume. The image MUST be of a disk of this size. Data behind the end of the backup is not
+    """Size of the scratch volume's disk. The image MUST be of a disk of this size. Data behind the end of the backup is not
     compared."""
     kind: Literal["compare"] = "compare"
 

@@ -9,12 +9,21 @@ A drill attaches its volume a second time and compares it, so that no cache of t
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 
+from cinderbank.errors import CinderbankError
 from cinderbank.facts import Device, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, VolumeId
 from cinderbank.restore.drill import StartComparison, believed
 from cinderbank.restore.fidelity import CINDERS_OWN
-from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, StartTransfer, require_backup
+from cinderbank.restore.steps import (
+    CreateVolume,
+    RestoreMemory,
+    RestoreObserved,
+    StartTransfer,
+    is_about_metadata,
+    require_backup,
+)
 from cinderbank.runs import intents
 from cinderbank.runs.device import MoveVolume, clean_device, detach, device_of, not_attached
 from cinderbank.runs.intents import UNFINISHED
@@ -50,17 +59,26 @@ class FinishVolume(Effect):
 
     volume_id: VolumeId
     wanted: CreateVolume
+    own: Mapping[str, str] = field(default_factory=dict)
+    """The metadata that it has, and keeps."""
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        context.cinder.update_volume(self.volume_id, name=self.wanted.name, metadata=self.wanted.metadata)
+        name, metadata = self.wanted.name, self.wanted.metadata
+        try:
+            context.cinder.update_volume(self.volume_id, name=name, metadata={**metadata, **self.own})
+        except CinderbankError as error:
+            if not is_about_metadata(error):
+                raise
+            context.cinder.update_volume(
+                self.volume_id, name=name, metadata={**intents.only_tags(metadata), **self.own}
+            )
         return memory
 
 
 def as_unfinished(o: RestoreObserved, wanted: CreateVolume) -> CreateVolume:
     """The empty volume to create. It has only our tags, so that nobody selects it by the metadata of its source."""
     name = wanted.name if o.request.drill else _unfinished_name(o)
-    tags = {key: value for key, value in wanted.metadata.items() if key.startswith(intents.TAG_PREFIX)}
-    return replace(wanted, name=name, metadata={**tags, UNFINISHED: "true"})
+    return replace(wanted, name=name, metadata={**intents.only_tags(wanted.metadata), UNFINISHED: "true"})
 
 
 def _unfinished_name(o: RestoreObserved) -> str:
@@ -106,7 +124,7 @@ def write_stage(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -
 def _finish(volume: VolumeFacts, wanted: CreateVolume) -> FinishVolume:
     """What the volume has got since it was created stays: a storage driver may find its LUN by that."""
     own = {key: value for key, value in volume.metadata.items() if key != UNFINISHED and key not in CINDERS_OWN}
-    return FinishVolume(volume.id, replace(wanted, metadata={**wanted.metadata, **own}))
+    return FinishVolume(volume.id, wanted, own)
 
 
 def _job(o: RestoreObserved, volume: VolumeFacts, step: str) -> Step:

@@ -29,6 +29,7 @@ from cinderbank.restore.encryption import not_read_back
 from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, id_of
 from cinderbank.runs import intents
 from cinderbank.runs.clean_up import if_readable
+from cinderbank.runs.disk_size import MOST_EXTRA_BYTES, disk_in, is_disk_of
 from cinderbank.runs.intents import DRILL_TAG, RESTORE_TAG, drill_volume_name
 from cinderbank.runs.record import Outcome, Phase, Transport, known
 from cinderbank.runs.rules import transfer_step
@@ -39,6 +40,8 @@ from cinderbank.runs.upload import Upload, UploadToImage, finished_image, not_re
 NOT_REPORTED = "DifferenceNotReported"
 MOST_TRIES = 100
 """Tries to report a difference. They take some hours, in which a role can be granted or a bank corrected."""
+MOST_ROUNDED_BYTES = 8 * GIB
+"""Dell PowerFlex rounds to this, and does not tell Cinder if the volume is created from an image."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +54,8 @@ class StartComparison(Effect):
     intent = intents.COMPARE
     durable = True
     target: ImageId | Device
+    disk_bytes: int | None = None
+    """The size of the disk in the image."""
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         memory = intents.answered(memory, self.intent, id_of(self.target))
@@ -60,7 +65,7 @@ class StartComparison(Effect):
                 backup_id=known(memory.backup_id),
                 target=self.target,
                 size_bytes=known(memory.size_bytes),
-                volume_bytes=scratch_bytes(memory),
+                volume_bytes=self.disk_bytes or scratch_bytes(memory),
             )
         )
         return memory
@@ -108,6 +113,14 @@ def scratch_bytes(memory: RestoreMemory) -> int:
     return size_gib(known(memory.size_bytes)) * GIB
 
 
+def _disk_bytes(memory: RestoreMemory, image: ImageFacts) -> int:
+    """Size of the scratch volume's disk, which an array may have rounded up. If the content is not a disk image, nothing
+    else can explain a larger one."""
+    asked, found = scratch_bytes(memory), disk_in(image) or 0
+    most_extra_bytes = MOST_EXTRA_BYTES if memory.content_format else MOST_ROUNDED_BYTES
+    return found if is_disk_of(asked, found, most_extra_bytes) else asked
+
+
 # What a tick observes.
 
 
@@ -147,16 +160,17 @@ def drill_stage(o: RestoreObserved) -> Step | None:
     image = finished_image(o, upload, o.drill_images)
     if not isinstance(image, ImageFacts):
         return image
-    if step := not_the_volume(o, upload, image, scratch_bytes(o.memory)):
+    disk_bytes = _disk_bytes(o.memory, image)
+    if step := not_the_volume(o, upload, image, disk_bytes):
         return step
     begun, transfer = intents.find(o.memory, intents.COMPARE), o.transfer
     if isinstance(transfer, JobAbsent):
-        return StartComparison(image.id)
+        return StartComparison(image.id, disk_bytes)
     if begun is None or begun.resource_id != image.id:
         return CancelTransfer()  # the transfer that filled the volume, or that compared an earlier image
     if isinstance(transfer, TransferSucceeded):
         return believed(o, transfer) if transfer.compared else CancelTransfer()
-    return not_readable(o, upload) or transfer_step(o) or StartComparison(image.id)
+    return not_readable(o, upload) or transfer_step(o) or StartComparison(image.id, disk_bytes)
 
 
 def read_back_as(memory: RestoreMemory) -> Transport:

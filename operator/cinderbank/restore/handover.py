@@ -7,6 +7,7 @@ from cinderbank.restore.steps import RestoreMemory, RestoreObserved, UnpinReader
 from cinderbank.runs import intents
 from cinderbank.runs.delay import PATIENCE_SECONDS
 from cinderbank.runs.device import ATTACHED
+from cinderbank.runs.properties import NOT_BACKED_UP, NOT_RESTORED
 from cinderbank.runs.record import Outcome, Phase
 from cinderbank.runs.rules import USELESS_VOLUME, delete_images, end_transfer
 from cinderbank.runs.steps import DeleteImage, Step
@@ -52,6 +53,8 @@ def give_all_back(o: RestoreObserved) -> Step | None:
 def restored_outcome(o: RestoreObserved, reason: str, message: str) -> Outcome:
     """The outcome Completed, with what the volume lacks and the warnings about its backup."""
     lost, warned = o.memory.lost, "".join(f"; {each.message}" for each in o.warnings)
+    noted = () if o.memory.placement is None else o.memory.placement.warnings
+    message += "".join(f", but {each.message}" for each in noted if each.reason in (NOT_BACKED_UP, NOT_RESTORED))
     if lost is None:
         return Outcome(Phase.COMPLETED, reason, message + warned, o.now)
     message += (

@@ -19,6 +19,7 @@ from enum import StrEnum
 from cinderbank.errors import InvalidSpec, OverQuota
 from cinderbank.facts import ChunksFound, QuotaLeft, VolumeFacts, VolumeTypeFacts
 from cinderbank.facts import Warned as Warned
+from cinderbank.runs.disk_size import in_cinder_bytes, is_disk_of
 from cinderbank.runs.quota import Need, Part, shortage
 from cinderbank.runs.room import too_small
 
@@ -192,6 +193,18 @@ def summary(plan: Plan) -> str:
 def over_quota(quota: QuotaLeft | None, size_gib: int, volume_type: str = "") -> OverQuota | None:
     found = shortage(quota, [Need(size_gib, volume_type, snapshot=Part.NONE)])
     return None if found is None else too_small(found, "until then a restore waits")
+
+
+def size_warnings(size_bytes: int, size_gib: int) -> list[Warned]:
+    """Says why the new volume is larger than the old one was in Cinder."""
+    stated_bytes = in_cinder_bytes(size_bytes)
+    if stated_bytes in (0, size_bytes) or not is_disk_of(stated_bytes, size_bytes):
+        return []
+    message = (
+        f"the back end of the backed-up volume made it {size_bytes - stated_bytes} bytes larger than a whole number of"
+        f" GiB, so the new volume has {size_gib} GiB"
+    )
+    return [Warned("VolumeGrows", message)]
 
 
 def damage_of(look: ChunksFound, *, salvage: bool) -> list[Warned]:

@@ -30,7 +30,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | transport | a device was given up | ChooseTransport, Conclude(Failed) |
 | given_up | something of that device is left | see restore.device |
 | drill_stage | spec.drill is set, and the scratch volume is read back or compared | see restore.drill |
-| volume_stage | otherwise | the stages volume, transfer and image, from the last one back; see also restore.device, restore.claim |
+| volume_stage | otherwise | the stages volume, transfer and image, from the last one back; see also restore.device, restore.fidelity, restore.claim |
 
 The transport, and type and zone of the new volume, are chosen when the backup is pinned: see runs.transport and
 restore.placement. A dry run ends there.
@@ -40,6 +40,7 @@ Once the outcome is Completed the new volume belongs to the user. Before that th
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from cinderbank.errors import (
@@ -61,6 +62,7 @@ from cinderbank.facts import (
     NoneChosen,
     TransferSucceeded,
     VolumeFacts,
+    Warned,
     size_gib,
 )
 from cinderbank.lineage import run_of
@@ -88,10 +90,10 @@ from cinderbank.restore.encryption import (
     secret_stage,
     wrong_image,
 )
-from cinderbank.restore.fidelity import differences, put_back
+from cinderbank.restore.fidelity import put_back
 from cinderbank.restore.flattening import flattening
 from cinderbank.restore.handover import give_image_back, restored_outcome
-from cinderbank.restore.placement import Offered, damage_of, make_plan, place, summary
+from cinderbank.restore.placement import Offered, damage_of, make_plan, place, size_warnings, summary
 from cinderbank.restore.reservation import refuse_changed, refuse_taken, reserve_stage, swap_warnings
 from cinderbank.restore.shortcut import leaving_glance, weighed
 from cinderbank.restore.steps import (
@@ -120,6 +122,7 @@ from cinderbank.runs.clean_up import each_of
 from cinderbank.runs.device import clean_device, device_choice, device_kept
 from cinderbank.runs.failure import COPY_FROM_IMAGE, SCHEDULE, cinder_failure, has_message_about, poll_seconds
 from cinderbank.runs.intents import RESTORE_TAG, without_tags
+from cinderbank.runs.properties import NOT_BACKED_UP, not_backed_up
 from cinderbank.runs.record import Outcome, Phase, Transport, TransportChoice, known
 from cinderbank.runs.room import without_quota
 from cinderbank.runs.rules import (
@@ -393,6 +396,8 @@ def backup(o: RestoreObserved) -> Step | None:
     placement = place(request.wanted, source_of(found), o.offered or Offered((), None))
     if found.encryption is not None or intents.ENCRYPTION_TAG in found.tags:
         placement = placed(placement, found, asked)
+    if not request.drill:
+        placement = replace(placement, warnings=(*placement.warnings, *_warnings_of(found, asked)))
     if claim is not None:
         placement = for_claim(o, placement, claim)
         placement = replace(placement, warnings=(*placement.warnings, *claim_warnings(o, claim), *swap_warnings(o)))
@@ -411,6 +416,14 @@ def backup(o: RestoreObserved) -> Step | None:
         salvage=request.salvage,
     )
     return PinBackup(found, choice, placement, claim, plan, larger)
+
+
+def _warnings_of(found: BackupDescription, gib: int) -> Iterator[Warned]:
+    """How any volume from this backup differs from the backed-up one."""
+    if found.encryption is None and intents.ENCRYPTION_TAG not in found.tags:  # `placed` says it for the others
+        yield from size_warnings(found.size_bytes, gib)
+    if lacks := not_backed_up(found.tags):
+        yield Warned(NOT_BACKED_UP, lacks)
 
 
 def transport(o: RestoreObserved) -> Step | None:
@@ -502,16 +515,15 @@ def volume_stage(o: RestoreObserved) -> Step:
 def _hand_over(o: RestoreObserved, volume: VolumeFacts) -> Step:
     """Write the new volume if it is a device, correct its properties, and bind its claim. That completes the restore."""
     refuse_volume(o, volume)
-    if o.memory.transport is Transport.DEVICE and (step := write_stage(o, volume, _wanted(o, None))):
+    wanted = _wanted(o, None)
+    if o.memory.transport is Transport.DEVICE and (step := write_stage(o, volume, wanted)):
         return step
     if o.request.drill:
         return read_back(o, volume)
     to_claim = claim_stage if o.request.mode is ClaimMode.CREATE else reserve_stage
-    if step := put_back(o, volume) or to_claim(o, volume):
+    if step := put_back(o, volume, wanted.metadata) or to_claim(o, volume):
         return give_image_back(o) or step
-    restored = f"volume {volume.id} ({volume.name}) is restored"
-    message = ", but ".join([restored, *(words for _, words in differences(o, volume))])
-    return Conclude(restored_outcome(o, "Restored", message))
+    return Conclude(restored_outcome(o, "Restored", f"volume {volume.id} ({volume.name}) is restored"))
 
 
 def _no_conversion(o: RestoreObserved, volume: VolumeFacts) -> FallBack | None:

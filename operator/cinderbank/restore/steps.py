@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from functools import partial
 
 from cinderbank import lineage
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
@@ -243,6 +244,11 @@ def id_of(target: ImageId | Device) -> str:
     return target.volume_id if isinstance(target, Device) else target
 
 
+def is_about_metadata(error: CinderbankError) -> bool:
+    """True if Cinder has refused a whole request for an entry of its metadata. restore.fidelity then sets each by itself."""
+    return error.status_code in (400, 413) and "metadata" in error.message.lower()
+
+
 def require_backup(o: RestoreObserved, ended: TransferSucceeded) -> None:
     """Raises DataCorrupt unless the transfer has moved the content of the pinned backup."""
     if ended.content_hash != o.memory.content_hash:
@@ -406,13 +412,19 @@ class CreateVolume(Effect):
     metadata: Mapping[str, str]
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        volume = context.cinder.create_volume(
+        create = partial(
+            context.cinder.create_volume,
             self.image_id,
             name=self.name,
             description=self.description,
             size_gib=self.size_gib,
             volume_type=self.volume_type,
             availability_zone=self.availability_zone,
-            metadata=self.metadata,
         )
+        try:
+            volume = create(metadata=self.metadata)
+        except CinderbankError as error:
+            if self.image_id is None or not is_about_metadata(error):  # an empty one has nothing of a backup
+                raise
+            volume = create(metadata=intents.only_tags(self.metadata))
         return intents.answered(memory, self.intent, volume.id)

@@ -134,7 +134,10 @@ def _secrets(o: RestoreObserved, claim: ClaimedVolume) -> Iterator[Warned]:
         return
     what = f"StorageClass {claim.storage_class}"
     if around.is_class_hidden:
-        message = f"the operator may not read {what}, {lacks}; apply deploy/persistent-volumes.yaml of this release"
+        message = (
+            f"the operator may not read {what}, {lacks}; upgrade with the chart's value persistentVolumes=true, or"
+            " without Helm apply deploy/persistent-volumes.yaml of this release"
+        )
         yield Warned("StorageClassNotUsed", message)
     elif around.storage_class is None:
         message = (

@@ -52,6 +52,7 @@ PERSISTENT_VOLUME = "persistent-volume"
 CLAIM = "claim"
 IMAGE_METADATA = "image-metadata"
 SET_IMAGE_METADATA = "set-image-metadata"
+SET_METADATA = "set-metadata"
 DRILL_IMAGE = "drill-image"
 MADE_IN_CLOUD = (SNAPSHOT, VOLUME, IMAGE, DRILL_IMAGE)
 COMPARE = "compare"
@@ -273,6 +274,10 @@ def drill_image_name(uid: str) -> str:
 def persistent_volume_name(uid: str) -> str:
     """Name of the PersistentVolume that a restore creates."""
     return f"restored-{uid}"
+
+
+def only_tags(metadata: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in metadata.items() if key.startswith(TAG_PREFIX)}
 
 
 def without_tags(metadata: Mapping[str, str]) -> dict[str, str]:

@@ -76,7 +76,7 @@ class UploadToImage(Effect):
                 self.volume.id, image_name=self.image_name, disk_format=disk_format
             )
         except (Unsupported, InvalidSpec) as error:
-            if error.reason != IMAGE_FORMAT_REFUSED and _has_properties_to_remove(o, self.volume):
+            if not _is_about_format(error, self.volume) and _has_properties_to_remove(o, self.volume):
                 raise Retryable(error.message, reason=error.reason, request_id=error.request_id) from error
             if not isinstance(error, Unsupported):
                 raise
@@ -96,6 +96,12 @@ class RemoveImageProperties(Effect):
             with suppress(Permanent):  # the next upload shows whether this one matters
                 context.cinder.delete_image_metadata(self.volume.id, [key])
         return intents.answered(memory, self.intent, self.volume.id)
+
+
+def _is_about_format(error: CinderbankError, volume: VolumeFacts) -> bool:
+    """Glance's schema refuses a property with the same words as a format, but quotes its name."""
+    quoted = (f"'{key}'" in error.message for key in volume.image_metadata if key != "disk_format")
+    return error.reason == IMAGE_FORMAT_REFUSED and not any(quoted)
 
 
 def _has_properties_to_remove(o: Observed, volume: VolumeFacts) -> bool:

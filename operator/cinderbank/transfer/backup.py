@@ -21,6 +21,7 @@ from cinderbank.facts import Device, ImageFacts, VolumeEncryption
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import BackupTransfer
+from cinderbank.runs.disk_size import is_disk_of
 from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.device import device_limits, open_device
 from cinderbank.transfer.image import Extent, ImageSource, cut
@@ -68,16 +69,19 @@ def run_backup(
     geometry = geometry_for(geometry or Geometry(transfer.size_bytes), has_patches=bank.has_patches)
     about, source = _description(transfer), transfer.image
 
-    def begin(about: BackupDescription, read: tuple[str, str | None, str | None], limits: Limits | None) -> Attempt:
+    def begin(about: BackupDescription, read: tuple[str, str | None, str | None], geometry: Geometry) -> Attempt:
         return Attempt(bank, about, read, transfer.attempt, intent, geometry, keys, meter, limits, uploads)
 
     if isinstance(source, Device):
         limits = limits or device_limits(geometry.chunk_bytes)
-        attempt = begin(_as_plain_text(about, source, keys), (source.volume_id, None, None), limits)
+        about = _as_plain_text(about, source, keys)
         with (
             open_device(source, geometry.chunk_bytes) as device,
             meanwhile(lambda: content_format(bytes(device.read(0, LOOKED_AT_BYTES)))) as looking,
         ):
+            if _is_rounded_up(transfer, device.size_bytes):
+                geometry = replace(geometry, size_bytes=device.size_bytes)
+            attempt = begin(replace(about, size_bytes=geometry.size_bytes), (source.volume_id, None, None), geometry)
             attempt.store(device.unread(geometry))
         done = attempt.finish(SourceHash(), None, None, looking.result())
     else:
@@ -85,7 +89,7 @@ def run_backup(
         image = glance.show(source.id)
         escrow = read_key(transfer.source.encryption, image, keys, key_manager)
         opened = ImageSource(glance, image, transfer.size_bytes)
-        attempt = begin(about, (image.id, image.hash_algo, image.hash_value), limits)
+        attempt = begin(about, (image.id, image.hash_algo, image.hash_value), geometry)
         first = bytearray()
         with opened.extents(geometry.chunk_bytes) as extents:
             attempt.store(cut(keep_first(extents, first), geometry))
@@ -99,13 +103,18 @@ def run_backup(
     return done.description.content_hash
 
 
+def _is_rounded_up(transfer: BackupTransfer, disk_bytes: int) -> bool:
+    """Return True if the volume is a device that may have this size, whatever Cinder says. All of it is stored then."""
+    return isinstance(transfer.image, Device) and is_disk_of(transfer.image.size_bytes, disk_bytes)
+
+
 def _already_done(transfer: BackupTransfer, done: Manifest, meter: ProgressMeter, keys: BackupKeys | None) -> None:
     if transfer.source.encryption is not None and done.escrow is None and not isinstance(transfer.image, Device):
         raise DataCorrupt(f"an earlier attempt at {transfer.backup_id} stored no key of the encrypted volume")
     key = layout.manifest(transfer.site, transfer.backup_id, transfer.source.id)
     if problem := state.why_not_ours(key, keys, encrypted=done.hash_key is not None):
         raise DataCorrupt(problem, reason="ManifestNotEncrypted")
-    if done.geometry.size_bytes != transfer.size_bytes:
+    if done.geometry.size_bytes != transfer.size_bytes and not _is_rounded_up(transfer, done.geometry.size_bytes):
         raise DataCorrupt(
             f"an earlier attempt at {transfer.backup_id} stored {done.geometry.size_bytes} bytes, "
             f"the volume has {transfer.size_bytes}"

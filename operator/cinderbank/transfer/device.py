@@ -98,8 +98,8 @@ class BlockDevice:
             os.fsync(self._descriptor)
 
     def unread(self, geometry: Geometry) -> Iterator[Unread]:
-        """Yield every chunk for a backup. Raises Unsupported (DeviceUnusable) if the device has data behind them: some
-        arrays round sizes up, and a server may have used the rest."""
+        """Yield every chunk for a backup. Raises Unsupported (DeviceUnusable) if the device has data behind them: it is
+        then too large to be the volume."""
         for offset in range(geometry.size_bytes, self.size_bytes, self._chunk_bytes):
             index, skipped = divmod(offset, self._chunk_bytes)
             if _array(self.read(index)[skipped:]).any():
@@ -181,7 +181,7 @@ def write_backup(
             return is_lost
 
         lost = _each_chunk(write, reader.entries_left() if salvage else reader.entries(), reader, meter)
-        behind = range(geometry.chunk_count, -(-device.size_bytes // geometry.chunk_bytes))
+        behind = range(geometry.chunk_count, -(-max(device.size_bytes, opened.size_bytes) // geometry.chunk_bytes))
         for _ in _in_order(write, ((index, None) for index in behind), reader):
             meter.add(geometry.chunk_bytes, zero=geometry.chunk_bytes)
         opened.flush()

@@ -9,6 +9,7 @@ import pytest
 
 from cinderbank.errors import Conflict, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import ImageId, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
+from cinderbank.restore.steps import is_about_metadata
 from tests.contract.openstack.site import Site
 
 TAG = "contract.cinderbank.io/tag"
@@ -200,7 +201,9 @@ class TestVolumeFromImage:
         site.fill(image)
         return image.id
 
-    def create(self, site: Site, image_id: ImageId, *, volume_type: str | None = None, tag: str = "") -> VolumeFacts:
+    def create(
+        self, site: Site, image_id: ImageId, *, volume_type: str | None = None, tag: str = "", **metadata: str
+    ) -> VolumeFacts:
         return site.cinder.create_volume(
             image_id,
             name=f"{site.run}-restored",
@@ -208,7 +211,7 @@ class TestVolumeFromImage:
             size_gib=1,
             volume_type=volume_type,
             availability_zone=None,
-            metadata={TAG: tag},
+            metadata={TAG: tag, **metadata},
         )
 
     def test_it_is_bootable_until_that_is_put_back(self, site: Site, image_id: ImageId) -> None:
@@ -238,6 +241,16 @@ class TestVolumeFromImage:
         assert facts.image_metadata == had
         assert facts.bootable
         site.cinder.delete_volume(made.id)
+
+    def test_one_entry_of_the_metadata_refuses_the_whole_request(self, site: Site, image_id: ImageId) -> None:
+        invalid = {"app": "db", "owner@team": "x"}
+        with pytest.raises(InvalidSpec) as at_create:
+            self.create(site, image_id, **invalid)
+        blank = site.blank_volume()
+        with pytest.raises(InvalidSpec) as at_update:
+            site.cinder.update_volume(blank, name=f"{site.run}-renamed", metadata=invalid)
+        assert is_about_metadata(at_create.value) and is_about_metadata(at_update.value)
+        assert "app" not in volume_until(site, blank, "available").metadata
 
     def test_an_image_without_data_is_a_conflict(self, site: Site) -> None:
         image = site.glance.create_image(name=f"{site.run}-queued", disk_format="raw")

@@ -28,7 +28,7 @@ from cinderbank.facts import (
     VolumeId,
 )
 from cinderbank.restore import steps as r
-from cinderbank.restore.fidelity import DeleteImageMetadata, SetBootable, SetImageMetadata
+from cinderbank.restore.fidelity import DeleteImageMetadata, NoteLosses, SetBootable, SetImageMetadata
 from cinderbank.restore.placement import Placement, Plan, Survey, Wanted, Why
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory
@@ -182,13 +182,13 @@ ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     ("volume vanished", {**PROVEN, "memory": restore_memory(seen("volume"), image_proven="image")}, r.CreateVolume),
     ("volume bootable, source not", with_volume(made(bootable=True)), SetBootable),
     ("volume not bootable, asked for", with_volume(made(), request=restore_request(bootable=True)), SetBootable),
-    ("bootable cannot be set", with_volume(made(bootable=True), memory=restore_memory(intent("bootable", tries=4))), steps.Conclude),
+    ("bootable cannot be set", with_volume(made(bootable=True), memory=restore_memory(intent("bootable", tries=4))), NoteLosses),
     ("volume has the image's metadata", with_volume(made(image_metadata={"image_id": "x"})), DeleteImageMetadata),
     ("volume has not what the old one had", with_volume(made(), **HAD), SetImageMetadata),
     ("volume has another value", with_volume(made(image_metadata={"os_type": "x"}), **HAD), SetImageMetadata),
     ("volume has both", with_volume(made(image_metadata={"os_type": "x", "image_id": "y"}), **HAD), DeleteImageMetadata),
     ("volume has what the old one had", with_volume(made(image_metadata={"os_type": "linux"}), **HAD), steps.Conclude),
-    ("image metadata cannot be set", with_volume(made(), memory=restore_memory(intent("set-image-metadata", tries=4), source=LINUX)), steps.Conclude),
+    ("image metadata cannot be set", with_volume(made(), memory=restore_memory(intent("set-image-metadata", tries=4), source=LINUX)), NoteLosses),
     ("volume ready", with_volume(made()), steps.Conclude),
     ("volume attached at once", with_volume(made("in-use")), steps.Conclude),
 ]  # fmt: skip
@@ -302,10 +302,7 @@ def test_a_dry_run_tells_what_it_found() -> None:
 def test_what_could_not_be_put_back_is_told() -> None:
     tried = (intent("set-image-metadata", tries=4), intent("bootable", tries=4))
     done = next_step(restore_observed(**with_volume(made(bootable=True), memory=restore_memory(*tried, source=LINUX))))
-    assert isinstance(done, steps.Conclude)
-    assert done.outcome.phase is Phase.COMPLETED
-    assert "bootable could not be set to false" in done.outcome.message
-    assert "os_type" in done.outcome.message
+    assert done == NoteLosses("bootable could not be set to false; image metadata could not be put back (os_type)")
 
 
 def test_what_both_have_stays() -> None:
@@ -323,7 +320,8 @@ def test_what_both_have_stays() -> None:
 )
 def test_keys_that_are_never_put_back(key: str) -> None:
     known = restore_memory(source=volume(image_metadata={key: "x"}))
-    assert isinstance(next_step(restore_observed(**with_volume(made(), memory=known))), steps.Conclude)
+    step = next_step(restore_observed(**with_volume(made(), memory=known)))
+    assert isinstance(step, steps.Conclude) if key == "signature_verified" else f"left out ({key})" in step.message
 
 
 def test_the_new_volume_is_known_from_the_first_sight() -> None:

@@ -17,6 +17,7 @@ from cinderbank.bank.index import Geometry
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, Unsupported
 from cinderbank.facts import MIB, Device, LostRanges
 from cinderbank.ports.jobs import CompareTransfer, CopyTransfer, RestoreTransfer
+from cinderbank.runs.disk_size import MOST_EXTRA_BYTES
 from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
@@ -104,8 +105,9 @@ def test_a_comparison_finds_one_changed_bit(path: Path, at: int | None) -> None:
 
 
 def test_a_device_that_is_not_the_volume_is_refused(path: Path) -> None:
-    backed_up(device(path, CONTENT + bytes(4096)))
-    for content in (CONTENT[:-4096], CONTENT + b"x" * 4096):
+    too_much = CONTENT + bytes(MOST_EXTRA_BYTES + 4096)
+    assert backed_up(device(path, too_much)).find(BACKUP).size_bytes == len(CONTENT)
+    for content in (CONTENT[:-4096], too_much + b"x" * 4096):
         with pytest.raises(Unsupported) as raised:
             backed_up(device(path, content))
         assert raised.value.reason == "DeviceUnusable"

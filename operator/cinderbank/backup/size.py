@@ -1,0 +1,41 @@
+"""Learns how many bytes a backup has, which may be more than its snapshot has in Cinder (runs/disk_size.py).
+
+| what shows it | when |
+|---|---|
+| the temporary volume | its back end rounds to whole GiB and tells Cinder, as Dell PowerFlex does |
+| the image | the disk is a little larger, or has the header of its encryption |
+| the manifest | the same for a device, whose size only the job sees |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from cinderbank.backup.steps import BackupMemory, BackupObserved
+from cinderbank.facts import GIB, ImageFacts
+from cinderbank.runs import intents
+from cinderbank.runs.disk_size import disk_in, in_cinder_bytes, is_disk_of
+from cinderbank.runs.rules import USELESS_VOLUME, first_usable
+
+
+def with_disk_size(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
+    """Memory with the size from the last row of the table that applies."""
+    if memory.size_bytes is None:
+        return memory
+    volume = first_usable(o.volumes, USELESS_VOLUME)
+    if volume is not None and intents.find(memory, intents.TRANSFER) is None:
+        memory = replace(memory, size_bytes=max(memory.size_bytes, volume.size_gib * GIB))
+    return _with_first(with_image_size(memory, o.images), [None if o.bank is None else o.bank.size_bytes])
+
+
+def with_image_size(memory: BackupMemory, images: Sequence[ImageFacts]) -> BackupMemory:
+    """Memory with the size of the disk in the first image that can be of the volume."""
+    return _with_first(memory, map(disk_in, images))
+
+
+def _with_first(memory: BackupMemory, sizes_bytes: Iterable[int | None]) -> BackupMemory:
+    for found in sizes_bytes:
+        if found and memory.size_bytes and is_disk_of(in_cinder_bytes(memory.size_bytes), found):
+            return replace(memory, size_bytes=found)
+    return memory

@@ -1,0 +1,53 @@
+"""Which metadata and image properties of a volume fit into a backup, and how a message names those that are lost."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from cinderbank.facts import VolumeFacts
+
+LEFT_OUT_TAG = "cinderbank.io/properties-left-out"
+"""Tag of a backup: names the metadata and image properties that did not fit."""
+NOT_BACKED_UP, NOT_RESTORED = "PropertiesNotBackedUp", "PropertiesNotRestored"
+
+MOST_VALUE_CHARACTERS = 4096
+"""The longest value that bank format 1 allows. Cinder and Glance store image properties of 64 KiB."""
+MOST_CHARACTERS = 128 << 10
+"""Of all metadata, and likewise of all image properties. The status of each backup and restore has them."""
+MOST_TAG_CHARACTERS = 255
+
+
+def storable(volume: VolumeFacts) -> tuple[VolumeFacts, dict[str, str]]:
+    """The volume with what fits into a backup, and the tag that names the rest, if there is any."""
+    metadata, properties = _fitting(volume.metadata), _fitting(volume.image_metadata)
+    lost = (volume.metadata.keys() - metadata.keys()) | (volume.image_metadata.keys() - properties.keys())
+    tags = {LEFT_OUT_TAG: named(lost, MOST_TAG_CHARACTERS)} if lost else {}
+    return replace(volume, metadata=metadata, image_metadata=properties), tags
+
+
+def _fitting(entries: Mapping[str, str]) -> dict[str, str]:
+    """Short ones first: they decide how a server boots."""
+    room, kept = MOST_CHARACTERS, set()
+    for size, key in sorted((len(key) + len(value), key) for key, value in entries.items()):
+        if size <= room and len(entries[key]) <= MOST_VALUE_CHARACTERS:
+            kept.add(key)
+            room -= size
+    return {key: value for key, value in entries.items() if key in kept}
+
+
+def not_backed_up(tags: Mapping[str, str]) -> str:
+    """What a backup with these tags lacks, in words. Empty if nothing."""
+    keys = tags.get(LEFT_OUT_TAG, "")[:MOST_TAG_CHARACTERS]
+    return keys and f"the backup lacks metadata or image properties that are too long for it ({keys})"
+
+
+def named(keys: Iterable[str], most_characters: int = 2000) -> str:
+    """The keys, sorted, as far as they fit; the others are counted."""
+    names = sorted(key[:100] for key in keys)
+    text = ", ".join(names)
+    for shown in range(len(names) - 1, 0, -1):
+        if len(text) <= most_characters:
+            break
+        text = f"{', '.join(names[:shown])} and {len(names) - shown} more"
+    return text

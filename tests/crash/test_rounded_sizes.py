@@ -1,0 +1,98 @@
+"""On an array that rounds sizes up, a backup has the whole disk, and restores and drills have room for it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from cinderbank.backup.rules import weighed
+from cinderbank.facts import GIB, MIB
+from cinderbank.runs.disk_size import MOST_EXTRA_BYTES
+from cinderbank.runs.record import Transport
+from tests.builders import BACKUP_ID, backup_observed, found_backup
+from tests.crash.simulation import BackupSimulation, RestoreSimulation, run
+from tests.crash.test_backup import assert_backed_up
+from tests.fakes.devices import FakeDevices
+
+CYLINDERS = 547 * 15 * 128 * 1024
+"""A volume of 1 GiB on Dell PowerMax."""
+ARRAYS = {"PowerMax": ({"extra_bytes": CYLINDERS - GIB}, CYLINDERS), "PowerFlex": ({"gib_at_once": 8}, 8 * GIB)}
+
+
+def on(array, site):
+    vars(site.cloud).update(ARRAYS[array][0] if array in ARRAYS else {})
+    if site.stored.record.request.transport is Transport.DEVICE:
+        site.transfers.devices = FakeDevices(site.cloud)
+    return site
+
+
+def stored_bytes(site):
+    assert_backed_up(site)
+    [session] = site.bank.sessions.values()
+    assert session.size_bytes == site.stored.record.memory.size_bytes
+    return session.size_bytes
+
+
+@pytest.mark.parametrize("array", ARRAYS)
+@pytest.mark.parametrize("transport", [Transport.AUTO, Transport.RAW, Transport.VDI, Transport.DEVICE])
+def test_a_backup_has_the_whole_disk(array, transport):
+    site = run(on(array, BackupSimulation(transport=transport)))
+    assert stored_bytes(site) == ARRAYS[array][1]
+    assert site.steps.count("StartTransfer") == 1 and "FallBack" not in site.steps
+    assert site.stored.record.memory.source.size_gib == 1
+
+
+@pytest.mark.parametrize("transport", [Transport.AUTO, Transport.DEVICE])
+def test_the_size_survives_a_crash_at_any_effect(transport):
+    for number in range(run(on("PowerMax", BackupSimulation(transport=transport))).faults.begun):
+        site = on("PowerMax", BackupSimulation(transport=transport))
+        site.faults.crashes = {(number, "after")}
+        assert stored_bytes(run(site)) == CYLINDERS
+
+
+def test_a_raw_image_shows_the_size_if_glance_does_not_look_into_others():
+    site = on("PowerMax", BackupSimulation())
+    site.cloud.inspects = False
+    assert stored_bytes(run(site)) == CYLINDERS and site.stored.record.memory.transport is Transport.RAW
+
+
+@pytest.mark.parametrize("inner_bytes", [GIB - MIB, GIB + MOST_EXTRA_BYTES + MIB, 8 * GIB])
+def test_a_disk_that_cinder_has_unpacked_does_not_pass_for_a_rounded_one(inner_bytes):
+    site = BackupSimulation(transport=Transport.VDI)
+    site.cloud.volumes["source"].content = f"qcow2 of {inner_bytes // MIB} MiB: data"
+    assert run(site).stored.record.memory.outcome.reason == "ImageSizeMismatch" and not site.bank.sessions
+
+
+def test_the_next_backup_does_not_take_the_rounding_for_a_change_of_size():
+    last = found_backup(size_bytes=CYLINDERS, data_bytes=MIB)
+    assert weighed(backup_observed(previous=last)).is_glance
+    assert not weighed(backup_observed(previous=replace(last, size_bytes=CYLINDERS + GIB))).is_glance
+
+
+def of_rounded_backup(array, **request):
+    site = on(array, RestoreSimulation(**request))
+    site.bank.sessions[BACKUP_ID].size_bytes = CYLINDERS
+    return run(site).stored.record.memory, site
+
+
+@pytest.mark.parametrize("array", ["exact", "PowerMax"])
+@pytest.mark.parametrize("transport", [Transport.AUTO, Transport.RAW, Transport.DEVICE])
+def test_a_restore_takes_the_next_gib_and_says_why(array, transport):
+    memory, site = of_rounded_backup(array, transport=transport)
+    [volume], [warned] = site.cloud.volumes.values(), memory.placement.warnings
+    assert (memory.outcome.reason, volume.size_gib, volume.content) == ("Restored", 2, "data")
+    assert warned.reason == "VolumeGrows" and f"{CYLINDERS - GIB} bytes larger" in warned.message
+
+
+def test_a_restore_never_cuts_the_end_off():
+    memory, site = of_rounded_backup("PowerMax", size_gib=1)
+    assert memory.outcome.reason == "TargetTooSmall" and not site.cloud.volumes
+
+
+@pytest.mark.parametrize("array", ["exact", *ARRAYS])
+@pytest.mark.parametrize("transport", [Transport.AUTO, Transport.RAW, Transport.DEVICE])
+def test_a_drill_compares_a_rounded_scratch_volume(array, transport):
+    memory, site = of_rounded_backup(array, transport=transport, drill=True)
+    assert memory.outcome.reason == "Verified" and f"all {CYLINDERS} bytes" in memory.outcome.message
+    assert site.steps.count("StartComparison") == 1 and not site.cloud.volumes
