@@ -25,6 +25,7 @@ nav:
 - Set up:
   - Install: getting-started.md
   - Upgrade: upgrade.md
+  - What a cloud must allow: clouds.md
   - Set up a bank: banks.md
   - Choose an S3 store: stores.md
   - Encrypt a bank: encryption.md

@@ -55,7 +55,7 @@ class Settings(BaseModel):
     Pod, and they end with it. `auto`: `kubernetes` if the operator runs in a Pod, else `processes`."""
     max_concurrent_transfers: int | None = Field(default=None, ge=1, le=1000)
     """Maximum number of transfers of one namespace that run at once; one more may run for another namespace. Other
-    backups and restores wait in phase Queued. If not set: 8 as Kubernetes Jobs, 2 as processes. Each takes some 160
+    backups and restores wait in phase Queued. If not set: 8 as Kubernetes Jobs, 2 as processes. Each takes some 180
     MiB of memory, up to 400 with a distant store, and, while it moves data, more than one CPU if available."""
     resync_interval_seconds: PositiveSeconds = 600
     """Interval at which all custom resources are listed, to find changes that a watch has missed. A watch that is
@@ -82,8 +82,9 @@ class Settings(BaseModel):
     PersistentVolumes (spec.target.persistentVolumeClaim of a VolumeRestore). List those that this cluster's Cinder CSI
     driver uses. Empty: none is allowed. See docs/kubernetes-volumes.md."""
     devices: bool = False
-    """`true`: Jobs read and write volumes as block devices where they can, which is faster than through Glance. It needs
-    Kubernetes Jobs, `CINDERBANK_CSI_AUTH_URLS` and the rights in deploy/devices.yaml. See docs/transport.md."""
+    """`true`: Jobs read and write volumes as block devices where they can, which for much data is faster than through
+    Glance. It needs Kubernetes Jobs, `CINDERBANK_CSI_AUTH_URLS` and the rights in deploy/devices.yaml. The chart's value
+    `devices.enabled` sets it and grants them. See docs/transport.md."""
     cross_az_attach: bool = False
     """`true`: a volume is used as a device even if no node is in its availability zone. Set it if Nova has
     `cross_az_attach`, as in clouds whose zones for volumes are not those for servers."""

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import timedelta
+from operator import call
 from typing import Literal
 
 from cinderbank.api.backup_bank import AccessMode
@@ -20,10 +22,11 @@ from cinderbank.facts import QuotaLeft, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import crd_path
-from cinderbank.openstack import limits
-from cinderbank.openstack.cinder import OpenStackCinder
+from cinderbank.openstack import limits, new_server
+from cinderbank.openstack.cinder import SNAPSHOTS_MICROVERSION, OpenStackCinder
+from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.openstack.session import parse_cloud
+from cinderbank.openstack.session import Connection, parse_cloud
 from cinderbank.runs.claim import CSI_DRIVER
 from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, is_temporary
 from cinderbank.runs.quota import Need, Part, shortage
@@ -32,6 +35,10 @@ DEFAULT_IMAGE_CAP_GIB = 1024
 NAMES_SHOWN = 5
 ANY_TYPE = " "
 """No volume type has this name, so only the quotas of the whole project apply to it."""
+NOTHING = "cinderbank-doctor"
+"""No image has this name, and no snapshot this tag."""
+SLOW_GIB_PER_HOUR = 180
+"""50 MiB/s: what is assumed of a cloud that converts a volume."""
 
 Level = Literal["ok", "note", "warning", "problem"]
 
@@ -159,16 +166,81 @@ def examine_cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[
 def _cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
     cloud = cluster.cloud(credentials)
     with connected(cloud) as connection:
-        cinder, entry = OpenStackCinder(connection), parse_cloud(cloud.clouds_yaml, cloud.name)
-        volumes = cinder.volumes()
-        size = f"Volumes in the project: {len(volumes)}, with {sum(each.size_gib for each in volumes)} GiB."
-        yield Finding("ok", "cloud", f"The login at {entry.auth_url} works. {size}")
-        yield quota_finding(cinder.quota_left(), volumes)
-        yield encryption_finding(limits.encrypted_types(connection, cinder.volume_types()), volumes)
-        yield formats_finding(limits.disk_formats(connection))
-        yield size_finding(limits.image_mib_left(connection), volumes)
+        entry = parse_cloud(cloud.clouds_yaml, cloud.name)
+        yield from examine_project(connection, entry.auth_url)
     of_nodes = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
     yield from _tried("devices", _devices(cluster, of_nodes, entry.auth_url, bool(entry.endpoint_overrides)))
+
+
+def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:
+    """Checks what docs/clouds.md asks of a cloud, as far as reading shows it. Raises if the volumes cannot be listed."""
+    cinder = OpenStackCinder(connection)
+    volumes = cinder.volumes()
+    size = f"Volumes in the project: {len(volumes)}, with {sum(each.size_gib for each in volumes)} GiB."
+    yield Finding("ok", "cloud", f"The login at {auth_url} works. {size}")
+    checks: dict[str, Callable[[], Finding]] = {
+        "versions": lambda: versions_finding(limits.newest_microversions(connection)),
+        "rights": lambda: _rights_finding(connection, cinder),
+        "quota": lambda: quota_finding(cinder.quota_left(), volumes),
+        "encryption": lambda: encryption_finding(limits.encrypted_types(connection, cinder.volume_types()), volumes),
+        "formats": lambda: formats_finding(limits.disk_formats(connection)),
+        "image size": lambda: size_finding(limits.image_mib_left(connection), volumes),
+        "tokens": lambda: token_finding(limits.token_lifetime(connection), volumes),
+    }
+    for topic, check in checks.items():
+        yield from _tried(topic, map(call, [check]))
+
+
+def versions_finding(newest: Mapping[str, tuple[int, ...]]) -> Finding:
+    """`newest` has the highest microversion of each service."""
+
+    def lacks(service: str, needed: str) -> bool:
+        return service in newest and newest[service] < tuple(map(int, needed.split(".")))
+
+    offers = " and ".join(f"{name} {'.'.join(map(str, version))}" for name, version in newest.items())
+    text = f"The newest microversions: {offers}." if offers else ""
+    if lacks("Cinder", SNAPSHOTS_MICROVERSION):
+        return Finding("problem", "versions", f"{text} Backups need Cinder {SNAPSHOTS_MICROVERSION} (docs/clouds.md).")
+    if lacks("Nova", new_server.MICROVERSION):
+        return Finding("warning", "versions", f"{text} Servers need Nova {new_server.MICROVERSION} (docs/clouds.md).")
+    if "Cinder" not in newest:
+        text = f"Cinder does not show its microversions. Backups need {SNAPSHOTS_MICROVERSION}."
+        return Finding("note", "versions", text)
+    return Finding("ok", "versions", text)
+
+
+def _rights_finding(connection: Connection, cinder: OpenStackCinder) -> Finding:
+    """No service shows its policies. So this tries the lists, and judges the rest by the roles."""
+    cinder.snapshots_tagged(BACKUP_TAG, NOTHING)
+    try:
+        OpenStackGlance(connection).images_named(NOTHING)
+    except Forbidden as error:
+        return Finding("warning", "rights", f"Only devices can work: {error.message} (docs/clouds.md).")
+    return roles_finding(limits.roles(connection))
+
+
+def roles_finding(roles: Sequence[str]) -> Finding:
+    names, has = {each.lower().strip("_") for each in roles}, f"The credentials have the roles {_some(roles)}."
+    if names & {"member", "admin"}:
+        return Finding("ok", "rights", has)
+    if names == {"reader"}:
+        return Finding("problem", "rights", f"{has} They can create nothing. Give them the role member.")
+    text = "Check that they may do what docs/clouds.md lists; by default that takes the role member."
+    return Finding("note", "rights", f"{has if roles else 'Keystone names no role of the credentials.'} {text}")
+
+
+def token_finding(lifetime: timedelta | None, volumes: Sequence[VolumeFacts]) -> Finding:
+    """Cinder calls Glance with our token after it has converted a volume."""
+    if lifetime is None:
+        return Finding("note", "tokens", "Keystone does not say how long a token is valid.")
+    text = f"A token is valid for {lifetime.total_seconds() / 60:.0f} minutes."
+    if names := _larger(volumes, lifetime / timedelta(hours=1) * SLOW_GIB_PER_HOUR):
+        text += (
+            f" Cinder may need longer to copy {names} into Glance. Ask its administrator whether it sends service tokens"
+            " (docs/clouds.md#tokens), or use devices."
+        )
+        return Finding("note", "tokens", text)
+    return Finding("ok", "tokens", text)
 
 
 def _larger(volumes: Sequence[VolumeFacts], gib: float) -> str:
@@ -246,9 +318,9 @@ def size_finding(left_mib: int | None, volumes: Sequence[VolumeFacts]) -> Findin
 def _devices(cluster: Cluster, of_nodes: JobCloud, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
     deployments, lacks = operators(cluster), []
     if not any(setting(raw, "DEVICES") in (["true"], ["True"], ["1"]) for raw in deployments):
-        lacks.append("`devices.enabled` of the chart is not set")
+        lacks.append("the chart's value `devices.enabled` is not true")
     if not any(auth_url.rstrip("/") in setting(raw, "CSI_AUTH_URLS") for raw in deployments):
-        lacks.append(f"CINDERBANK_CSI_AUTH_URLS of the operator does not name {auth_url}")
+        lacks.append(f"the chart's value `settings.CINDERBANK_CSI_AUTH_URLS` does not name {auth_url}")
     if has_overrides:
         lacks.append("clouds.yaml overrides an endpoint")
     nodes = cluster.api.list_all("/apis/storage.k8s.io/v1/csinodes")

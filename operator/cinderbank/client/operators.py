@@ -30,7 +30,7 @@ def absence(cluster: Cluster) -> str | None:
     """Returns why no Pod of the cluster serves this namespace, and what to do; None if one does."""
     found = operators(cluster)
     if not found:
-        return f"No Deployment serves namespace {cluster.namespace}. Add it to `namespaces` of the chart."
+        return f"No Deployment serves namespace {cluster.namespace}. Add it to the chart's value `namespaces`."
     if any(at(raw, "status.readyReplicas") for raw in found):
         return None
     namespace = found[0]["metadata"]["namespace"]

@@ -197,7 +197,7 @@ def claims_refusal(cloud: Cloud, trusted_auth_urls: Collection[str]) -> str | No
         return (
             f"{where}: auth_url {cloud.auth_url} is not in the operator's CINDERBANK_CSI_AUTH_URLS, so "
             "its volumes must not become PersistentVolumes; if the Cinder CSI driver of this cluster uses "
-            "that cloud, an administrator can add the URL"
+            "that cloud, an administrator can add the URL to the chart's value settings.CINDERBANK_CSI_AUTH_URLS"
         )
     if cloud.has_endpoint_overrides:
         return (

@@ -116,7 +116,8 @@ class KubeDevices:
     def _require_allowed(self) -> None:
         if not self.context.devices.are_enabled:
             raise Unsupported(
-                "this operator attaches no volumes; an administrator can enable that (docs/transport.md)",
+                "this operator attaches no volumes; an administrator can set the chart's value devices.enabled=true"
+                " (docs/transport.md)",
                 reason="DevicesDisabled",
             )
         for cloud in (self.cloud, self._nodes_cloud()):
@@ -139,7 +140,7 @@ class KubeDevices:
             return {}
         raise Unsupported(
             f'no node of this cluster is in the availability zone "{zone[:255]}" of the volume; if this cloud attaches'
-            " volumes across zones, an administrator can set CINDERBANK_CROSS_AZ_ATTACH=true",
+            " volumes across zones, an administrator can set the chart's value settings.CINDERBANK_CROSS_AZ_ATTACH=true",
             reason="NoNodeInZone",
         )
 
@@ -168,5 +169,8 @@ def _rights() -> Iterator[None]:
     try:
         yield
     except Forbidden as error:
-        message = f"{error.message}; if a right is missing, a cluster administrator can apply deploy/devices.yaml"
+        message = (
+            f"{error.message}; if a right is missing, a cluster administrator can set the chart's value"
+            " devices.enabled=true, or without Helm apply deploy/devices.yaml"
+        )
         raise Forbidden(message, reason="DevicesForbidden", status_code=error.status_code) from error

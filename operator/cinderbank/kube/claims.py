@@ -416,8 +416,8 @@ def _replacing() -> Iterator[None]:
         yield
     except Forbidden as error:
         raise Forbidden(
-            "the operator may not replace the volume of a claim: a cluster administrator can apply"
-            f" deploy/replace-claims.yaml, or set the chart's value replaceClaims ({error.message})",
+            "the operator may not replace the volume of a claim: a cluster administrator can set the chart's value"
+            f" replaceClaims=true, or without Helm apply deploy/replace-claims.yaml ({error.message})",
             reason=REPLACE_FORBIDDEN,
             status_code=error.status_code,
         ) from error
@@ -433,8 +433,8 @@ def _rights(kind: str) -> Iterator[None]:
         if error.reason == "ClaimsNotAllowed":
             raise
         raise Forbidden(
-            f"the operator has no right to do this with {kind}: a cluster administrator can apply "
-            f"deploy/persistent-volumes.yaml to grant it ({error.message})",
+            f"the operator has no right to do this with {kind}: a cluster administrator can set the chart's value"
+            f" persistentVolumes=true, or without Helm apply deploy/persistent-volumes.yaml ({error.message})",
             reason="PersistentVolumesForbidden",
             status_code=error.status_code,
         ) from error

@@ -537,10 +537,12 @@ class Body:
         return value
 
     def left(self, limit: str, used: str) -> int | None:
-        """What is left of a limit. None if it is unlimited (-1), or if a value is missing."""
+        """What is left of a limit. None if it is unlimited (-1), or if a value is missing. A usage that has drifted below
+        zero counts as none."""
         if self._content.get(limit) == -1:
             return None
-        most, now = self.number(limit), self.number(used)
+        usage = self._content.get(used)
+        most, now = self.number(limit), 0 if type(usage) is int and usage < 0 else self.number(used)
         return None if most is None or now is None else max(0, most - now)
 
     def flag(self, key: str) -> bool:

@@ -3,13 +3,47 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
+from datetime import timedelta
 from typing import Any
 
 from openstack.connection import Connection
 
-from cinderbank.errors import Permanent
+from cinderbank.errors import CinderbankError, Permanent
 from cinderbank.facts import VolumeTypeFacts
-from cinderbank.openstack.calls import Body, Call, is_uuid, read
+from cinderbank.openstack.calls import Body, Call, is_uuid, mapped, optional_service, read, tidy
+
+
+def newest_microversions(connection: Connection) -> dict[str, tuple[int, ...]]:
+    """Those of Cinder and Nova, as far as the cloud has these services and they say it."""
+    found = {}
+    for name, proxy in (("Cinder", connection.block_storage), ("Nova", optional_service(connection, "compute"))):
+        with suppress(CinderbankError), mapped(Call("read", f"the versions of {name}")):
+            data = proxy.get_endpoint_data()
+            if data is not None and data.max_microversion:
+                found[name] = tuple(map(int, data.max_microversion))
+    return found
+
+
+def roles(connection: Connection) -> list[str]:
+    """The roles of these credentials in their project, sorted. Empty if Keystone does not say."""
+    with suppress(KeyError, TypeError):
+        return sorted(tidy(each) for each in _access(connection).role_names or ())
+    return []
+
+
+def token_lifetime(connection: Connection) -> timedelta | None:
+    """How long a new token is valid; None if Keystone does not say."""
+    access = _access(connection)
+    with suppress(KeyError, TypeError, ValueError):
+        return timedelta(seconds=(access.expires - access.issued).total_seconds())
+    return None
+
+
+def _access(connection: Connection) -> Any:
+    auth: Any = connection.session.auth
+    with mapped(Call("read", "the token")):
+        return auth.get_access(connection.session)
 
 
 def disk_formats(connection: Connection) -> list[Any] | None:
