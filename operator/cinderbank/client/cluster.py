@@ -182,7 +182,7 @@ class Cluster:
                 began = time.monotonic()
                 listed = self._listed([raw for raw in current if not is_over(raw)])
                 current = [
-                    raw if is_over(raw) else listed.get(raw["metadata"]["uid"]) or self._again(raw) for raw in current
+                    raw if is_over(raw) else listed.get(raw["metadata"]["uid"]) or self.again(raw) for raw in current
                 ]
                 pause = max(POLL_SECONDS, min(time.monotonic() - began, POLL_SECONDS * 10))
 
@@ -195,7 +195,12 @@ class Cluster:
                     found |= {raw["metadata"]["uid"]: raw for raw in self.all(kind) if raw["metadata"]["uid"] in uids}
         return found
 
-    def _again(self, raw: Raw) -> Raw:
+    def pause(self) -> None:
+        """Waits before the next look at an object."""
+        time.sleep(POLL_SECONDS)
+
+    def again(self, raw: Raw) -> Raw:
+        """Returns the present state of this very object. Raises SourceGone."""
         found = self.get(raw["kind"], raw["metadata"]["name"])
         if found is None or found["metadata"]["uid"] != raw["metadata"]["uid"]:
             raise SourceGone(f"{title(raw)} was deleted")

@@ -1,0 +1,165 @@
+"""Deletes one of our objects, and with a backup its data in the bank. Says first what that will do."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from cinderbank.api.run_status import SourceVolume
+from cinderbank.api.view import (
+    BackupBank,
+    RecoveryPoint,
+    VolumeBackup,
+    VolumeBackupPolicy,
+    VolumeRestore,
+    or_empty,
+    typed,
+)
+from cinderbank.client.advice import has_failed, problems
+from cinderbank.client.cluster import Cluster, new, title
+from cinderbank.client.swaps import ClaimRestore
+from cinderbank.errors import InvalidSpec, Unavailable
+from cinderbank.kube.objects import VOLUME_BACKUP, Raw
+from cinderbank.lineage import OBJECT_TAG
+from cinderbank.model import FINALIZER
+from cinderbank.restore.steps import OnDelete
+
+PATIENCE_SECONDS = 120.0
+"""For the operator to find a backup in the bank."""
+
+
+@dataclass(frozen=True, slots=True)
+class Deletion:
+    raw: Raw
+    """The object. A RecoveryPoint only if its backup has no VolumeBackup."""
+    effect: str
+    """For the user: what goes, and what stays."""
+    erases: bool = False
+    """True if a backup or a restored volume goes, too."""
+
+
+def deletion_of(cluster: Cluster, raw: Raw, *, keeps_data: bool = False) -> Deletion:
+    """Changes nothing. Raises InvalidSpec if the object must not be deleted like this."""
+    match typed(raw):
+        case RecoveryPoint() as point:
+            return _of_point(cluster, point, keeps_data=keeps_data)
+        case VolumeBackup() as backup:
+            return _of_backup(backup, keeps_data=keeps_data)
+        case VolumeRestore() as restore:
+            return _of_restore(restore, keeps_data=keeps_data)
+        case VolumeBackupPolicy():
+            return Deletion(raw, "Its schedule and its retention end. Its backups stay.")
+        case BackupBank():
+            return Deletion(raw, "Backups and restores with this bank stop. The bucket and the Secrets stay.")
+    return Deletion(raw, "The check ends, and its result goes. What it has found stays known to the bank.")
+
+
+def _of_backup(backup: VolumeBackup, *, keeps_data: bool) -> Deletion:
+    raw, status = dict(backup.raw), backup.status
+    if has_failed(raw):
+        return Deletion(raw, "It has no data in the bank.")
+    if backup.spec.hold:
+        raise InvalidSpec(
+            f"{title(raw)} is held. To release it: kubectl -n {backup.metadata.namespace} patch vbk"
+            f""" {backup.metadata.name} --type merge -p '{{"spec":{{"hold":false}}}}'"""
+        )
+    if not status.outcome:
+        return Deletion(raw, "It is canceled, and what it has stored is deleted.", erases=not keeps_data)
+    if keeps_data:
+        return Deletion(raw, f"Backup {status.backup_id} stays in the bank.")
+    source = or_empty(status.source, SourceVolume)
+    effect = f"Backup {status.backup_id} of volume {source.name or source.id!r} is deleted from the bank for ever."
+    return Deletion(raw, effect, erases=True)
+
+
+def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> Deletion:
+    raw, spec = dict(point.raw), point.spec
+    for backup in map(VolumeBackup, cluster.all(VOLUME_BACKUP)):
+        made = backup.spec.bank_ref.name, backup.status.site, backup.status.backup_id
+        if made == (spec.bank_ref.name, spec.site, spec.backup_id):
+            return _of_backup(backup, keeps_data=keeps_data)
+    if keeps_data:
+        raise InvalidSpec(f"{title(raw)} only shows a backup of the bank, and comes back while that exists")
+    bank = BackupBank(cluster.bank(spec.bank_ref.name))
+    if bank.spec.site != spec.site or bank.spec.access_mode == "ReadOnly":
+        why = "is read-only" if bank.spec.site == spec.site else f"is of site {bank.spec.site}"
+        raise InvalidSpec(
+            f"only site {spec.site} can delete backup {spec.backup_id}, and bank/{bank.metadata.name} {why}. Delete it"
+            f" there, or with `cinderbank bank delete {spec.backup_id} --bank FILE` and `site: {spec.site}` in that file",
+            reason="BankReadOnly",
+        )
+    maker = point.status.tags.get(OBJECT_TAG, "").partition("/")[0]
+    foreign = f" It was made in namespace {maker}, which may still count on it." * (maker not in ("", cluster.namespace))
+    volume = point.status.volume_name or spec.volume_id
+    return Deletion(raw, f"Backup {spec.backup_id} of volume {volume!r} is deleted from the bank for ever.{foreign}", True)
+
+
+def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:
+    raw, status = dict(restore.raw), restore.status
+    swap = ClaimRestore(raw)
+    if not status.outcome:
+        return Deletion(raw, "Its swap is completed first." if swap.is_committed else "It is canceled and cleaned up.")
+    if has_failed(raw) or restore.spec.drill or restore.spec.dry_run:
+        return Deletion(raw, "No volume changes.")
+    if restore.spec.on_delete is OnDelete.DELETE and not keeps_data and not restore.spec.source.undo_ref:
+        return Deletion(raw, f"Volume {status.created_volume_id} is deleted, as spec.onDelete asks.", erases=True)
+    undo = " `restore --undo` cannot go back any more." * swap.is_swap
+    return Deletion(raw, f"The restored volume stays.{undo}")
+
+
+def begin(cluster: Cluster, deletion: Deletion) -> Raw:
+    """Requests the deletion. Returns the object that disappears when all is done. Raises Conflict if another object has
+    its name by now, and Unavailable if the operator does not answer."""
+    found = typed(deletion.raw)
+    raw = _stand_in(cluster, found) if isinstance(found, RecoveryPoint) else cluster.again(deletion.raw)
+    match typed(raw):
+        case VolumeBackup() as backup if deletion.erases:
+            if backup.status.ignores_delete:  # it ends only when the operator has seen Retain
+                raw = _changed(cluster, raw, "deletionPolicy", "Retain")
+                raw = _awaited(cluster, raw, lambda it: not it.status.ignores_delete)
+            raw = _changed(cluster, raw, "deletionPolicy", "Delete", protects=True)
+        case VolumeBackup() if not has_failed(raw):
+            raw = _changed(cluster, raw, "deletionPolicy", "Retain")
+        case VolumeRestore() if not deletion.erases:
+            raw = _changed(cluster, raw, "onDelete", OnDelete.DETACH.value)
+    cluster.api.delete(cluster.path(raw), raw["metadata"]["uid"])
+    return raw
+
+
+def _changed(cluster: Cluster, raw: Raw, field: str, value: str, *, protects: bool = False) -> Raw:
+    """Without our finalizer in the same write, the object could go before the operator has seen the change."""
+    metadata = raw["metadata"]
+    finalizers, changed = metadata.get("finalizers", ()), {"uid": metadata["uid"]}
+    if protects and FINALIZER not in finalizers and "deletionTimestamp" not in metadata:
+        changed |= {"resourceVersion": metadata["resourceVersion"], "finalizers": [*finalizers, FINALIZER]}
+    return cluster.api.merge_patch(cluster.path(raw), {"metadata": changed, "spec": {field: value}})
+
+
+def _stand_in(cluster: Cluster, point: RecoveryPoint) -> Raw:
+    """Creates a VolumeBackup that stands for the backup, as only that can ask the operator to delete it."""
+    spec = point.spec
+    asked = {
+        "source": {"volumeID": spec.volume_id},
+        "backupID": spec.backup_id,
+        "bankRef": {"name": spec.bank_ref.name},
+        "cloudCredentialsRef": cluster.credentials(cluster.bank(spec.bank_ref.name)),
+    }
+    made = cluster.create(new(VOLUME_BACKUP, f"delete-{spec.backup_id}", asked))
+    try:
+        return _awaited(cluster, made, lambda it: bool(it.status.adopted))
+    except BaseException:
+        cluster.api.delete(cluster.path(made), made["metadata"]["uid"])
+        raise
+
+
+def _awaited(cluster: Cluster, raw: Raw, is_there: Callable[[VolumeBackup], bool]) -> Raw:
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not is_there(VolumeBackup(raw := cluster.again(raw))):
+        if problem := next((each for each in problems(raw) if not each.passes and has_failed(raw)), None):
+            raise InvalidSpec(problem.message, reason=problem.reason)
+        if time.monotonic() > deadline:
+            why = "".join(f" ({each.reason}: {each.message})" for each in problems(raw)[:1])
+            raise Unavailable(f"the operator has not got to {title(raw)}{why}; the backup was not deleted")
+        cluster.pause()
+    return raw
