@@ -46,6 +46,7 @@ nav:
   - Troubleshoot: troubleshooting.md
   - Act on an alert: alerts.md
   - Work without Kubernetes: bank-cli.md
+  - Credentials, times and confirmations: credentials.md
 - Understand:
   - How it works: how-it-works.md
   - Transport: transport.md

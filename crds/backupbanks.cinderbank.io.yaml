@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 74e34e91ffe79f4b
+    cinderbank.io/schema-hash: edde22b786ee9a40
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -337,10 +337,12 @@ spec:
                     default: 5m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
               catalog:
                 description: 'RecoveryPoints: which backups of the bank are mirrored as objects.'
                 type: object
@@ -356,10 +358,12 @@ spec:
                     default: 10m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   maxEntries:
                     description: Maximum number of RecoveryPoints, apart from those of everyVolume. The
                       newest backups that match the selector get one. With 0 there are none at all.
@@ -418,10 +422,12 @@ spec:
                         type: string
                         maxLength: 24
                         x-kubernetes-validations:
-                        - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                            as 15m or 1h30m
-                          rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                            && duration(self) <= duration('720h')
+                        - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                            as 15m, 1h30m or 7d
+                          rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                            && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                            + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                            ''))].all(s, s >= 1 && s <= 2592000)
                   suspend:
                     description: Stops the sync; existing RecoveryPoints stay as they are. To remove them,
                       set maxEntries to 0.
@@ -443,10 +449,12 @@ spec:
                     default: 24h
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   maxDeletePercent:
                     description: A collection that would delete a larger share of all chunks, in percent,
                       deletes nothing and reports an error.
@@ -469,10 +477,12 @@ spec:
                         default: 168h
                         maxLength: 24
                         x-kubernetes-validations:
-                        - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                            as 15m or 1h30m
-                          rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                            && duration(self) <= duration('720h')
+                        - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                            as 15m, 1h30m or 7d
+                          rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                            && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                            + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                            ''))].all(s, s >= 1 && s <= 2592000)
                       level:
                         description: 'Level of the BankChecks: Manifest, Existence, Sample or Full. Sample
                           and Full read stored data, which some stores charge for.'

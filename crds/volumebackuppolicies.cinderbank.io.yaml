@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 8bf7aebf4637b1e4
+    cinderbank.io/schema-hash: 1189172cc9825c8b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -131,20 +131,24 @@ spec:
                 type: string
                 maxLength: 24
                 x-kubernetes-validations:
-                - message: must be a duration from 1s to 720h in hours, minutes and seconds, such as 15m
-                    or 1h30m
-                  rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') && duration(self)
-                    <= duration('720h')
+                - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                    1h30m or 7d
+                  rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                    && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0' +
+                    self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                    ''))].all(s, s >= 1 && s <= 2592000)
               startingDeadline:
                 description: 'How late a run may start, for example after an outage of the operator or
                   the cloud. A later run is skipped and counts as missed. Unset: there is no limit.'
                 type: string
                 maxLength: 24
                 x-kubernetes-validations:
-                - message: must be a duration from 1s to 720h in hours, minutes and seconds, such as 15m
-                    or 1h30m
-                  rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') && duration(self)
-                    <= duration('720h')
+                - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                    1h30m or 7d
+                  rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                    && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0' +
+                    self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                    ''))].all(s, s >= 1 && s <= 2592000)
               suspend:
                 description: Stops scheduled runs; they are not made up for later. A trigger still starts
                   a run.
@@ -456,20 +460,24 @@ spec:
                             default: 10m
                             maxLength: 24
                             x-kubernetes-validations:
-                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                such as 15m or 1h30m
-                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                && duration(self) <= duration('720h')
+                            - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                                as 15m, 1h30m or 7d
+                              rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           clone:
                             description: For Cinder to create the temporary volume of a backup.
                             type: string
                             default: 1h
                             maxLength: 24
                             x-kubernetes-validations:
-                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                such as 15m or 1h30m
-                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                && duration(self) <= duration('720h')
+                            - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                                as 15m, 1h30m or 7d
+                              rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           image:
                             description: For Cinder to copy the volume into the temporary image, or for
                               a restore out of it.
@@ -477,20 +485,24 @@ spec:
                             default: 6h
                             maxLength: 24
                             x-kubernetes-validations:
-                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                such as 15m or 1h30m
-                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                && duration(self) <= duration('720h')
+                            - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                                as 15m, 1h30m or 7d
+                              rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           noProgress:
                             description: A transfer that makes no progress for this long is started again.
                             type: string
                             default: 15m
                             maxLength: 24
                             x-kubernetes-validations:
-                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                such as 15m or 1h30m
-                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                && duration(self) <= duration('720h')
+                            - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                                as 15m, 1h30m or 7d
+                              rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           attach:
                             description: For a Job with a device to start. After that, transport Auto
                               continues through Glance.
@@ -498,10 +510,12 @@ spec:
                             default: 5m
                             maxLength: 24
                             x-kubernetes-validations:
-                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                such as 15m or 1h30m
-                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                && duration(self) <= duration('720h')
+                            - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                                as 15m, 1h30m or 7d
+                              rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                       retryLimit:
                         description: How often a failed step is repeated before the phase becomes Failed.
                           Outages do not count.
@@ -630,10 +644,12 @@ spec:
                               default: 30s
                               maxLength: 24
                               x-kubernetes-validations:
-                              - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                  such as 15m or 1h30m
-                                rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                  && duration(self) <= duration('720h')
+                              - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s,
+                                  such as 15m, 1h30m or 7d
+                                rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                  && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                  * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                  + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                             maxFreeze:
                               description: This long after `before` the container thaws by itself, also
                                 without the operator. That counts as an error.
@@ -641,10 +657,12 @@ spec:
                               default: 2m
                               maxLength: 24
                               x-kubernetes-validations:
-                              - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                  such as 15m or 1h30m
-                                rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                  && duration(self) <= duration('720h')
+                              - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s,
+                                  such as 15m, 1h30m or 7d
+                                rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                  && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                  * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                  + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                             onError:
                               description: 'Fail: the backups of the set fail. Continue: they are made,
                                 and their condition Consistent is False.'
@@ -826,10 +844,12 @@ spec:
                     default: 10m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
               drill:
                 description: 'Restore drills: regularly, a backup of each volume is restored into a scratch
                   volume, compared and deleted there. See docs/verification.md.'
@@ -842,10 +862,12 @@ spec:
                     default: 168h
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   maxConcurrent:
                     description: Maximum number of drills of this policy that run at once. They use the
                       same transfer slots of the operator as backups.
@@ -975,10 +997,12 @@ spec:
                 type: string
                 maxLength: 24
                 x-kubernetes-validations:
-                - message: must be a duration from 1s to 720h in hours, minutes and seconds, such as 15m
-                    or 1h30m
-                  rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') && duration(self)
-                    <= duration('720h')
+                - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                    1h30m or 7d
+                  rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                    && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0' +
+                    self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                    ''))].all(s, s >= 1 && s <= 2592000)
               group:
                 description: 'Deprecated: use selector, and hooks in the template. The volumes of a Cinder
                   group, which are backed up as a set.'

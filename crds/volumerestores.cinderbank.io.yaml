@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2fc74f0eac216bfe
+    cinderbank.io/schema-hash: b3bf6c9a0e93548e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -588,20 +588,24 @@ spec:
                     default: 10m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   clone:
                     description: For Cinder to create the temporary volume of a backup.
                     type: string
                     default: 1h
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   image:
                     description: For Cinder to copy the volume into the temporary image, or for a restore
                       out of it.
@@ -609,20 +613,24 @@ spec:
                     default: 6h
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   noProgress:
                     description: A transfer that makes no progress for this long is started again.
                     type: string
                     default: 15m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   attach:
                     description: For a Job with a device to start. After that, transport Auto continues
                       through Glance.
@@ -630,10 +638,12 @@ spec:
                     default: 5m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
               retryLimit:
                 description: How often a failed step is repeated before the phase becomes Failed. Outages
                   do not count.
@@ -859,6 +869,10 @@ spec:
               project:
                 description: 'The OpenStack project in which the temporary resources are: its id, region
                   and Keystone.'
+                type: string
+                maxLength: 1024
+              cloud:
+                description: Cloud, project and region, for people. The wording may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:

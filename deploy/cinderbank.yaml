@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 74e34e91ffe79f4b
+    cinderbank.io/schema-hash: edde22b786ee9a40
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -724,10 +724,12 @@ spec:
                     default: 5m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
               catalog:
                 description: 'RecoveryPoints: which backups of the bank are mirrored as objects.'
                 type: object
@@ -743,10 +745,12 @@ spec:
                     default: 10m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   maxEntries:
                     description: Maximum number of RecoveryPoints, apart from those of everyVolume. The
                       newest backups that match the selector get one. With 0 there are none at all.
@@ -805,10 +809,12 @@ spec:
                         type: string
                         maxLength: 24
                         x-kubernetes-validations:
-                        - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                            as 15m or 1h30m
-                          rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                            && duration(self) <= duration('720h')
+                        - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                            as 15m, 1h30m or 7d
+                          rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                            && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                            + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                            ''))].all(s, s >= 1 && s <= 2592000)
                   suspend:
                     description: Stops the sync; existing RecoveryPoints stay as they are. To remove them,
                       set maxEntries to 0.
@@ -830,10 +836,12 @@ spec:
                     default: 24h
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   maxDeletePercent:
                     description: A collection that would delete a larger share of all chunks, in percent,
                       deletes nothing and reports an error.
@@ -856,10 +864,12 @@ spec:
                         default: 168h
                         maxLength: 24
                         x-kubernetes-validations:
-                        - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                            as 15m or 1h30m
-                          rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                            && duration(self) <= duration('720h')
+                        - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                            as 15m, 1h30m or 7d
+                          rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                            && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                            + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                            ''))].all(s, s >= 1 && s <= 2592000)
                       level:
                         description: 'Level of the BankChecks: Manifest, Existence, Sample or Full. Sample
                           and Full read stored data, which some stores charge for.'
@@ -2147,7 +2157,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 8bf7aebf4637b1e4
+    cinderbank.io/schema-hash: 1189172cc9825c8b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2270,20 +2280,24 @@ spec:
                 type: string
                 maxLength: 24
                 x-kubernetes-validations:
-                - message: must be a duration from 1s to 720h in hours, minutes and seconds, such as 15m
-                    or 1h30m
-                  rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') && duration(self)
-                    <= duration('720h')
+                - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                    1h30m or 7d
+                  rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                    && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0' +
+                    self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                    ''))].all(s, s >= 1 && s <= 2592000)
               startingDeadline:
                 description: 'How late a run may start, for example after an outage of the operator or
                   the cloud. A later run is skipped and counts as missed. Unset: there is no limit.'
                 type: string
                 maxLength: 24
                 x-kubernetes-validations:
-                - message: must be a duration from 1s to 720h in hours, minutes and seconds, such as 15m
-                    or 1h30m
-                  rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') && duration(self)
-                    <= duration('720h')
+                - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                    1h30m or 7d
+                  rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                    && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0' +
+                    self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                    ''))].all(s, s >= 1 && s <= 2592000)
               suspend:
                 description: Stops scheduled runs; they are not made up for later. A trigger still starts
                   a run.
@@ -2595,20 +2609,24 @@ spec:
                             default: 10m
                             maxLength: 24
                             x-kubernetes-validations:
-                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                such as 15m or 1h30m
-                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                && duration(self) <= duration('720h')
+                            - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                                as 15m, 1h30m or 7d
+                              rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           clone:
                             description: For Cinder to create the temporary volume of a backup.
                             type: string
                             default: 1h
                             maxLength: 24
                             x-kubernetes-validations:
-                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                such as 15m or 1h30m
-                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                && duration(self) <= duration('720h')
+                            - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                                as 15m, 1h30m or 7d
+                              rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           image:
                             description: For Cinder to copy the volume into the temporary image, or for
                               a restore out of it.
@@ -2616,20 +2634,24 @@ spec:
                             default: 6h
                             maxLength: 24
                             x-kubernetes-validations:
-                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                such as 15m or 1h30m
-                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                && duration(self) <= duration('720h')
+                            - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                                as 15m, 1h30m or 7d
+                              rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           noProgress:
                             description: A transfer that makes no progress for this long is started again.
                             type: string
                             default: 15m
                             maxLength: 24
                             x-kubernetes-validations:
-                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                such as 15m or 1h30m
-                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                && duration(self) <= duration('720h')
+                            - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                                as 15m, 1h30m or 7d
+                              rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           attach:
                             description: For a Job with a device to start. After that, transport Auto
                               continues through Glance.
@@ -2637,10 +2659,12 @@ spec:
                             default: 5m
                             maxLength: 24
                             x-kubernetes-validations:
-                            - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                such as 15m or 1h30m
-                              rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                && duration(self) <= duration('720h')
+                            - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such
+                                as 15m, 1h30m or 7d
+                              rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                       retryLimit:
                         description: How often a failed step is repeated before the phase becomes Failed.
                           Outages do not count.
@@ -2769,10 +2793,12 @@ spec:
                               default: 30s
                               maxLength: 24
                               x-kubernetes-validations:
-                              - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                  such as 15m or 1h30m
-                                rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                  && duration(self) <= duration('720h')
+                              - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s,
+                                  such as 15m, 1h30m or 7d
+                                rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                  && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                  * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                  + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                             maxFreeze:
                               description: This long after `before` the container thaws by itself, also
                                 without the operator. That counts as an error.
@@ -2780,10 +2806,12 @@ spec:
                               default: 2m
                               maxLength: 24
                               x-kubernetes-validations:
-                              - message: must be a duration from 1s to 720h in hours, minutes and seconds,
-                                  such as 15m or 1h30m
-                                rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                                  && duration(self) <= duration('720h')
+                              - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s,
+                                  such as 15m, 1h30m or 7d
+                                rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                                  && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400
+                                  * int('0' + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0'
+                                  + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                             onError:
                               description: 'Fail: the backups of the set fail. Continue: they are made,
                                 and their condition Consistent is False.'
@@ -2965,10 +2993,12 @@ spec:
                     default: 10m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
               drill:
                 description: 'Restore drills: regularly, a backup of each volume is restored into a scratch
                   volume, compared and deleted there. See docs/verification.md.'
@@ -2981,10 +3011,12 @@ spec:
                     default: 168h
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   maxConcurrent:
                     description: Maximum number of drills of this policy that run at once. They use the
                       same transfer slots of the operator as backups.
@@ -3114,10 +3146,12 @@ spec:
                 type: string
                 maxLength: 24
                 x-kubernetes-validations:
-                - message: must be a duration from 1s to 720h in hours, minutes and seconds, such as 15m
-                    or 1h30m
-                  rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') && duration(self)
-                    <= duration('720h')
+                - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                    1h30m or 7d
+                  rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                    && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0' +
+                    self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                    ''))].all(s, s >= 1 && s <= 2592000)
               group:
                 description: 'Deprecated: use selector, and hooks in the template. The volumes of a Cinder
                   group, which are backed up as a set.'
@@ -3637,7 +3671,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a0e687de77d6066f
+    cinderbank.io/schema-hash: b3bb2ec573c3e502
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4001,20 +4035,24 @@ spec:
                     default: 10m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   clone:
                     description: For Cinder to create the temporary volume of a backup.
                     type: string
                     default: 1h
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   image:
                     description: For Cinder to copy the volume into the temporary image, or for a restore
                       out of it.
@@ -4022,20 +4060,24 @@ spec:
                     default: 6h
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   noProgress:
                     description: A transfer that makes no progress for this long is started again.
                     type: string
                     default: 15m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   attach:
                     description: For a Job with a device to start. After that, transport Auto continues
                       through Glance.
@@ -4043,10 +4085,12 @@ spec:
                     default: 5m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
               retryLimit:
                 description: How often a failed step is repeated before the phase becomes Failed. Outages
                   do not count.
@@ -4198,10 +4242,12 @@ spec:
                       default: 30s
                       maxLength: 24
                       x-kubernetes-validations:
-                      - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                          as 15m or 1h30m
-                        rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                          && duration(self) <= duration('720h')
+                      - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as
+                          15m, 1h30m or 7d
+                        rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                          && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                          + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                          ''))].all(s, s >= 1 && s <= 2592000)
                     maxFreeze:
                       description: This long after `before` the container thaws by itself, also without
                         the operator. That counts as an error.
@@ -4209,10 +4255,12 @@ spec:
                       default: 2m
                       maxLength: 24
                       x-kubernetes-validations:
-                      - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                          as 15m or 1h30m
-                        rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s')
-                          && duration(self) <= duration('720h')
+                      - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as
+                          15m, 1h30m or 7d
+                        rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                          && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                          + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                          ''))].all(s, s >= 1 && s <= 2592000)
                     onError:
                       description: 'Fail: the backups of the set fail. Continue: they are made, and their
                         condition Consistent is False.'
@@ -4491,6 +4539,10 @@ spec:
               project:
                 description: 'The OpenStack project in which the temporary resources are: its id, region
                   and Keystone.'
+                type: string
+                maxLength: 1024
+              cloud:
+                description: Cloud, project and region, for people. The wording may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:
@@ -5247,7 +5299,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2fc74f0eac216bfe
+    cinderbank.io/schema-hash: b3bf6c9a0e93548e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5827,20 +5879,24 @@ spec:
                     default: 10m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   clone:
                     description: For Cinder to create the temporary volume of a backup.
                     type: string
                     default: 1h
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   image:
                     description: For Cinder to copy the volume into the temporary image, or for a restore
                       out of it.
@@ -5848,20 +5904,24 @@ spec:
                     default: 6h
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   noProgress:
                     description: A transfer that makes no progress for this long is started again.
                     type: string
                     default: 15m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
                   attach:
                     description: For a Job with a device to start. After that, transport Auto continues
                       through Glance.
@@ -5869,10 +5929,12 @@ spec:
                     default: 5m
                     maxLength: 24
                     x-kubernetes-validations:
-                    - message: must be a duration from 1s to 720h in hours, minutes and seconds, such
-                        as 15m or 1h30m
-                      rule: self.matches('^([0-9]{1,7}[hms])+$') && duration(self) >= duration('1s') &&
-                        duration(self) <= duration('720h')
+                    - message: must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m,
+                        1h30m or 7d
+                      rule: self.matches('^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$')
+                        && [duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds() + 86400 * int('0'
+                        + self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
+                        ''))].all(s, s >= 1 && s <= 2592000)
               retryLimit:
                 description: How often a failed step is repeated before the phase becomes Failed. Outages
                   do not count.
@@ -6098,6 +6160,10 @@ spec:
               project:
                 description: 'The OpenStack project in which the temporary resources are: its id, region
                   and Keystone.'
+                type: string
+                maxLength: 1024
+              cloud:
+                description: Cloud, project and region, for people. The wording may change in any release.
                 type: string
                 maxLength: 1024
               nodesProject:

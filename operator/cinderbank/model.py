@@ -33,6 +33,7 @@ from pydantic_core import PydanticCustomError
 from pydantic_core.core_schema import CoreSchema, no_info_after_validator_function
 
 from cinderbank import facts
+from cinderbank.durations import read_duration
 from cinderbank.errors import InvalidSpec
 
 T = TypeVar("T")
@@ -252,12 +253,17 @@ Tags = Annotated[
 CloudID = Annotated[str, Field(max_length=64, pattern="^[A-Za-z0-9][A-Za-z0-9._-]*$")]
 """An id from a cloud. The pattern prevents a forged one from changing a URL."""
 
-# --- durations, as Go and Kubernetes write them; ours are 1 second to 30 days -------------------
+# --- durations, as Go and Kubernetes write them, and with days and weeks; ours are 1 second to 30 days ---
 
-_SECONDS = {"h": 3600, "m": 60, "s": 1}
-_SHAPE = "^([0-9]{1,7}[hms])+$"
-_MESSAGE = "must be a duration from 1s to 720h in hours, minutes and seconds, such as 15m or 1h30m"
+_SHAPE = "^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$"
+_MESSAGE = "must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m, 1h30m or 7d"
 _LONGEST = timedelta(days=30)
+_CEL_SECONDS = (
+    "duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds()"
+    " + 86400 * int('0' + self.find('[0-9]+d').replace('d', ''))"
+    " + 604800 * int('0' + self.find('[0-9]+w').replace('w', ''))"
+)
+"""duration() knows neither days nor weeks."""
 
 Duration = Annotated[
     str,
@@ -270,8 +276,7 @@ Duration = Annotated[
             # One rule instead of two: duration() fails for another format, which would hide this message.
             RULES: [
                 rule(
-                    f"self.matches('{_SHAPE}') && duration(self) >= duration('1s')"
-                    " && duration(self) <= duration('720h')",
+                    f"self.matches('{_SHAPE}') && [{_CEL_SECONDS}].all(s, s >= 1 && s <= {_LONGEST.total_seconds():.0f})",
                     _MESSAGE,
                 )
             ],
@@ -282,12 +287,10 @@ Duration = Annotated[
 
 def parse_duration(text: str, field: str) -> timedelta:
     """`1h30m` -> 1:30:00. Raises InvalidSpec, which names `field` and the value."""
-    parts = re.findall(r"([0-9]{1,7})([hms])", text)
-    seconds = sum(int(number) * _SECONDS[unit] for number, unit in parts)
-    whole = "".join(number + unit for number, unit in parts) == text
-    if not whole or not 1 <= seconds <= _LONGEST.total_seconds():
+    found = read_duration(text) if re.fullmatch(_SHAPE, text) else None
+    if not found or found > _LONGEST:
         raise InvalidSpec(f"{field} is {shown(text)}: {_MESSAGE}")
-    return timedelta(seconds=seconds)
+    return found
 
 
 # --- references to other objects: always in the same namespace, which separates tenants -----------

@@ -142,6 +142,8 @@ SPLIT: dict[str, tuple[str, ...]] = {
     "cli.local": ("cli.dispatch",),
     "cli.look": ("cli.get", "cli.describe"),
     "cli.reference": ("cli.completion",),
+    "client.points": ("client.bank_points",),
+    "client.specs": ("client.times",),
     "kube.inventory": ("kube.objects", "kube.known"),
     "ports": ("ports.cloud", "ports.bank", "ports.jobs", "ports.clock"),
     "process": ("logs", "cache"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 import sys
 import tarfile
 import tomllib
@@ -17,11 +18,13 @@ from cinderbank.client.cluster import CLOUD_ANNOTATION
 from tests.e2e.conftest import Running
 from tests.e2e.test_claims import bound, claim
 from tests.stage.cloud import Content, until
-from tests.stage.docs import bank_variables, blocks, shell
+from tests.stage.docs import bank_variables, blocks, shell, with_openrc
 from tests.stage.operator_process import ROOT
 from tests.stage.person import Person
 
 NAME = "Données / db"
+NO_SUCH_VOLUME = ("no-such-volume", "--set", "source.volumeName=no-such-volume")
+"""With a source of its own, only the operator finds out."""
 
 
 @pytest.fixture
@@ -61,7 +64,11 @@ def test_from_init_to_a_plan(here: Person, volume_id: str) -> None:
     here.runs("backup", NAME, "--set", "timeouts={imag: 5m}", code=64)
     assert 'unknown field "spec.timeouts.imag"' in here.stderr
 
-    good, bad = here.items("backup", NAME, "--wait", "no-such-volume", "--tag", "note=hunter2", code=1)
+    here.runs("backup", NAME, "no-such-volume", code=1)
+    here.runs("backup", "delete", NAME, code=64)
+    assert here.items("get", "backups") == []
+    [good] = here.items("backup", "--wait", NAME, "--tag", "note=hunter2")
+    [bad] = here.items("backup", *NO_SUCH_VOLUME, "--wait", code=1)
     assert (good["status"]["phase"], good["status"]["source"]["volumeID"]) == ("Completed", volume_id)
     assert f"cinderbank retry backup/{bad['metadata']['name']}" in here.stderr
     assert [each["metadata"]["uid"] for each in here.items("get", "--problems")] == [bad["metadata"]["uid"]]
@@ -69,6 +76,10 @@ def test_from_init_to_a_plan(here: Person, volume_id: str) -> None:
 
     here.runs("restore", NAME, code=1)
     assert good["status"]["backupID"] in here.stderr and "add --yes" in here.stderr
+    assert f"volume {volume_id} already has the name" in here.stderr
+    assert re.search(
+        rf"Cloud: +http\S+, project \S+ \({here.site.cloud.connection.current_project_id}\), region \w", here.stderr
+    )
     assert here.items("get", "restores") == []
 
     with tarfile.open(here.runs("support-bundle", here.folder / "bundle.tar.gz").strip()) as bundle:
@@ -89,10 +100,53 @@ def test_from_init_to_a_plan(here: Person, volume_id: str) -> None:
     here.runs("doctor", code=66)
 
 
+def test_a_schedule_and_deletions(here: Person, volume_id: str) -> None:
+    def in_bank() -> list[tuple[str, str]]:
+        return [(row["backupID"], row["name"]) for row in json.loads(here.runs("bank", "ls", "-o", "json"))["backups"]]
+
+    here.inits("--dry-run")
+    assert here.namespace.get("secret", "main-s3") is None
+    here.inits("--set", "catalog.interval=1s")
+    assert "creates a new bank" in here.stderr
+    here.runs("schedule", "Donnees / db", code=1)
+    assert f"Did you mean {NAME!r}" in here.stderr
+    printed = yaml.safe_load(here.runs("schedule", NAME, "--keep-daily", 7, "--set", "drill.interval=1w", "-o", "yaml"))
+    here.namespace.apply(printed)
+    policy = f"policy/{printed['metadata']['name']}"
+    here.runs("schedule", NAME, "--at", "3am", "--set", "drill=", code=1)
+    [changed] = here.items("schedule", NAME, "--at", "3am", "--set", "drill=", "--rpo", "2 days", "--now", "--yes")
+    assert [changed["spec"][each] for each in ("schedule", "rpo")] == ["0 3 * * *", "2d"]
+    assert changed["spec"]["retention"]["keepDaily"] == 7
+
+    until(lambda: here.items("get", "backups"), 120, "the run of the policy")
+    [made] = here.items("get", "backups")
+    name = made["metadata"]["name"]
+    assert "event" in here.runs("logs", NAME, "--follow")
+    [first], [second] = here.items("wait", name), here.items("backup", volume_id, "--wait")
+    first_id, second_id = first["status"]["backupID"], second["status"]["backupID"]
+    [row] = json.loads(here.runs("get", "volumes", NAME, "-o", "json"))["volumes"]
+    assert (row["volumeID"], row["backupID"], row["policies"]) == (volume_id, second_id, [printed["metadata"]["name"]])
+    assert in_bank() == [(second_id, NAME), (first_id, NAME)]
+
+    here.runs("bank", "prune", "--keep-last", 1, "--adopt", "--yes")
+    here.runs("bank", "delete", first_id, "--yes", code=64)
+    here.runs("delete", NAME, "--yes", code=64)
+    here.runs("delete", first_id, code=1)
+    here.namespace.run("patch", "vbk", name, "--type", "merge", "-p", '{"spec":{"hold":true}}')
+    here.runs("delete", NAME, "--all", "--yes", code=64)
+    here.namespace.run("patch", "vbk", name, "--type", "merge", "-p", '{"spec":{"hold":false}}')
+    here.runs("delete", policy, f"backup/{name}", "--keep-data", "--yes")
+    assert len(in_bank()) == 2
+
+    until(lambda: len(here.items("get", "points")) == 2, 120, "the catalogue")
+    assert here.runs("delete", NAME, "--all", "--yes").count(" deleted\n") == 2
+    assert in_bank() == here.items("get", "backups") == []
+
+
 @pytest.mark.nightly
 def test_init_adds_the_cloud_of_the_nodes_and_backups_name_it(here: Person) -> None:
     def default() -> dict[str, str]:
-        return here.items("backup", "no-such-volume", "--wait", code=1)[0]["spec"]["cloudCredentialsRef"]
+        return here.items("backup", *NO_SUCH_VOLUME, "--wait", code=1)[0]["spec"]["cloudCredentialsRef"]
 
     here.inits("--credentials", "openstack/openstack/missing", code=64)
     here.inits()
@@ -139,7 +193,8 @@ def test_a_claim_comes_back_after_a_canceled_backup_was_repeated(here: Person, t
         "claimRef": {"namespace": name, "name": "data"},
         "csi": {"driver": "cinder.csi.openstack.org", "volumeHandle": volume_id},
     }
-    waiting = here.runs("backup", "--claim", "data").strip()
+    here.runs("backup", "--claim", "data", code=1)
+    waiting = here.runs("backup", "data", "--set", "source.persistentVolumeClaim.name=data").strip()
     here.runs("retry", waiting, code=64)
     here.runs("cancel", waiting)
     assert "Canceled" in here.runs("wait", waiting, code=1)
@@ -163,15 +218,23 @@ def test_the_tutorial_after_the_installation(here: Person, there: Person, volume
         (tmp_path / name).chmod(0o755)
     variables = {**bank_variables(here.site, here.namespace.name), "VOLUME": NAME, "OS_CLIENT_CONFIG_FILE": ""}
 
+    for person in (here, there):
+        with_openrc(person.folder)
+
     def run(person: Person, commands: str) -> str:
         programs = (tmp_path / "cinderbank", person.namespace.kubectl)
         return shell(f"exec 2>&1\n{commands}", person.folder, *programs, KUBECONFIG=str(person.kubeconfig), **variables)
 
-    *at_a, at_b = blocks("docs/tutorial.md")[3:]
+    *at_a, at_b, deletion = blocks("docs/tutorial.md")[3:]
     print(run(here, "".join(at_a)), run(there, at_b))
+    [policy] = here.items("get", "policies")
+    assert (policy["spec"]["schedule"], policy["spec"]["retention"]["keepDaily"]) == ("0 2 * * *", 7)
+    print(run(here, deletion))
+    assert here.items("get", "backups") == here.items("get", "policies") == []
+    assert json.loads(here.runs("bank", "ls", "-o", "json"))["backups"] == []
     expected = here.site.volume_sha256(volume_id)
     assert (take_restored(here), take_restored(there)) == ({"restored": expected}, {NAME: expected})
     assert "bank/main" in run(here, "kubectl cinderbank get banks")
     assert "bank/main" in run(here, "kubectl __complete cinderbank describe ban")
-    tab = "COMP_WORDS=(cinderbank restore --site ''); COMP_CWORD=3; _cinderbank; echo $COMPREPLY"
-    assert run(there, f"source <(cinderbank completion bash); {tab}") == "site-a\n"
+    tab = "COMP_WORDS=(cinderbank restore --bank ''); COMP_CWORD=3; _cinderbank; echo $COMPREPLY"
+    assert run(there, f"source <(cinderbank completion bash); {tab}") == "main\n"

@@ -71,7 +71,10 @@ def volume(a: Running) -> Iterator[str]:
 def test_two_volumes_have_the_name(user: Reader, volume: str) -> None:
     twin = user.site.cloud.make_blank_volume("failures", 1)
     user.inits()
-    user.reads(user.runs("backup", "failures"), "VolumeNameAmbiguous", "Several volumes have this name.", volume, twin)
+    user.runs("backup", "failures", code=1)
+    assert volume in user.stderr and twin in user.stderr
+    name = user.runs("backup", volume, "--set", "source.volumeName=failures")
+    user.reads(name, "VolumeNameAmbiguous", "Several volumes have this name.", volume, twin)
     user.follows("retry", "--set", f"{user.finds('Set `(.+?)` in a new VolumeBackup')}={volume}", "--wait")
     user.site.cloud.delete_volume(twin)
 

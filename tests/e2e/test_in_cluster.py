@@ -16,7 +16,7 @@ from tests.rig import node
 from tests.rig.helm import helm
 from tests.rig.up import up
 from tests.stage.cloud import Content, until
-from tests.stage.docs import bank_variables, blocks, prepared, shell
+from tests.stage.docs import bank_variables, blocks, prepared, shell, with_openrc
 from tests.stage.gate import LIMIT_SECONDS, Gate, Hold
 from tests.stage.namespace import Object, condition
 from tests.stage.operator_process import ROOT
@@ -121,15 +121,19 @@ def test_the_readme(stage: Stage, tmp_path: Path, image: str, volume_id: str) ->
 
 
 def test_the_tutorial(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
-    """Site B has no node: test_commands.py runs the last block."""
-    command, push, *steps, _ = blocks("docs/tutorial.md")
+    """Site B has no node: test_commands.py runs its block."""
+    command, push, *steps, _, deletion = blocks("docs/tutorial.md")
     assert push == PUSH  # the fixture `image` has run it
     user = User(stage.site("a"), tmp_path, image, volume_id)
     shutil.copytree(ROOT / "operator", tmp_path / "operator")
     for name in ("pyproject.toml", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, tmp_path)
     bundle = "kubectl cinderbank support-bundle b.tgz; tar xf b.tgz; grep Seal cinderbank-support/*/*.log"
-    user.runs("".join([command, *steps, bundle]), PYTHONPATH="", **bank_variables(user.site, user.prefix))
+    with_openrc(tmp_path)
+    logs = 'cinderbank logs "backup/$VOLUME" | grep "operator.*Seal"\n'
+    user.runs(
+        "".join([command, *steps, logs, deletion, bundle]), PYTHONPATH="", **bank_variables(user.site, user.prefix)
+    )
     restored = user.own.run("get", "vrs", "-o", "jsonpath={.items[*].status.volumeID}")
     assert user.site.volume_sha256(restored) == user.site.volume_sha256(volume_id)
     user.site.cloud.delete_volume(restored)

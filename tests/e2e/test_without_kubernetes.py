@@ -166,7 +166,9 @@ def test_ctrl_c_cleans_up_and_other_ends_leave_that_to_a_later_command(sh: Shell
         process.send_signal(signal.SIGINT)
         ended(process, 130)
     assert sh.left() != []
-    assert "VolumeNotFound" in sh.run("backup no-such-volume --bank bank.yaml --cloud a", 1)[1]
+    assert (
+        "VolumeNotFound" in sh.run("backup any --set source.volumeName=no-such-volume --bank bank.yaml --cloud a", 1)[1]
+    )
 
 
 @pytest.mark.nightly

@@ -88,10 +88,12 @@ def write_chunks(
     backup_id: BackupId = BACKUP,
     keys: BackupKeys | None = None,
     site: str = SITE,
+    about: dict[str, Any] | None = None,
 ) -> None:
-    """Run the steps W3 and W4 of docs/bank-format.md."""
+    """Run the steps W3 and W4 of docs/bank-format.md. `about` replaces what the manifest says of the backup."""
+    about = {"volume_id": VOLUME, **(about or {})}
     geometry = Geometry(len(content), CHUNK, part_entries)
-    writer = BackupWriter(store, SessionRef(site, backup_id), VOLUME, attempt, geometry, keys)
+    writer = BackupWriter(store, SessionRef(site, backup_id), about["volume_id"], attempt, geometry, keys)
     envelope, stored, zero = Envelope(keys), 0, 0
     for index in range(geometry.chunk_count):
         plain = content[index * CHUNK : index * CHUNK + geometry.chunk_length(index)]
@@ -102,7 +104,7 @@ def write_chunks(
         else:
             writer.put_holes(index)
             zero += len(plain)
-    description = replace(describe(content, stored, backup_id), site=site)
+    description = replace(describe(content, stored, backup_id), site=site, **about)
     writer.finish(description, bank_id, zero, SourceHash())
 
 

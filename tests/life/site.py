@@ -129,7 +129,9 @@ class FakeClouds:
     def open(self, namespace, secret_name, cloud_name):
         secret = need_secret(self.secrets, namespace, secret_name)
         place = {"auth_url": KEYSTONE, "project": "project", "origin": "project", "has_endpoint_overrides": False}
-        return SimpleNamespace(**self.clients, **place, secret=secret, name=cloud_name, for_job=lambda: None)
+        return SimpleNamespace(
+            **self.clients, **place, whereabouts="here", secret=secret, name=cloud_name, for_job=lambda: None
+        )
 
     def projects(self):
         return {"project": (self.clients["cinder"], self.clients["glance"])}

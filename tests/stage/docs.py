@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
+
+import yaml
 
 from tests.stage.operator_process import ROOT
 from tests.stage.site import Site
@@ -25,6 +28,15 @@ def prepared(folder: Path, site: Site) -> Path:
     (folder / "access-key-id").write_text(site.stage.environment["S3_ACCESS_KEY"] + "\n")
     (folder / "secret-access-key").write_text(site.stage.environment["S3_SECRET_KEY"] + "\n")
     return folder
+
+
+def with_openrc(folder: Path) -> None:
+    """Replace the clouds.yaml of the folder by an openrc.sh, as Horizon offers it."""
+    [entry] = yaml.safe_load((folder / "clouds.yaml").read_text())["clouds"].values()
+    values = {name: value for name, value in (entry | entry["auth"]).items() if name != "auth"}
+    lines = (f"export OS_{name.upper()}={shlex.quote(str(value))}\n" for name, value in values.items())
+    (folder / "openrc.sh").write_text("".join(["#!/usr/bin/env bash\nunset OS_CLOUD\n", *lines]))
+    (folder / "clouds.yaml").unlink()
 
 
 def bank_variables(site: Site, prefix: str) -> dict[str, str]:

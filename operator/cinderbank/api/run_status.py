@@ -288,6 +288,8 @@ class RunStatus(ApiModel):
     """Site that wrote the backup (spec.site of its BackupBank)."""
     project: Word | None = None
     """The OpenStack project in which the temporary resources are: its id, region and Keystone."""
+    cloud: Word | None = None
+    """Cloud, project and region, for people. The wording may change in any release."""
     nodes_project: Word | None = None
     """The project of the cluster's nodes, if a volume is moved there to be attached."""
     source: SourceVolume | None = None

@@ -19,7 +19,9 @@ import base64
 import binascii
 import hmac
 import os
+import re
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cryptography.exceptions import InvalidTag
@@ -29,6 +31,7 @@ from cinderbank.bank import layout, twice
 from cinderbank.bank.marks import Fields, to_json
 from cinderbank.bank.store import BATCH_KEYS, MAX_CONTROL_BYTES, Buffer, ObjectStore, delete_or_raise
 from cinderbank.errors import DataCorrupt, InvalidSpec
+from cinderbank.saved_text import text_of
 
 KEY_BYTES = 32
 NONCE_BYTES = 12
@@ -157,8 +160,22 @@ def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
     elif len(set(secret)) < 8 or (secret.isascii() and secret.decode("ascii").isprintable()):
         why = "is not random: a password or a pattern cannot be used as a key"
     if why:
-        raise InvalidSpec(f"{where} {why}; make one with `cinderbank bank key generate FILE`", reason="BankKeyInvalid")
+        raise InvalidSpec(
+            f"{where} {why}. An encrypted bank opens only with a key that it was given; for a new bank, make one with"
+            " `cinderbank bank key generate FILE`",
+            reason="BankKeyInvalid",
+        )
     return KeyEncryptionKey(secret)
+
+
+def kek_of_file(content: bytes, where: str) -> KeyEncryptionKey:
+    """As `parse_kek`, for a file that an editor may have saved again, or that has the key in hex."""
+    if len(content) != KEY_BYTES:
+        with suppress(InvalidSpec):
+            text = "".join(text_of(content, where).split())
+            is_hex = re.fullmatch(f"[0-9a-fA-F]{{{2 * KEY_BYTES}}}", text)
+            content = base64.b64encode(bytes.fromhex(text)) if is_hex else text.encode()
+    return parse_kek(content, where)
 
 
 def encoded_kek(kek: KeyEncryptionKey) -> bytes:

@@ -35,11 +35,11 @@ from cinderbank.bank.crypto import (
     KeyEncryptionKey,
     KeyListing,
     encoded_kek,
+    kek_of_file,
     key_missing,
     list_keys,
     mark_spent,
     named,
-    parse_kek,
     put_wrapped,
     take_back_removed,
     unwrap,
@@ -512,7 +512,7 @@ def read_key_file(path: Path) -> KeyEncryptionKey:
             content = file.read(MAX_KEY_FILE_BYTES)
     except OSError as error:
         raise _file_error(path, "read", error) from error
-    return parse_kek(content, f"key file {path}")
+    return kek_of_file(content, f"key file {path}")
 
 
 def _file_error(path: Path, verb: str, error: OSError) -> InvalidSpec:

@@ -14,6 +14,7 @@ from cinderbank.cli.cluster import print_labeled, problem_lines, say
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.client.advice import Problem
 from cinderbank.client.plan import Planned, quota_warning
+from cinderbank.client.times import told
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
 
@@ -50,6 +51,8 @@ class Sheet:
     rows: Sequence[Row]
     warnings: Sequence[str]
     problems: Mapping[str, Problem] = field(default_factory=dict)
+    clouds: Sequence[str] = ()
+    """Cloud, project and region."""
 
     @classmethod
     def of(
@@ -65,9 +68,8 @@ class Sheet:
         shared = [it.message for it, count in Counter(it for each in plans for it in each.noted).items() if count > 1]
         own = (f"{each.label}: {text}" for each in plans for text in each.warnings if text not in shared)
         warnings = [*notes, *shared, *own, *filter(None, [quota_warning(plans)])]
-        return cls(
-            columns, rows, warnings, {**{it.label: it.problem for it in plans if it.problem}, **(problems or {})}
-        )
+        refused = {**{it.label: it.problem for it in plans if it.problem}, **(problems or {})}
+        return cls(columns, rows, warnings, refused, sorted({each.cloud for each in plans}))
 
 
 def show_plan(plans: Sequence[Planned], arguments: argparse.Namespace) -> None:
@@ -82,16 +84,25 @@ def show_sheet(
 ) -> None:
     """Prints to stdout if the plan is the result of the command, else to stderr. JSON also gets the `fields`, and text
     the `lines`."""
+    as_of = vars(arguments).get("as_of")
     if arguments.dry_run and arguments.output == "json":
         refused = [{"name": label, **asdict(problem)} for label, problem in sheet.problems.items()]
-        plan = {"asOf": arguments.as_of, "plan": sheet.rows, "warnings": sheet.warnings, "problems": refused}
+        plan = {
+            "asOf": as_of,
+            "clouds": sheet.clouds,
+            "plan": sheet.rows,
+            "warnings": sheet.warnings,
+            "problems": refused,
+        }
         print_json({**plan, **(fields or {})})
         return
     with redirect_stdout(sys.stdout if arguments.dry_run else sys.stderr):
-        if moment := arguments.as_of:
-            print(f"The newest backups up to {moment.astimezone():%A %H:%M %Z} ({moment:%Y-%m-%d %H:%M:%S}Z):")
+        if as_of:
+            print(f"The newest backups up to {told(as_of)}:")
         print_table(sheet.columns, sheet.rows)
-        print_labeled([*lines, *(("Warning:", text) for text in sheet.warnings)])
+        print_labeled(
+            [*(("Cloud:", each) for each in sheet.clouds), *lines, *(("Warning:", text) for text in sheet.warnings)]
+        )
         for label, problem in sheet.problems.items():
             print_labeled([("Not possible:", label), *problem_lines(problem)])
 

@@ -9,9 +9,9 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 from cinderbank.bank.choice import Point
+from cinderbank.client.bank_points import Listed
 from cinderbank.client.plan import Planned
-from cinderbank.client.points import Listed
-from cinderbank.facts import Warned
+from cinderbank.facts import VolumeFacts, Warned
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
 
@@ -37,8 +37,18 @@ class Catalogue(NamedTuple):
     """True if the bank may have newer backups."""
 
 
+class Project(NamedTuple):
+    whereabouts: str
+    """Cloud, project and region, for people."""
+    volumes: Sequence[VolumeFacts]
+
+
 class Backend(Protocol):
     """One bank and one cloud, for one command. Every member may raise CinderbankError."""
+
+    @property
+    def is_local(self) -> bool:
+        """True if the command does the work itself."""
 
     @property
     def bank_name(self) -> str:
@@ -58,6 +68,15 @@ class Backend(Protocol):
 
     def cloud(self) -> JobCloud:
         """Returns the credentials of the cloud, for requests of the command itself."""
+
+    def project(self) -> Project:
+        """Asks the cloud from this machine. Creates no bank."""
+
+    def missing_claims(self, names: Sequence[str]) -> list[str]:
+        """Returns those of these claims that are known not to exist."""
+
+    def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
+        """Returns the names of the policies that select each of these volumes, by its id."""
 
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
         """Returns source, server and set of a VolumeBackup for each volume of these servers."""

@@ -4,17 +4,27 @@ from __future__ import annotations
 
 import argparse
 import secrets
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import asdict
 
-from cinderbank.cli.backend import Order
-from cinderbank.cli.cluster import names, pairs
-from cinderbank.cli.command import Option, options
+from cinderbank.cli.agreement import Sheet, show_sheet
+from cinderbank.cli.answers import Row, print_json
+from cinderbank.cli.backend import Backend, Order, Project
+from cinderbank.cli.cluster import say
+from cinderbank.cli.command import AGREEMENT, Option, names, options, pairs
+from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.names import Named, project_if_reachable, resolved
 from cinderbank.cli.where import SHARED, backend_of
+from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import new
 from cinderbank.client.run_specs import backup_spec, backup_specs
 from cinderbank.client.specs import merged
 from cinderbank.errors import InvalidSpec
-from cinderbank.kube.objects import VOLUME_BACKUP
+from cinderbank.facts import GIB, VolumeFacts
+from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.lineage import BATCH_TAG
+from cinderbank.policy.selection import Pattern, select
 
 MOST_TAGS = 32
 """Of a VolumeBackup."""
@@ -24,29 +34,100 @@ MOST_TAGS = 32
     Option("volumes", nargs="*", metavar="VOLUME", help="name or id of a Cinder volume"),
     names("--claim", "back up the volume of this PersistentVolumeClaim"),
     names("--server", "back up all volumes of the Nova server with this name or id together"),
+    Option("--all", action="store_true", help="back up every volume of the project"),
+    names(
+        "--exclude", "with --all: leave out the volumes with this id, name or pattern, such as 'scratch-*'", "VOLUME"
+    ),
     pairs("--tag", "NAME=VALUE", "store this tag with the backups"),
     Option("--description", metavar="TEXT", help="store this text with the backups"),
     Option("--full", action="store_true", help="store all data again, not only what has changed"),
+    AGREEMENT,
     *SHARED,
 )
 def backup(arguments: argparse.Namespace) -> int:
     """Back up volumes, also while they are in use. Creates one VolumeBackup for each.
+    If a name is wrong, nothing begins.
 
     Examples:
       cinderbank backup db logs --wait
       cinderbank backup --claim data-postgres-0 --tag before=upgrade
-      cinderbank backup db --bank bank.yaml --cloud paris
+      cinderbank backup --all --bank bank.yaml --cloud paris
     """
+    has_names = arguments.volumes or arguments.claim or arguments.server
+    if arguments.all and has_names:
+        raise InvalidSpec("give --all or names, not both")
+    if arguments.exclude and not arguments.all:
+        raise InvalidSpec("--exclude needs --all")
     with backend_of(arguments) as backend:
         bank, credentials = backend.bank_name, backend.credentials
         specs = backup_specs(arguments, bank, credentials)
+        if not (has_names or arguments.all):
+            raise InvalidSpec("name what to back up, or give --all; `cinderbank backup --help` has examples")
         if len(set(arguments.claim)) > 1 and len(arguments.tag) < MOST_TAGS:  # so that `restore --replace` sees one run
             batch = {"tags": {BATCH_TAG: secrets.token_hex(8)}}
             specs = {label: merged(batch, spec) for label, spec in specs.items()}
         if arguments.server:
             for label, own in backend.server_backups(arguments.server).items():
                 specs[label] = own | backup_spec(arguments, own["source"], bank, credentials)
-        if not specs:
-            raise InvalidSpec("name what to back up; `cinderbank backup --help` has examples")
+        named = _named(backend, arguments)
+        if arguments.all:
+            specs = {key: backup_spec(arguments, {"volumeID": key}, bank, credentials) for key in named.volumes}
+        problems = {label: it for label, it in named.problems.items() if not _has_begun(backend, specs[label])}
+        if arguments.dry_run or problems:
+            return _show(specs, named, problems, arguments)
+        if named.project:
+            say(f"Cloud: {named.project.whereabouts}")
         backend.prepare(VOLUME_BACKUP)
-        return backend.start([Order(spec, new(VOLUME_BACKUP, label, spec)) for label, spec in specs.items()])
+        titles = {label: (arguments.all and named.volumes[label].name) or label for label in specs}
+        return backend.start([Order(spec, new(VOLUME_BACKUP, titles[label], spec)) for label, spec in specs.items()])
+
+
+def _named(backend: Backend, arguments: argparse.Namespace) -> Named:
+    """Volumes and problems have the labels of their specs."""
+    if arguments.all:
+        project = backend.project()
+        return Named(project, _all_of(project, arguments.exclude), {})
+    if any(field.removeprefix("spec.").startswith(("source", "backupID", "cloudCred")) for field, _ in arguments.set):
+        return Named(None, {}, {})  # the names may be mere labels, or of another project
+    if arguments.volumes:
+        named = resolved(backend, "backup", arguments.volumes)
+    else:
+        named = Named(project_if_reachable(backend) if arguments.dry_run else None, {}, {})
+    for name in backend.missing_claims(arguments.claim):
+        message = f"namespace {backend.namespace} has no PersistentVolumeClaim {name!r}"
+        named.problems[f"claim/{name}"] = Problem("ClaimNotFound", message, "", "`kubectl get pvc` lists the claims.")
+    return named
+
+
+def _all_of(project: Project, excluded: list[str]) -> dict[str, VolumeFacts]:
+    left_out = Pattern(frozenset(each.lower() for each in excluded), tuple(excluded))
+    found = select(project.volumes, Pattern(names=("*",)), left_out).volumes
+    if not found:
+        raise InvalidSpec(f"there is no volume to back up in {project.whereabouts}")
+    return {each.id: each for each in found}
+
+
+def _has_begun(backend: Backend, spec: Raw) -> bool:
+    """An interrupted backup goes on with its snapshot, whatever has happened to the name since."""
+    with suppress(InvalidSpec):  # there is no bank yet
+        return backend.unfinished(spec) is not None
+    return False
+
+
+def _show(
+    specs: Mapping[str, Raw], named: Named, problems: Mapping[str, Problem], arguments: argparse.Namespace
+) -> int:
+    rows = [_row(label, named.volumes.get(label)) for label in specs if label not in problems]
+    clouds = [named.project.whereabouts] if named.project else []
+    show_sheet(Sheet("volume volumeID sizeBytes", rows * arguments.dry_run, [], problems, clouds), arguments)
+    if not arguments.dry_run:
+        say("Nothing was backed up.")
+        if arguments.output == "json":
+            print_json({"items": [], "problems": [{"name": label, **asdict(it)} for label, it in problems.items()]})
+    return FAILED if problems else OK
+
+
+def _row(label: str, volume: VolumeFacts | None) -> Row:
+    if volume is None:
+        return {"volume": label, "volumeID": None, "sizeBytes": None}
+    return {"volume": volume.name, "volumeID": volume.id, "sizeBytes": volume.size_gib * GIB}

@@ -6,27 +6,30 @@ It contains names of files, and never a secret. This module also finds the backu
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import replace
 from pathlib import Path
 
-import yaml
 from pydantic import BaseModel, ConfigDict, Field, PrivateAttr, ValidationError, field_validator
 
 from cinderbank.bank import layout, state
 from cinderbank.bank.bank import StoredBank, find_header
-from cinderbank.bank.crypto import parse_kek
+from cinderbank.bank.crypto import kek_of_file
 from cinderbank.bank.flight import Line
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.state import Sealed, site_of, with_ways_out
-from cinderbank.cli.answers import camel
+from cinderbank.cli.answers import camel, clean
+from cinderbank.cli.bank_fields import MAX_FILE_BYTES, fields_of_file, fields_of_url
+from cinderbank.cli.bank_place import BankPlace, ClusterBank, file_or_url
+from cinderbank.cli.consequences import of_new_bank
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
 from cinderbank.jobs.job import JobBank
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
-
-MAX_FILE_BYTES = 64 * 1024
+from cinderbank.s3.user_keys import PLACES, key_in_file, usual_keys
 
 
 class BankFile(BaseModel):
@@ -53,6 +56,8 @@ class BankFile(BaseModel):
     patches: bool | None = None
     concurrent_requests: int | None = Field(default=None, ge=1, le=1000)
     _folder: Path = PrivateAttr(default=Path())
+    _contents: Mapping[str, bytes] = PrivateAttr(default_factory=dict)
+    _origin: str = PrivateAttr(default="bank file")
 
     @field_validator("site")
     @classmethod
@@ -69,14 +74,13 @@ class BankFile(BaseModel):
         return value
 
     @classmethod
-    def read(cls, path: Path) -> BankFile:
-        """Read a bank file. Raises InvalidSpec, which names the file and the field, but no value: it may be a
-        secret."""
+    def read(cls, path: Path | str) -> BankFile:
+        """Read a bank file, or an s3:// URL. Raises InvalidSpec, which names the file and the field, but no value: it
+        may be a secret."""
+        place = file_or_url(path) if isinstance(path, str) else path
+        origin = f"bank file {place}" if isinstance(place, Path) else "the s3:// URL"
         try:
-            with path.open("rb") as file:
-                found = cls.model_validate(yaml.safe_load(file.read(MAX_FILE_BYTES)))
-        except OSError as error:
-            raise InvalidSpec(f"bank file {path}: {error.strerror}") from error
+            found = cls.model_validate(fields_of_file(place) if isinstance(place, Path) else fields_of_url(place))
         except ValidationError as error:
             problem = error.errors(include_url=False, include_input=False)[0]
             known = {
@@ -86,16 +90,21 @@ class BankFile(BaseModel):
             }
             why = known.get(problem["type"], problem["msg"].removeprefix("Value error, "))
             where = [str(part)[:80] for part in problem["loc"]]
-            raise InvalidSpec(": ".join((f"bank file {path}", *where, why))) from None
-        except (yaml.YAMLError, RecursionError, ValueError) as error:
-            raise InvalidSpec(f"bank file {path} is not YAML: {str(error)[:300]}") from error
-        found._folder = path.parent
+            raise InvalidSpec(": ".join((origin, *where, why))) from None
+        found._folder = place.parent if isinstance(place, Path) else Path()
         return found
 
+    def holding(self, contents: Mapping[str, bytes], origin: str) -> BankFile:
+        """Return this file, which takes the content of the files that it names from `contents`."""
+        self._contents, self._origin = contents, origin
+        return self
+
     def _path(self, name: str) -> Path:
-        return self._folder / Path(name).expanduser()
+        return self._folder / os.path.expanduser(name)
 
     def _bytes(self, name: str, field: str) -> bytes:
+        if name in self._contents:
+            return self._contents[name]
         path = self._path(name)
         try:
             with path.open("rb") as file:
@@ -105,13 +114,27 @@ class BankFile(BaseModel):
                 f"bank file: {field}: {path} cannot be read: {error.strerror}", reason="CredentialsMissing"
             ) from None
 
-    def _credential(self, field: str, variable: str) -> str | None:
-        """Read a credential from the file that `field` names, or from the environment when the field is not set."""
-        name = getattr(self, field)
-        if name is None:
-            return os.environ.get(variable)
-        # files that were edited by hand often end with a line feed
-        return self._bytes(name, camel(field)).decode("utf-8", "replace").strip()
+    def _key(self, field: str) -> str | None:
+        """Read an S3 key from the file that `field` names."""
+        if (name := getattr(self, field)) is None:
+            return None
+        return key_in_file(self._bytes(name, camel(field)), f"{self._origin}: {camel(field)}: {name}")
+
+    def _credentials(self) -> S3Credentials:
+        access, secret, token = map(self._key, ("access_key_id_file", "secret_access_key_file", "session_token_file"))
+        files = "accessKeyIDFile and secretAccessKeyFile of the bank file"
+        source = f"the Secret of {self._origin}" if self._contents else files
+        if access is None and secret is None and (usual := usual_keys()):
+            return replace(usual, session_token=token or usual.session_token)
+        if access is None:  # a token belongs to its access key, and is never sent with another
+            access, token = _variable("AWS_ACCESS_KEY_ID"), token or _variable("AWS_SESSION_TOKEN")
+        secret = _variable("AWS_SECRET_ACCESS_KEY") if secret is None else secret
+        if not access or not secret:
+            raise InvalidSpec(
+                f"no S3 credentials: {PLACES}, or name files in accessKeyIDFile and secretAccessKeyFile of the bank file",
+                reason="CredentialsMissing",
+            )
+        return S3Credentials(access, secret, token or None, source)
 
     def store(self) -> S3Store:
         """Return the store of the bank. Raises InvalidSpec (CredentialsMissing)."""
@@ -132,15 +155,6 @@ class BankFile(BaseModel):
         )
 
     def _access(self) -> tuple[S3Location, S3Credentials]:
-        access = self._credential("access_key_id_file", "AWS_ACCESS_KEY_ID")
-        secret = self._credential("secret_access_key_file", "AWS_SECRET_ACCESS_KEY")
-        token = self._credential("session_token_file", "AWS_SESSION_TOKEN")
-        if not access or not secret:
-            raise InvalidSpec(
-                "no S3 credentials: set accessKeyIDFile and secretAccessKeyFile in the bank file, or"
-                " AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment",
-                reason="CredentialsMissing",
-            )
         location = S3Location(
             self.endpoint.rstrip("/"),
             self.bucket,
@@ -150,9 +164,7 @@ class BankFile(BaseModel):
             str(self._path(self.ca_file).absolute()) if self.ca_file else None,
             self.insecure_skip_verify,
         )
-        files = "accessKeyIDFile and secretAccessKeyFile of the bank file"
-        source = files if self.access_key_id_file else "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-        return location, S3Credentials(access, secret, token or None, source)
+        return location, self._credentials()
 
     def bank(self, store: S3Store, *, writes: bool) -> StoredBank:
         """Return the bank, not yet opened. Raises InvalidSpec (BankKeyInvalid)."""
@@ -162,7 +174,8 @@ class BankFile(BaseModel):
             read_only=self.read_only or not writes,
             expected_bank_id=self.bank_id,
             keks=tuple(
-                parse_kek(self._bytes(name, "keyFiles"), f"bank file: keyFiles: {name}") for name in self.key_files
+                kek_of_file(self._bytes(name, "keyFiles"), f"{self._origin}: keyFiles: {name}")
+                for name in self.key_files
             ),
             accepts_plain=self.plain_backups,
             newest_data_key=self.newest_data_key_id,
@@ -170,32 +183,54 @@ class BankFile(BaseModel):
         )
 
 
+def _variable(name: str) -> str:
+    return os.environ.get(name, "").strip()
+
+
 @contextmanager
-def open_store(path: Path) -> Iterator[tuple[BankFile, S3Store]]:
+def open_store(path: BankPlace) -> Iterator[tuple[BankFile, S3Store]]:
     """Open the store of a bank file, whether or not it contains a bank. Raises InvalidSpec."""
-    file = BankFile.read(path)
-    store = file.store()
-    try:
-        yield file, store
-    finally:
-        store.close()
+    with ExitStack() as stack:
+        if isinstance(path, ClusterBank):
+            from cinderbank.cli.bank_in_cluster import bank_file_of  # the Kubernetes client takes a second to load
+
+            found = stack.enter_context(bank_file_of(path))
+            file = BankFile.model_validate(found.fields).holding(found.contents, found.title)
+        else:
+            file = BankFile.read(path)
+        yield file, stack.enter_context(closing(file.store()))
 
 
 @contextmanager
-def open_bank(path: Path, *, writes: bool = False, creates: bool = False) -> Iterator[StoredBank]:
+def open_bank(path: BankPlace, *, writes: bool = False, creates: bool = False) -> Iterator[StoredBank]:
     """Open the bank of a bank file; its connections are closed at the end.
 
     Creates a bank only with `creates`; without `writes` it is read-only whatever the file says. Raises InvalidSpec and
     what `StoredBank.open` raises.
     """
     with open_store(path) as (file, store):
-        if not creates and find_header(store) is None:
-            raise InvalidSpec(
-                f"{store.where()} holds no bank; correct endpoint, bucket and prefix in {path}", reason="BankNotFound"
-            )
-        bank = file.bank(store, writes=writes)
-        bank.open()
-        yield bank
+        yield opened_bank(file, store, writes=writes, creates=creates)
+
+
+def opened_bank(file: BankFile, store: S3Store, *, writes: bool, creates: bool) -> StoredBank:
+    """As `open_bank`, in a store that is open."""
+    is_new = find_header(store) is None
+    if is_new and not creates:
+        raise InvalidSpec(f"{store.where()} holds no bank; correct endpoint, bucket and prefix", reason="BankNotFound")
+    bank = file.bank(store, writes=writes)
+    bank.open()
+    if is_new:
+        print(clean(of_new_bank(store.where(), file.site, is_encrypted=bool(file.key_files))), file=sys.stderr)
+    return bank
+
+
+def objects_of(place: BankPlace) -> Mapping[str, str]:
+    """The VolumeBackups that stand for backups of this bank, by the id of the backup. A bank file knows of none."""
+    if not isinstance(place, ClusterBank):
+        return {}
+    from cinderbank.cli import bank_in_cluster
+
+    return bank_in_cluster.objects_of(place)
 
 
 def open_backup(bank: StoredBank, backup_id: BackupId, site: str | None) -> BackupReader:

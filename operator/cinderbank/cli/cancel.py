@@ -5,11 +5,11 @@ from __future__ import annotations
 import argparse
 
 from cinderbank.cli.cluster import OBJECTS
-from cinderbank.cli.command import CLUSTER, options
+from cinderbank.cli.command import AGREEMENT, CLUSTER, options
 from cinderbank.cli.where import LOCAL, backend_of
 
 
-@options(OBJECTS, *LOCAL, *CLUSTER)
+@options(OBJECTS, AGREEMENT, *LOCAL, *CLUSTER)
 def cancel(arguments: argparse.Namespace) -> int:
     """Stop backups and restores. The operator deletes what they have created in the cloud."""
     with backend_of(arguments) as backend:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from cinderbank.cli.cluster import pair
-from cinderbank.cli.command import Option
+from cinderbank.cli.command import Option, pair
 from cinderbank.client.cluster import kind_and_name
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE

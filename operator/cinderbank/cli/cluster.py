@@ -12,27 +12,12 @@ from typing import TextIO
 
 from cinderbank import moved
 from cinderbank.cli.answers import clean
-from cinderbank.cli.command import Option
+from cinderbank.cli.command import Option, pairs
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import Cluster, credentials_named
 from cinderbank.kube.client import connect_as_user
 
 LABEL_WIDTH = 14
-
-
-def pair(given: str) -> tuple[str, str]:
-    name, equals, value = given.partition("=")
-    if not name or not equals:
-        raise argparse.ArgumentTypeError(f"{given!r} is not NAME=VALUE")
-    return name, value
-
-
-def pairs(name: str, metavar: str, text: str) -> Option:
-    return Option(name, type=pair, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
-
-
-def names(name: str, text: str, metavar: str = "NAME") -> Option:
-    return Option(name, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
 
 
 BANK_NAME = Option("--bank", metavar="NAME", help="the BackupBank; by default the only one, or main")

@@ -9,28 +9,42 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from datetime import timedelta
 from inspect import getdoc
-from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
 from cinderbank.bank import layout
+from cinderbank.cli.bank_place import FILE_VARIABLE as FILE_VARIABLE
+from cinderbank.cli.bank_place import place_of
 from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, OK, USAGE, exit_code
+from cinderbank.durations import EXAMPLES, read_duration
 from cinderbank.errors import CinderbankError
 
 Function = Callable[[argparse.Namespace], int]
 F = TypeVar("F", bound=Function)
+T = TypeVar("T")
 
 
 class Option:
     """The arguments of `ArgumentParser.add_argument`.
 
     An option with a `variable` is required, unless that environment variable has its value. One with a `successor` is
-    deprecated: it works, and prints a warning that ends with that text.
+    deprecated: it works, and prints a warning that ends with that text. `resolve` gets its value and all arguments, and
+    returns what the command sees. `words` are offered by completion.
     """
 
-    def __init__(self, *names: str, variable: str = "", successor: str = "", **how: Any) -> None:
+    def __init__(
+        self,
+        *names: str,
+        variable: str = "",
+        successor: str = "",
+        resolve: Callable[[Any, argparse.Namespace], object] | None = None,
+        words: Sequence[str] = (),
+        **how: Any,
+    ) -> None:
         self.names, self.variable, self.successor, self.how = names, variable, successor, how
+        self.resolve, self.words = resolve, words
         if successor:
             how["help"] = f"{how['help']} (deprecated; {successor})"
 
@@ -60,7 +74,11 @@ def options(*found: Option | Sequence[Option]) -> Callable[[F], F]:
 
 
 def options_of(function: Function) -> list[Option]:
-    return [one for each in vars(function)["options"] for one in ([each] if isinstance(each, Option) else each)]
+    return flattened(vars(function)["options"])
+
+
+def flattened(declared: Iterable[Option | Sequence[Option]]) -> list[Option]:
+    return [one for each in declared for one in ([each] if isinstance(each, Option) else each)]
 
 
 class Parser(argparse.ArgumentParser):
@@ -94,6 +112,8 @@ def parse(command: str, function: Function, words: Sequence[str]) -> argparse.Na
             if not (given := os.environ.get(option.variable)):
                 parser.error(f"which {name}? Give {option.names[0]} {option.how['metavar']}, or set {option.variable}")
             setattr(parsed, name, option.how["type"](given))
+        if option.resolve:
+            setattr(parsed, name, option.resolve(value, parsed))
         if option.successor and value != parser.get_default(name):
             warn_deprecated(command, option.names[0], option.successor)
     return parsed
@@ -145,6 +165,39 @@ def number(least: int, most: int) -> Callable[[str], int]:
     return read
 
 
+def duration(given: str) -> timedelta:
+    if not (found := read_duration(given)):
+        raise argparse.ArgumentTypeError(f"{given!r} is not a duration; write it like {EXAMPLES}")
+    return found
+
+
+def typed_by(read: Callable[[str], T]) -> Callable[[str], T]:
+    """For a function that raises our errors."""
+
+    def typed(given: str) -> T:
+        try:
+            return read(given)
+        except CinderbankError as error:
+            raise argparse.ArgumentTypeError(error.message) from None
+
+    return typed
+
+
+def pair(given: str) -> tuple[str, str]:
+    name, equals, value = given.partition("=")
+    if not name or not equals:
+        raise argparse.ArgumentTypeError(f"{given!r} is not NAME=VALUE")
+    return name, value
+
+
+def pairs(name: str, metavar: str, text: str) -> Option:
+    return Option(name, type=pair, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
+
+
+def names(name: str, text: str, metavar: str = "NAME") -> Option:
+    return Option(name, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
+
+
 # Options that many commands have.
 
 SITE_NAME = text(layout.is_site, "site name")
@@ -156,14 +209,16 @@ CLUSTER = (
     Option("--kubeconfig", metavar="FILE", help="by default KUBECONFIG, or ~/.kube/config"),
 )
 
-FILE_VARIABLE = "CINDERBANK_BANK_FILE"
-
 BANK = Option(
     "--bank",
-    type=Path,
-    variable=FILE_VARIABLE,
-    metavar="FILE",
-    help=f"the bank file (YAML; docs/bank-cli.md); by default the one that {FILE_VARIABLE} names",
+    resolve=place_of,
+    metavar="BANK",
+    help=f"a bank file (docs/bank-cli.md), s3://BUCKET/PREFIX, or a BackupBank; by default {FILE_VARIABLE}, else the"
+    " BackupBank of the namespace",
 )
 
-BANK_AND_OUTPUT = (BANK, OUTPUT)
+BANK_AND_OUTPUT = (BANK, *CLUSTER, OUTPUT)
+
+DRY_RUN = Option("--dry-run", action="store_true", help="only show what would be done")
+AGREEMENT = [DRY_RUN, Option("-y", "--yes", action="store_true", help="do it without asking")]
+"""Every command that changes something has these two, also if it never asks."""

@@ -7,8 +7,9 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
 from cinderbank.cli import table
-from cinderbank.cli.command import CLUSTER, Option, options, options_of, parser_of
+from cinderbank.cli.command import CLUSTER, Option, flattened, options, parser_of
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.words import words_of
 from cinderbank.errors import CinderbankError
 
 SCRIPTS = {
@@ -20,6 +21,7 @@ _cinderbank() { compadd -- ${(f)"$(cinderbank __complete "${(@)words[2,CURRENT]}
 compdef _cinderbank cinderbank""",
     "fish": "complete -c cinderbank -a '(cinderbank __complete (commandline -opc)[2..] (commandline -ct) 2>/dev/null)'",
 }
+_OF_CLUSTER = ("objects", "volumes", "--bank", "--site")
 _SAFE = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._/-")
 """Bash inserts a completion without quotes, and names of volumes come from a bank. So others are not offered."""
 
@@ -52,15 +54,17 @@ def _candidates(before: list[str], last: str) -> Iterable[str]:
             return ()
         names = (name.rpartition(" ") for name in table.COMMANDS if name not in table.DEPRECATED)
         return [word for group, _, word in names if group == line.name]
-    declared = [each for each in options_of(table.load(line.name)) if each.is_offered]
+    declared = [each for each in flattened(words_of(line.name).options) if each.is_offered]
     known = {word: option for option in declared for word in option.names}
     if last.startswith("-"):
         return known
     option = known.get(before[-1]) if before[-1].startswith("-") else None
     if option is None or option.how.get("action") == "store_true":
         option = next((each for word, each in known.items() if not word.startswith("-")), Option(""))
-    if "choices" in option.how or "--context" not in known:
-        return list(option.how.get("choices", ()))
+    if words := option.how.get("choices") or option.words:
+        return list(words)
+    if option.names[-1] not in _OF_CLUSTER or "--context" not in known or line.name.startswith("bank "):
+        return ()
     return _names(option.names[-1], line.arguments)
 
 
@@ -71,10 +75,6 @@ def _names(option: str, words: list[str]) -> Iterable[str]:
     from cinderbank.cli.cluster import cluster_of
     from cinderbank.client.cluster import KINDS, WORDS, title
 
-    if option == "kind":
-        return WORDS.values()
-    if option not in ("objects", "volumes", "--bank", "--site"):
-        return ()
     cluster = cluster_of(parser_of("cinderbank", "", CLUSTER).parse_known_args(words)[0])
     if option == "objects":
         return [title(raw) for kind in WORDS if kind != KINDS["point"] for raw in cluster.all(kind)]

@@ -10,6 +10,8 @@ from cinderbank.api.crds import HEADER, render_all, render_reference
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.reference import commands_reference
+from cinderbank.cli.words import FILE
+from cinderbank.cli.words import render as render_words
 from cinderbank.config import settings_reference
 from cinderbank.metrics import metrics_reference
 
@@ -20,7 +22,7 @@ def _tree(name: str, what: str) -> Option:
 
 @options(
     [
-        _tree("--write", "write crds/, their copy in deploy/, and docs/reference/ of that tree"),
+        _tree("--write", "write crds/, their copy in deploy/, docs/reference/ and the help of that tree"),
         _tree("--check", "exit with 1 when one of these files would change"),
     ]
 )
@@ -47,6 +49,8 @@ def crds(arguments: argparse.Namespace) -> int:
         "metrics": metrics_reference,
     }
     files |= {tree / f"docs/reference/{name}.md": render() for name, render in pages.items()}
+    if (words := tree / "operator/cinderbank/cli" / FILE).parent.is_dir():
+        files[words] = render_words()
     stale = [path for path, text in files.items() if not path.is_file() or path.read_text("utf-8") != text]
     for path in stale:
         if arguments.write is None:

@@ -79,7 +79,7 @@ def _facts(raw: Raw) -> Iterator[tuple[str, object]]:
 
 def _facts_of_run(run: Run) -> Iterator[tuple[str, object]]:
     cloud, status = run.spec.cloud_credentials_ref, run.status
-    yield "Cloud:", f"{cloud.cloud_name} in Secret {cloud.secret_name}"
+    yield "Cloud:", f"{cloud.cloud_name} in Secret {cloud.secret_name}{f': {status.cloud}' if status.cloud else ''}"
     if isinstance(run, VolumeBackup) and (progress := status.progress):
         written, reused, zero = map(shown_bytes, (progress.bytes_stored, progress.bytes_reused, progress.bytes_zero))
         yield "Data:", f"{written} stored, {reused} unchanged, {zero} of zeros"

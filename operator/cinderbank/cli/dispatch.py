@@ -5,10 +5,14 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Sequence
+from itertools import takewhile
 
 from cinderbank.cli import table
+from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import guarded, parse, parser_of, warn_deprecated
 from cinderbank.cli.exit_codes import OK, USAGE
+from cinderbank.cli.words import words_of
+from cinderbank.errors import CinderbankError
 
 
 def run(words: Sequence[str]) -> int:
@@ -23,8 +27,10 @@ def run(words: Sequence[str]) -> int:
             return run(["version"])
         case name, rest if name in table.GROUPS:
             return _list_commands(name, rest[0] if rest else "")
-        case name, _ if name in table.SERVICES:
-            return _run_line(line)
+        case name, rest if {"-h", "--help"} & set(takewhile("--".__ne__, rest)):
+            parser_of(f"cinderbank {name}", *words_of(name)).parse_known_args(line.arguments)
+    if line.name in table.SERVICES:
+        return _run_line(line)
     return guarded(line.name, lambda: _run_line(line))
 
 
@@ -37,7 +43,11 @@ def _run_line(line: table.Line) -> int:
     for group in line.early:
         if successor := table.GROUPS[group].early_successor:
             warn_deprecated(line.name, "an option before the verb", successor)
-    return main(line.name, arguments)
+    try:
+        return main(line.name, arguments)
+    except CinderbankError as error:
+        error.message = aimed(error.message, arguments)
+        raise
 
 
 def main(command: str, arguments: argparse.Namespace) -> int:

@@ -6,35 +6,53 @@ import argparse
 
 from cinderbank.api.view import typed
 from cinderbank.cli.answers import print_json, print_table
-from cinderbank.cli.cluster import cluster_of, command, say
+from cinderbank.cli.cluster import CREDENTIALS, cluster_of, command, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.look import COLUMNS, NEWEST, catalogue_state, cell_of, moment_of, names_of, needs_attention
+from cinderbank.cli.volumes import get_volumes
+from cinderbank.cli.where import CLOUD
 from cinderbank.client.cluster import WORDS, kind_named, title
-from cinderbank.errors import SourceGone
-from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, Raw
+from cinderbank.client.points import claim_in
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
+
+_KINDS = (*WORDS.values(), "volume")
 
 
 @options(
-    Option("kind", nargs="?", metavar="KIND", help=f"one of: {', '.join(WORDS.values())}; or KIND/NAME"),
+    Option("kind", nargs="?", metavar="KIND", words=_KINDS, help=f"one of: {', '.join(_KINDS)}; or KIND/NAME"),
     Option(
         "names", nargs="*", metavar="NAME", help="only objects with this name, or of the volume with this name or id"
     ),
     Option("--problems", action="store_true", help="only objects that have failed or need attention"),
     Option("-l", "--selector", default="", metavar="LABELS", help="only objects with these labels, as in kubectl"),
     Option("-A", "--all-namespaces", action="store_true", help="objects of all namespaces"),
+    Option(
+        "--bank",
+        metavar="BANK",
+        help="for volumes: the BackupBank, or a bank file or s3:// URL to work without Kubernetes",
+    ),
+    *CLOUD,
+    CREDENTIALS,
     *CLUSTER,
     Option(*OUTPUT.names, **{**OUTPUT.how, "choices": ("table", "wide", "json")}),
 )
 def get(arguments: argparse.Namespace) -> int:
     """List objects, the newest last. Points are the backups in a bank, of all sites.
+    Volumes are those of the cloud and of the bank, each with its policies and its newest backup.
     Without a kind: the newest objects, and all that have a problem.
 
     Examples:
       cinderbank get
+      cinderbank get volumes
       cinderbank get points db
     """
     word, _, name = (arguments.kind or "").partition("/")
+    if word.lower() in ("volume", "volumes"):
+        return get_volumes({name, *arguments.names} - {""}, arguments)
+    if any(vars(arguments).get(each) for each in ("bank", "clouds", "cloud", "credentials")):
+        raise InvalidSpec("--bank, --cloud and --credentials are for `get volumes`; `cinderbank bank ls` lists a bank")
     kinds = [kind_named(word)] if word else [kind for kind in WORDS if kind != RECOVERY_POINT]
     cluster, names = cluster_of(arguments), {name, *arguments.names} - {""}
     found = [
@@ -72,4 +90,5 @@ def get(arguments: argparse.Namespace) -> int:
 def _row(raw: Raw, arguments: argparse.Namespace) -> dict[str, object]:
     row: dict[str, object] = {"namespace": typed(raw).metadata.namespace if arguments.all_namespaces else ""}
     columns = [each for each in COLUMNS[raw["kind"]] if not each.wide or arguments.output == "wide"]
-    return row | {"name": title(raw)} | {each.name.lower(): cell_of(raw, each) for each in columns}
+    row |= {"name": title(raw)} | {each.name.lower(): cell_of(raw, each) for each in columns}
+    return row | ({"claim": claim_in(raw).partition("/")[2]} if raw["kind"] == VOLUME_BACKUP else {})

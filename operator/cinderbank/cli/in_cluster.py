@@ -9,11 +9,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 
+import yaml
+
 from cinderbank.api.view import BackupBank, VolumeBackup, stored, view
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.bank.choice import Point
 from cinderbank.cli.answers import print_json
-from cinderbank.cli.backend import Catalogue, Finish, Order
+from cinderbank.cli.backend import Catalogue, Finish, Order, Project
 from cinderbank.cli.cluster import command, print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.look import catalogue_state, named_objects, next_step, run_of
@@ -22,18 +24,20 @@ from cinderbank.client import points
 from cinderbank.client.advice import has_delivered, has_failed, is_reserved, is_stalled
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.plan import Planned, plan, volumes_in, with_lost
+from cinderbank.client.policy_specs import selecting
 from cinderbank.client.runs_apart import with_runs_apart
 from cinderbank.client.swaps import ClaimRestore
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
-from cinderbank.facts import BackupSelector, Warned
+from cinderbank.facts import BackupSelector, VolumeFacts, Warned
 from cinderbank.jobs.job import JobCloud
-from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
+from cinderbank.kube.paths import claim_path
 
 
 class InCluster:
     """Implements `Backend`. It reads only what the command needs, as the user may have few rights."""
 
-    listing_command = "cinderbank get points"
+    is_local, listing_command = False, "cinderbank get points"
 
     def __init__(self, cluster: Cluster, arguments: argparse.Namespace) -> None:
         self.cluster, self._arguments = cluster, arguments
@@ -53,6 +57,24 @@ class InCluster:
 
     def cloud(self) -> JobCloud:
         return self.cluster.cloud(self.credentials)
+
+    def project(self) -> Project:
+        cloud = self.cloud()
+        # The SDK takes a second to load.
+        from cinderbank.client.clouds import connected
+        from cinderbank.openstack.cinder import OpenStackCinder
+        from cinderbank.openstack.session import whereabouts
+
+        with connected(cloud) as connection:
+            return Project(whereabouts(connection), OpenStackCinder(connection).volumes())
+
+    def missing_claims(self, names: Sequence[str]) -> list[str]:
+        with suppress(Forbidden):  # a backup does not need the right to read claims
+            return [each for each in names if self.cluster.api.get(claim_path(self.namespace, each)) is None]
+        return []
+
+    def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
+        return selecting(self.cluster.all(VOLUME_BACKUP_POLICY), self.cluster.all(VOLUME_BACKUP), volumes)
 
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
         from cinderbank.cli.servers import server_backups  # its SDK takes a second to load
@@ -75,7 +97,7 @@ class InCluster:
 
     def gaps(self) -> list[Warned]:
         asked = vars(self._arguments)
-        needs_only_volumes = asked.get("claims") or (asked.get("all") and not asked.get("as_of"))
+        needs_only_volumes = "kind" in asked or asked.get("claims") or (asked.get("all") and not asked.get("as_of"))
         return points.catalogue_gaps(self._bank, newest_only=bool(needs_only_volumes))
 
     def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
@@ -126,6 +148,8 @@ class InCluster:
                 undo = command(self._arguments, "restore", "--undo", title(raw))
                 say(f"{title(raw)} cannot be canceled any more, as its swap has begun. Afterwards {undo} goes back.")
                 code = FAILED
+            elif vars(self._arguments).get("dry_run"):
+                say(f"{title(raw)} would be canceled")
             else:
                 self.cluster.api.merge_patch(self.cluster.path(raw), {"spec": {"cancel": True}})
                 say(f"{title(raw)} is being canceled")
@@ -147,6 +171,8 @@ def named_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
 
 def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace, finish: Finish | None = None) -> int:
     """Creates the objects, and follows them with --wait or `finish`. Returns the exit code."""
+    if vars(arguments).get("dry_run"):
+        return _show_only(list(bodies), arguments)
     created: list[Raw] = []
     try:
         created.extend(map(cluster.create, bodies))
@@ -161,6 +187,15 @@ def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace
     else:
         print("\n".join(map(title, created)), flush=True)
     _say_how_to_follow(created, arguments)
+    return OK
+
+
+def _show_only(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
+    if arguments.output == "json":
+        print_json({"items": bodies})
+    else:
+        print(yaml.safe_dump_all(bodies, sort_keys=False), end="")
+    say("Nothing was created.")
     return OK
 
 

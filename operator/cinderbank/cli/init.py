@@ -13,17 +13,19 @@ from pathlib import Path
 
 import yaml
 
-from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, BackupBankSpec
+from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, AccessMode, BackupBankSpec, PlainBackups
 from cinderbank.api.view import BackupBank, view
 from cinderbank.bank.bank import find_header
 from cinderbank.bank.crypto import encoded_kek
 from cinderbank.bank.keyring import read_key_file
+from cinderbank.cli.bank_place import is_without_cluster
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, say
-from cinderbank.cli.command import CLUSTER, OUTPUT, SITE_NAME, Option, options
+from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, SITE_NAME, Option, options
+from cinderbank.cli.consequences import of_first_key, of_new_bank
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.client.advice import is_ready, problems
-from cinderbank.client.clouds import connected, read_cloud
+from cinderbank.client.clouds import MOST_CA_BYTES, connected, read_cloud
 from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, credentials_text, title
 from cinderbank.client.doctor import examine_cloud, examine_objects, is_out_of_reach
 from cinderbank.client.specs import merged, with_fields
@@ -32,10 +34,21 @@ from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, secret_path
 from cinderbank.model import API_VERSION
-from cinderbank.openstack.session import load_clouds
+from cinderbank.openstack.session import load_clouds, parse_cloud, whereabouts
 from cinderbank.process import secret_files
 from cinderbank.s3.http import S3Credentials
 from cinderbank.s3.store import S3Store
+from cinderbank.s3.user_keys import (
+    AWS,
+    MOST_FILE_BYTES,
+    PLACES,
+    SCHEME,
+    key_in_file,
+    split_url,
+    usual_keys,
+    usual_store,
+)
+from cinderbank.saved_text import read_text
 
 VALIDATION_SECONDS = 180.0
 S3_KEYS = {ACCESS_KEY_ID: "AWS_ACCESS_KEY_ID", SECRET_ACCESS_KEY: "AWS_SECRET_ACCESS_KEY"}
@@ -50,22 +63,30 @@ def _file(name: str, text: str) -> Option:
 
 @options(
     Option("--site", type=SITE_NAME, help="a name for this site, such as paris-1; no other site may have it"),
-    Option("--endpoint", metavar="URL", help="the S3 store, such as https://s3.example.org"),
-    Option("--bucket", help="the bucket, which must exist"),
+    Option(
+        "--endpoint", metavar="URL", help="the S3 store, such as https://s3.example.org; by default that of the AWS CLI"
+    ),
+    Option("--bucket", help="the bucket, which must exist; or s3://BUCKET/PREFIX"),
     Option("--prefix", help="a folder in the bucket"),
     Option("--region", help="the region of the bucket; detected by default"),
-    *(_file(f"--{key}-file", f"the file with this S3 key; by default {name}") for key, name in S3_KEYS.items()),
+    *(
+        _file(f"--{key}-file", f"the file with this S3 key; by default {name}, or ~/.aws/credentials")
+        for key, name in S3_KEYS.items()
+    ),
     _file("--ca-file", "the CA certificates of the S3 store, if it has a private CA"),
     _file("--key-file", "encrypt the backups with this key, from `cinderbank bank key generate`; cannot be undone"),
     Option("--read-only", action="store_true", help="only restore from this bank"),
     _file("--clouds", "the clouds.yaml; by default where OpenStack's clients look for it"),
-    Option("--cloud", metavar="NAME", help="the cloud in that file; by default OS_CLOUD, or the only one"),
+    Option(
+        "--cloud", metavar="NAME", help="the cloud in that file; by default OS_CLOUD, a sourced openrc, or the only one"
+    ),
     Option(
         "--nodes-cloud",
         metavar="NAME",
         help="for devices: the cloud in that file whose project has the nodes, if that is another one; '' for none",
     ),
     SET,
+    AGREEMENT,
     BANK_NAME,
     CREDENTIALS,
     *CLUSTER,
@@ -79,10 +100,13 @@ def init(arguments: argparse.Namespace) -> int:
       cinderbank init --site paris-1 --endpoint https://s3.example.org --bucket backups
       cinderbank init --clouds clouds.yaml
     """
+    if is_without_cluster(arguments.bank or ""):
+        raise InvalidSpec("--bank is the name of the BackupBank; give the place with --bucket s3://BUCKET/PREFIX")
     cluster = cluster_of(arguments)
     has_banks = any(cluster.all(BACKUP_BANK))
     name = arguments.bank or (BackupBank(cluster.bank()).metadata.name if has_banks else "main")
     old = cluster.get(BACKUP_BANK, name)
+    _complete_place(arguments, is_new=old is None)
     spec = _spec(arguments, name, old)
     credentials = arguments.credentials or cluster.credentials(old or {})
     if arguments.nodes_cloud is not None:
@@ -92,6 +116,11 @@ def init(arguments: argparse.Namespace) -> int:
         _bank_secrets(cluster, arguments, BackupBankSpec.read(spec, "spec"), old),
         _cloud_secret(cluster, arguments, credentials, is_new=old is None),
     )
+    if vars(arguments).get("dry_run"):
+        say(
+            f"This would write bank/{name} and the Secrets {', '.join(secrets)} in namespace {cluster.namespace}. Nothing was changed."
+        )
+        return OK
     _store(cluster, secrets)
     notes = BackupBank(old).metadata.annotations
     if not (arguments.credentials and CLOUD_ANNOTATION in notes):  # mending another Secret keeps the default
@@ -103,6 +132,20 @@ def init(arguments: argparse.Namespace) -> int:
     words = ("get", "points") if spec.get("accessMode") == "ReadOnly" else ("backup", "VOLUME", "--wait")
     say(f"Next: {command(arguments, *words)}")
     return OK
+
+
+def _complete_place(arguments: argparse.Namespace, *, is_new: bool) -> None:
+    """Splits an s3:// URL. A new bank without --endpoint is in the usual store of the user's S3 clients."""
+    if is_url := (arguments.bucket or "").lower().startswith(SCHEME):
+        arguments.bucket, prefix, query = split_url(arguments.bucket)
+        if query or (prefix and arguments.prefix):
+            raise InvalidSpec("--bucket: give only bucket and prefix in the s3:// URL, and the prefix only once")
+        arguments.prefix = prefix or arguments.prefix
+    if is_new and arguments.bucket and not arguments.endpoint:
+        store = usual_store()
+        arguments.endpoint = store.endpoint or (AWS if is_url else None)
+        arguments.region = arguments.region or store.region or None
+        arguments.ca_file = arguments.ca_file or (Path(os.path.expanduser(store.ca_file)) if store.ca_file else None)
 
 
 def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
@@ -142,28 +185,52 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
     stored, keys = cluster.secret(name) or {}, {}
     bank = BackupBank(old)
     have_worked = bank.status.bank_id and bank.condition("Ready").reason != "BankCredentialsRefused"
+    paths = {key: vars(arguments)[f"{key}-file".replace("-", "_")] for key in S3_KEYS}
+    are_refused = bank.condition("Ready").reason == "BankCredentialsRefused"
+    is_exported = bool(os.environ.get(S3_KEYS[ACCESS_KEY_ID]))
+    # A prepared Secret goes before the personal keys in a file.
+    are_stored = stored.keys() >= paths.keys() and (have_worked or not (is_exported or are_refused))
+    usual = None if any(paths.values()) or are_stored else usual_keys()
+    if usual:
+        say(f"S3 keys: {usual.source}.")
+    if usual and usual.session_token:
+        say(f"Warning: the keys of {usual.source} come with a session token. The operator cannot use one.")
+    of_user = {ACCESS_KEY_ID: usual.access_key, SECRET_ACCESS_KEY: usual.secret_key} if usual else {}
     for key, variable in S3_KEYS.items():
-        if path := vars(arguments)[f"{key}-file".replace("-", "_")]:
-            keys[key] = path.read_bytes().strip()
-        else:  # the environment may be meant for another store, so it never replaces keys that work
-            sources = [os.environ.get(variable, "").encode(), stored.get(key, b"")]
+        if path := paths[key]:
+            keys[key] = key_in_file(read_text(path, MOST_FILE_BYTES).encode(), f"--{key}-file {path}").encode()
+        else:  # the user's keys may be meant for another store, so they never replace keys that work
+            sources = [of_user.get(key, os.environ.get(variable, "")).encode(errors="replace"), stored.get(key, b"")]
             keys[key] = next(filter(None, reversed(sources) if have_worked else sources), b"").strip()
         if not keys[key]:
-            raise InvalidSpec(f"an S3 key is missing; give --{key}-file or set {variable}", reason="CredentialsMissing")
+            raise InvalidSpec(f"an S3 key is missing; give --{key}-file, or {PLACES}", reason="CredentialsMissing")
     found: Secrets = {name: keys}
     authorities = ca and (cluster.secret(ca.name) or {}).get(ca.key)
     if ca and arguments.ca_file:
-        authorities = found.setdefault(ca.name, {})[ca.key] = arguments.ca_file.read_bytes()
+        authorities = found.setdefault(ca.name, {})[ca.key] = read_text(arguments.ca_file, MOST_CA_BYTES).encode()
     if spec.encryption and arguments.key_file:
         kek = read_key_file(arguments.key_file)  # stored under its id, so that it never replaces another key
         found.setdefault(spec.encryption.key_secret_ref.name, {})[kek.id] = encoded_kek(kek)
     access_key, secret_key = (each.decode(errors="replace") for each in keys.values())
-    access = S3Credentials(access_key, secret_key, source="--access-key-id-file and --secret-access-key-file")
+    is_usual = usual is not None and usual.access_key == access_key
+    source = usual.source if usual and is_usual else "--access-key-id-file and --secret-access-key-file"
+    access = S3Credentials(access_key, secret_key, source=source)
     with secret_files({"ca": authorities or b""}) as folder, _unless_out_of_reach():
         location = location_of(spec, str(folder / "ca") if authorities else None)
         with closing(S3Store(location, access)) as store:
-            find_header(store)
+            _say_what_follows(store, spec)
     return found
+
+
+def _say_what_follows(store: S3Store, spec: BackupBankSpec) -> None:
+    encryption = spec.encryption
+    if find_header(store) is None:
+        if spec.access_mode is not AccessMode.READ_ONLY:
+            say(of_new_bank(store.where(), spec.site, is_encrypted=encryption is not None))
+        return
+    is_refusing = encryption and encryption.plain_backups is PlainBackups.REFUSED
+    if is_refusing and (follows := of_first_key(store, "add `--set encryption.plainBackups=Readable`")):
+        say(follows)
 
 
 def _cloud_secret(
@@ -177,9 +244,9 @@ def _cloud_secret(
         clouds = merged(load_clouds(stored.get(CLOUDS_YAML, b"")), {"clouds": {}})["clouds"]
     wanted = {}
     if cloud_name in clouds and not (arguments.clouds or arguments.cloud):
-        say(f"Secret {name} already has the cloud {cloud_name}; --clouds replaces it.")
+        say(f"Secret {name} already has the cloud {cloud_name}; --clouds or --cloud replaces it.")
     else:
-        wanted[cloud_name] = read_cloud(arguments.clouds, arguments.cloud)
+        wanted[cloud_name] = read_cloud(arguments.clouds, arguments.cloud, lambda text: say(f"Warning: {text}"))
     if arguments.nodes_cloud:
         wanted[credentials["nodesCloudName"]] = read_cloud(arguments.clouds, arguments.nodes_cloud)
     elif (nodes := credentials.get("nodesCloudName")) and nodes not in clouds | wanted:
@@ -188,18 +255,26 @@ def _cloud_secret(
     authorities = stored.get(CACERT, b"") if clouds.keys() - wanted.keys() else b""
     for key, cloud in wanted.items():
         entry = load_clouds(cloud.clouds_yaml)["clouds"][cloud.name]
-        if is_new and not arguments.credentials and clouds.get(key, entry) != entry:
+        if is_new and not arguments.credentials and key in clouds and not _is_same(clouds[key], entry):
             raise InvalidSpec(
                 f"Secret {name} has other credentials, which may be in use. Add `--credentials {name}/{cloud_name}` to"
                 " replace them, or name another Secret there"
             )
-        with _unless_out_of_reach(), connected(cloud):
-            pass
+        with _unless_out_of_reach(), connected(cloud) as connection:
+            say(f"Cloud: {whereabouts(connection)}, from {cloud.secret}.")
         clouds[key] = entry
         data[CLOUDS_YAML] = yaml.safe_dump({"clouds": clouds}).encode()
         if cloud.authorities and cloud.authorities not in authorities:
             authorities = data[CACERT] = b"\n".join(filter(None, (authorities, cloud.authorities)))
     return {name: data}
+
+
+def _is_same(*entries: Raw) -> bool:
+    """True if they differ at most in what the operator does not read."""
+    with suppress(InvalidSpec):
+        first, second = (parse_cloud(yaml.safe_dump({"clouds": {"it": each}}).encode(), "it") for each in entries)
+        return first == second
+    return False
 
 
 @contextmanager

@@ -13,8 +13,9 @@ import shlex
 import signal
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack, closing, suppress
+from functools import cached_property
 from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -23,28 +24,32 @@ from cinderbank import moved
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.choice import Point
 from cinderbank.bank.health import validate
-from cinderbank.cli.backend import Catalogue, Finish, Order
-from cinderbank.cli.bank_file import BankFile, open_bank
+from cinderbank.cli.backend import Catalogue, Finish, Order, Project
+from cinderbank.cli.bank_file import BankFile, opened_bank
+from cinderbank.cli.bank_place import FILE_VARIABLE, file_or_url
 from cinderbank.cli.cluster import say
-from cinderbank.cli.command import FILE_VARIABLE
 from cinderbank.cli.exit_codes import INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.progress import Progress, report
-from cinderbank.client import points
+from cinderbank.client import bank_points
 from cinderbank.client.clouds import connected, read_cloud
 from cinderbank.client.cluster import new, title
+from cinderbank.client.local_advice import LOCAL_CREDENTIALS
 from cinderbank.client.plan import Planned
 from cinderbank.client.servers import MOST_MANIFESTS
 from cinderbank.errors import InvalidSpec, SourceGone, StoreFull, Unsupported
-from cinderbank.facts import Warned
+from cinderbank.facts import VolumeFacts, Warned
 from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.local.loop import Site, work
 from cinderbank.local.records import FileRecords, RunFolder
+from cinderbank.openstack.cinder import OpenStackCinder
+from cinderbank.openstack.session import Connection, whereabouts
 from cinderbank.process import private_folder
+from cinderbank.s3.store import S3Store
 
 # A spec must name a BackupBank and a Secret. Nothing looks these up.
 BANK = "file"
-CREDENTIALS = {"secretName": "file", "cloudName": "file"}
+CREDENTIALS = LOCAL_CREDENTIALS
 
 AT_ONCE = 4
 PLANS_AT_ONCE = 100
@@ -56,6 +61,7 @@ EARLIER_CLEAN_UP_SECONDS = 60.0
 class Local:
     """Implements `Backend`. It opens cloud and bank when they are first needed, so wrong arguments create no bank."""
 
+    is_local = True
     bank_name, credentials, namespace, listing_command = BANK, CREDENTIALS, "", "cinderbank bank ls"
 
     def __init__(self, arguments: argparse.Namespace) -> None:
@@ -70,9 +76,42 @@ class Local:
     def close(self) -> None:
         self._stack.close()
 
+    @cached_property
+    def _file(self) -> BankFile:
+        if not (given := self._arguments.bank or os.environ.get(FILE_VARIABLE)):
+            raise InvalidSpec(
+                f"--cloud and --clouds are for work without Kubernetes; add --bank FILE, or set {FILE_VARIABLE}"
+            )
+        return BankFile.read(file_or_url(str(given)))
+
+    @cached_property
+    def _cloud(self) -> JobCloud:
+        return read_cloud(self._arguments.clouds, self._arguments.cloud, lambda text: say(f"Warning: {text}"))
+
+    @cached_property
+    def _store(self) -> S3Store:
+        return self._stack.enter_context(closing(self._file.store()))
+
+    @cached_property
+    def _connection(self) -> Connection:
+        _ = self._store  # a wrong bank file costs no login
+        for number in (signal.SIGTERM, signal.SIGHUP):  # so that the files with the secrets of jobs are deleted
+            if signal.getsignal(number) is signal.SIG_DFL:
+                signal.signal(number, lambda *_: sys.exit(INTERRUPTED))
+        return self._stack.enter_context(connected(self._cloud))
+
     def _open(self, *, creates: bool = False) -> tuple[Site, RunFolder]:
+        """Opens the cloud, the bank, and the folder with the runs between these two."""
         if self._opened is None:
-            self._opened = self._stack.enter_context(_opened(self._arguments, creates=creates))
+            connection = self._connection
+            bank = opened_bank(self._file, self._store, writes=True, creates=creates)
+            access = JobAccess(self._file.for_job(bank), self._cloud)
+            site = Site(connection, bank, access, self._stack.enter_context(private_folder()))
+            # With other credentials a run would not see its temporary resources, and would take them for deleted.
+            project = (connection.session.get_project_id(), connection.block_storage.get_endpoint())
+            name = hashlib.sha256(repr((project, bank.open().bank_id, bank.site)).encode()).hexdigest()[:16]
+            state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state")
+            self._opened = site, self._stack.enter_context(closing(RunFolder(state / "cinderbank" / name)))
         return self._opened
 
     @property
@@ -80,19 +119,28 @@ class Local:
         return self._open()[0].bank
 
     def cloud(self) -> JobCloud:
-        return read_cloud(self._arguments.clouds, self._arguments.cloud)
+        return self._cloud
+
+    def project(self) -> Project:
+        return Project(whereabouts(self._connection), OpenStackCinder(self._connection).volumes())
+
+    def missing_claims(self, names: Sequence[str]) -> list[str]:
+        return list(names)
+
+    def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
+        return {}
 
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
         raise InvalidSpec("backup --server needs a cluster, which takes the snapshots together; or name the volumes")
 
     def volumes(self, site: str | None) -> list[tuple[str, str]]:
-        return points.volumes_in_bank(self._bank, site)
+        return bank_points.volumes_in_bank(self._bank, site)
 
     def history(self) -> list[Point]:
-        return points.history_in_bank(self._bank, self._arguments.as_of)
+        return bank_points.history_in_bank(self._bank, vars(self._arguments).get("as_of"))
 
     def catalogue(self) -> Catalogue:
-        return Catalogue(points.in_bank(self._bank, MOST_MANIFESTS))
+        return Catalogue(bank_points.in_bank(self._bank, MOST_MANIFESTS))
 
     def gaps(self) -> list[Warned]:
         return []
@@ -144,33 +192,14 @@ class Local:
     def cancel(self, names: Sequence[str]) -> int:
         site, folder = self._open()
         runs = _named(folder, names)
+        if vars(self._arguments).get("dry_run"):
+            say(f"These would be canceled: {' '.join(title(run.raw) for run in runs)}")
+            return OK
         for run in runs:
             run.cancel()
         _show_work(site, runs, math.inf)
         folder.retire(runs)
         return OK if all(run.has_ended for run in runs) else TRY_AGAIN
-
-
-@contextmanager
-def _opened(arguments: argparse.Namespace, *, creates: bool = False) -> Iterator[tuple[Site, RunFolder]]:
-    """Opens the cloud, the bank, and the folder with the runs between these two."""
-    if not (path := arguments.bank or os.environ.get(FILE_VARIABLE)):
-        raise InvalidSpec(
-            f"--cloud and --clouds are for work without Kubernetes; add --bank FILE, or set {FILE_VARIABLE}"
-        )
-    for number in (signal.SIGTERM, signal.SIGHUP):  # so that the files with the secrets of jobs are deleted
-        if signal.getsignal(number) is signal.SIG_DFL:
-            signal.signal(number, lambda *_: sys.exit(INTERRUPTED))
-    file, cloud = BankFile.read(Path(path)), read_cloud(arguments.clouds, arguments.cloud)
-    with ExitStack() as opened:
-        connection = opened.enter_context(connected(cloud))
-        bank = opened.enter_context(open_bank(Path(path), writes=True, creates=creates))
-        site = Site(connection, bank, JobAccess(file.for_job(bank), cloud), opened.enter_context(private_folder()))
-        # With other credentials a run would not see its temporary resources, and would take them for deleted.
-        project = (connection.session.get_project_id(), connection.block_storage.get_endpoint())
-        name = hashlib.sha256(repr((project, bank.open().bank_id, bank.site)).encode()).hexdigest()[:16]
-        state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state")
-        yield site, opened.enter_context(closing(RunFolder(state / "cinderbank" / name)))
 
 
 def _require_fit(bank: StoredBank) -> None:

@@ -12,8 +12,8 @@ from cinderbank.bank.choice import Point, superseded
 from cinderbank.cli.agreement import agreed
 from cinderbank.cli.backend import Backend, Finish, Order
 from cinderbank.cli.claim_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given
-from cinderbank.cli.cluster import cluster_of, names, pairs, print_labeled
-from cinderbank.cli.command import SITE_NAME, Option, number, options
+from cinderbank.cli.cluster import cluster_of, print_labeled
+from cinderbank.cli.command import AGREEMENT, SITE_NAME, Option, names, number, options, pairs
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.in_cluster import InCluster
 from cinderbank.cli.replace import replace
@@ -23,7 +23,7 @@ from cinderbank.cli.where import SHARED, backend_of, is_local
 from cinderbank.client.plan import Planned
 from cinderbank.client.run_specs import restore_spec, restore_specs, selected
 from cinderbank.client.servers import Member, members_of
-from cinderbank.client.specs import TIME_EXAMPLES, past_time
+from cinderbank.client.times import TIME_EXAMPLES, past_time
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 
@@ -71,7 +71,7 @@ OF_SERVER = (
         "--as-of",
         action=_AsOf,
         metavar="TIME",
-        help=f"take the newest backup up to this time: {TIME_EXAMPLES}. Without an offset it is local time; a day"
+        help=f"take the newest backup up to this time: {TIME_EXAMPLES}. Without a zone it is local time; a day"
         " alone means its end",
     ),
     Option("--site", type=SITE_NAME, help="only backups that this site wrote"),
@@ -83,10 +83,7 @@ OF_SERVER = (
     Option("--size-gib", type=number(1, 1 << 24), metavar="GIB", help="size of the new volumes"),
     *OF_CLAIMS,
     *OF_SERVER,
-    [
-        Option("--dry-run", action="store_true", help="only show the plan"),
-        Option("-y", "--yes", action="store_true", help="begin without asking"),
-    ],
+    AGREEMENT,
     *SHARED,
 )
 def restore(arguments: argparse.Namespace) -> int:

@@ -6,7 +6,7 @@ import argparse
 
 from cinderbank.api.view import VolumeBackup
 from cinderbank.cli.cluster import OBJECTS, SET, cluster_of, say
-from cinderbank.cli.command import CLUSTER, OUTPUT, options
+from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, options
 from cinderbank.cli.in_cluster import named_runs, start
 from cinderbank.cli.look import run_of
 from cinderbank.cli.where import TIMEOUT, WAIT
@@ -20,7 +20,7 @@ from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.lineage import BATCH_TAG
 
 
-@options(OBJECTS, SET, WAIT, TIMEOUT, *CLUSTER, OUTPUT)
+@options(OBJECTS, SET, AGREEMENT, WAIT, TIMEOUT, *CLUSTER, OUTPUT)
 def retry(arguments: argparse.Namespace) -> int:
     """Repeat failed or canceled backups and restores, as new objects with the same spec.
     A restore that swaps volumes is repeated with its whole set.

@@ -25,15 +25,18 @@ COMMANDS = {
     "init": Command("init", "create the Secrets and the bank of a namespace, and check the cloud"),
     "backup": Command("backup", "back up volumes"),
     "restore": Command("restore", "show a plan, then restore backups as new volumes"),
-    "get": Command("get", "list backups, restores, banks, policies and recovery points"),
+    "schedule": Command("schedule", "back up volumes regularly: create a policy, or print its YAML"),
+    "delete": Command("delete", "delete backups with their data, policies and other objects"),
+    "get": Command("get", "list volumes, backups, restores, banks, policies and recovery points"),
     "describe": Command("describe", "say what an object does, why it waits, and what to do"),
+    "logs": Command("logs", "show the Events and log lines of an object, or the log of the operator"),
     "wait": Command("wait", "show the progress of backups and restores until they end"),
     "retry": Command("retry", "repeat a failed backup or restore"),
     "cancel": Command("cancel", "stop a backup or restore"),
     "doctor": Command("doctor", "check the installation, the objects and the cloud"),
     "support-bundle": Command("support_bundle", "write objects and logs into one file, without secrets"),
-    "ui": Command("ui", "serve a web page on localhost that shows volumes and problems, and starts restores"),
-    "bank": Command("", "inspect and maintain a bank, without Kubernetes and OpenStack"),
+    "ui": Command("ui", "serve a web page on localhost that shows volumes and problems, and acts on them"),
+    "bank": Command("", "inspect and maintain a bank; needs neither Kubernetes nor OpenStack"),
     "bank ls": Command("bank.ls", "list the backups, newest first"),
     "bank show": Command("bank.show", "show one backup in detail"),
     "bank stats": Command("bank.stats", "count backups and bytes, by site"),
@@ -42,6 +45,7 @@ COMMANDS = {
     "bank export": Command("bank.export", "write the bytes of a backup to a file or to stdout"),
     "bank copy": Command("bank.copy", "copy backups into another bank"),
     "bank delete": Command("bank.delete", "delete backups"),
+    "bank prune": Command("bank.prune", "delete old backups by the retention rules of policies"),
     "bank gc": Command("bank.gc", "delete what no backup needs any more (a dry run unless --run)"),
     "bank key": Command("", "manage the keys of an encrypted bank"),
     "bank key ls": Command("bank.key_ls", "list the data keys and the keys that open them"),
@@ -84,10 +88,10 @@ GROUPS = {
         CLUSTER,  # as in kubectl
     ),
     "bank": Group(
-        "VERB --bank FILE [-o table|json] [OPTIONS]", "Inspect and maintain a bank. docs/bank-cli.md has examples."
+        "VERB [--bank BANK] [-o table|json] [OPTIONS]", "Inspect and maintain a bank. docs/bank-cli.md has examples."
     ),
     "bank key": Group(
-        "VERB --bank FILE [-o table|json] [OPTIONS]",
+        "VERB [--bank BANK] [-o table|json] [OPTIONS]",
         "Manage the keys of an encrypted bank. Our keys are those in keyFiles of the bank\n"
         "file. Keys are read from files only, and no chunk is rewritten.",
         BANK_AND_OUTPUT,

@@ -28,6 +28,7 @@ from cinderbank.api.view import (
 )
 from cinderbank.api.volume_restore import BankSource, Resolved
 from cinderbank.client.cluster import WORDS, credentials_of
+from cinderbank.client.local_advice import LOCAL_CREDENTIALS, reworded, without_cluster
 from cinderbank.client.reasons import Verdict, of_condition, of_outcome, of_trouble
 from cinderbank.kube.objects import Raw
 from cinderbank.restore.swap_facts import ClaimMode, SwapStage
@@ -95,7 +96,15 @@ def problems(raw: Raw, now: datetime | None = None) -> list[Problem]:
             first = found.get(reason) or explained(reason, message, word_for(subject))
             passes = first.passes and verdict is Verdict.WAITS
             found[reason] = replace(first, message=first.message or message, passes=passes)
+    if not subject.metadata.namespace and raw.get("spec", {}).get("cloudCredentialsRef") == LOCAL_CREDENTIALS:
+        return list(map(_in_a_shell, found.values()))
     return [replace(each, action=_INIT.sub(partial(_aimed_at, raw), each.action)) for each in found.values()]
+
+
+def _in_a_shell(problem: Problem) -> Problem:
+    own = _rows().get((problem.reason, "in a shell")) or Advice(problem.meaning, problem.action)
+    meaning, action = without_cluster(own.meaning), without_cluster(own.action)
+    return replace(problem, message=reworded(problem.message), meaning=meaning, action=action)
 
 
 def word_for(subject: Ours) -> str:

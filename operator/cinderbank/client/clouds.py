@@ -1,72 +1,78 @@
-"""Reads the user's own clouds.yaml, and logs in to a cloud from the user's machine."""
+"""Reads the user's own cloud, and logs in to a cloud from the user's machine."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+import re
+import sys
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
+from getpass import getpass
 from pathlib import Path
-from typing import Any
 
 import yaml
 
-from cinderbank.client.specs import merged
 from cinderbank.errors import InvalidSpec, naming
 from cinderbank.jobs.job import JobCloud
-from cinderbank.openstack.session import SYSTEM_AUTHORITIES, Connection, auth_plugin, connect, load_clouds, parse_cloud
+from cinderbank.openstack.session import SYSTEM_AUTHORITIES, Connection, auth_plugin, connect, parse_cloud
+from cinderbank.openstack.user_clouds import FOLDERS as FOLDERS
+from cinderbank.openstack.user_clouds import VARIABLES, UserCloud, find_cloud
 from cinderbank.process import secret_files
+from cinderbank.saved_text import read_text
 
-FOLDERS = (".", "~/.config/openstack", "/etc/openstack")
-"""Where OpenStack's clients look for clouds.yaml."""
+MOST_CA_BYTES = 4 << 20
 
 
-def read_cloud(path: Path | None, name: str | None) -> JobCloud:
-    """Returns one cloud of a clouds.yaml, without the other clouds of the file, and with the content of its `cacert`.
+def read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None] = lambda _: None) -> JobCloud:
+    """Returns one cloud as a clouds.yaml that is complete by itself, with the content of its `cacert`.
 
-    Path and name default as in OpenStack's clients; the name also to the only cloud. A secure.yaml in the same folder
-    and OS_PASSWORD complete the entry. Raises InvalidSpec, OSError.
+    Path and name default as in OpenStack's clients. A terminal is asked for a missing password. Raises InvalidSpec,
+    OSError.
     """
-    path = path or _find()
-    clouds = _clouds_in(path)
-    name = name or os.environ.get("OS_CLOUD") or (next(iter(clouds)) if len(clouds) == 1 else None)
-    if name is None or not isinstance(clouds.get(name), dict):
-        problem = f"{path} has no cloud {name!r}" if name else f"{path} has {len(clouds)} clouds"
-        raise InvalidSpec(f"{problem}; choose one with --cloud: {', '.join(clouds)}")
-    secure = path.with_name("secure.yaml")
-    entry = merged(clouds, _clouds_in(secure) if secure.exists() else {})[name]
-    auth = entry.get("auth")
-    if isinstance(auth, dict) and auth.keys() & {"username", "user_id"} and "OS_PASSWORD" in os.environ:
-        auth.setdefault("password", os.environ["OS_PASSWORD"])
-    cacert, authorities = entry.pop("cacert", None), None
-    if cacert and str(cacert) not in SYSTEM_AUTHORITIES:
-        authorities = (path.parent / Path(str(cacert)).expanduser()).read_bytes()
-    content = yaml.safe_dump({"clouds": {name: entry}}).encode()
-    auth_plugin(parse_cloud(content, name))
-    return JobCloud(name, content, authorities, str(path))
+    found = find_cloud(path, name)
+    if found.warning:
+        warn(found.warning)
+    entry, where = dict(found.entry), str(found.path or VARIABLES)
+    auth, cacert = entry["auth"], entry.pop("cacert", None)
+    is_by_password = "password" in entry.get("auth_type", "password") and auth.keys() & {"username", "user_id"}
+    if is_by_password and not auth.keys() & {"password", "token", "application_credential_secret"}:
+        if not sys.stdin.isatty():
+            raise InvalidSpec(f"{where}: the password is missing; set OS_PASSWORD, or auth.password in secure.yaml")
+        entry["auth"] = auth | {"password": getpass(f"Password for cloud {found.name!r}: ")}
+    content = yaml.safe_dump({"clouds": {found.name: entry}}).encode()
+    with _in_terms_of(where):
+        auth_plugin(parse_cloud(content, found.name))
+    return JobCloud(found.name, content, _authorities(found, str(cacert or "")), where)
 
 
-def _find() -> Path:
-    if named := os.environ.get("OS_CLIENT_CONFIG_FILE"):
-        return Path(named)
-    for folder in FOLDERS:
-        if (path := Path(folder, "clouds.yaml").expanduser()).exists():
-            return path
-    raise InvalidSpec(f"there is no clouds.yaml in any of the folders {' '.join(FOLDERS)}; name it with --clouds")
+def _authorities(cloud: UserCloud, cacert: str) -> bytes | None:
+    if not cacert or cacert in SYSTEM_AUTHORITIES:
+        return None
+    path = Path(os.path.expanduser(cacert))
+    if cloud.path and (beside := cloud.path.parent / path).exists():
+        path = beside
+    return read_text(path, MOST_CA_BYTES).encode()
 
 
-def _clouds_in(path: Path) -> dict[str, Any]:
-    with naming(str(path)):
-        clouds = load_clouds(path.read_bytes()).get("clouds")
-        if not isinstance(clouds, dict) or not clouds:
-            raise InvalidSpec("there is no entry under `clouds`")
-        return clouds
+@contextmanager
+def _in_terms_of(source: str) -> Iterator[None]:
+    """Begins errors with the source. For an openrc they name variables in place of the keys of a clouds.yaml."""
+    try:
+        with naming(source):
+            yield
+    except InvalidSpec as error:
+        if source == VARIABLES:
+            text = re.sub(r"clouds\.yaml, cloud '\w+': | of clouds\.yaml", "", error.message)
+            keys = r"auth\.(\w+)|\b(region_name)\b"
+            error.message = re.sub(keys, lambda key: f"OS_{(key[1] or key[2]).upper()}", text)
+        raise
 
 
 @contextmanager
 def connected(cloud: JobCloud) -> Iterator[Connection]:
     """Logs in. Raises InvalidSpec, AuthRefused, Forbidden, Unavailable."""
     with secret_files({"cacert": cloud.authorities} if cloud.authorities else {}) as folder:
-        with naming(cloud.secret):
+        with _in_terms_of(cloud.secret):
             entry = parse_cloud(cloud.clouds_yaml, cloud.name)
             connection = connect(entry, cacert=folder / "cacert" if cloud.authorities else None)
         with closing(connection):

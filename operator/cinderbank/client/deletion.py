@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 
 from cinderbank.api.run_status import SourceVolume
@@ -19,12 +20,14 @@ from cinderbank.api.view import (
 from cinderbank.client.advice import has_failed, problems
 from cinderbank.client.cluster import Cluster, new, title
 from cinderbank.client.swaps import ClaimRestore
-from cinderbank.errors import InvalidSpec, Unavailable
-from cinderbank.kube.objects import VOLUME_BACKUP, Raw
+from cinderbank.errors import Conflict, Forbidden, InvalidSpec, Unavailable
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, Raw
 from cinderbank.lineage import OBJECT_TAG
 from cinderbank.model import FINALIZER
 from cinderbank.restore.steps import OnDelete
 
+CONFLICTS = 5
+"""A running backup changes its status all the time."""
 PATIENCE_SECONDS = 120.0
 """For the operator to find a backup in the bank."""
 
@@ -45,7 +48,7 @@ def deletion_of(cluster: Cluster, raw: Raw, *, keeps_data: bool = False) -> Dele
         case RecoveryPoint() as point:
             return _of_point(cluster, point, keeps_data=keeps_data)
         case VolumeBackup() as backup:
-            return _of_backup(backup, keeps_data=keeps_data)
+            return _of_backup(cluster, backup, keeps_data=keeps_data)
         case VolumeRestore() as restore:
             return _of_restore(restore, keeps_data=keeps_data)
         case VolumeBackupPolicy():
@@ -55,7 +58,7 @@ def deletion_of(cluster: Cluster, raw: Raw, *, keeps_data: bool = False) -> Dele
     return Deletion(raw, "The check ends, and its result goes. What it has found stays known to the bank.")
 
 
-def _of_backup(backup: VolumeBackup, *, keeps_data: bool) -> Deletion:
+def _of_backup(cluster: Cluster, backup: VolumeBackup, *, keeps_data: bool) -> Deletion:
     raw, status = dict(backup.raw), backup.status
     if has_failed(raw):
         return Deletion(raw, "It has no data in the bank.")
@@ -70,7 +73,8 @@ def _of_backup(backup: VolumeBackup, *, keeps_data: bool) -> Deletion:
         return Deletion(raw, f"Backup {status.backup_id} stays in the bank.")
     source = or_empty(status.source, SourceVolume)
     effect = f"Backup {status.backup_id} of volume {source.name or source.id!r} is deleted from the bank for ever."
-    return Deletion(raw, effect, erases=True)
+    copies = _of_copies(cluster, backup.spec.bank_ref.name, (each.bank_ref.name for each in backup.spec.copies or ()))
+    return Deletion(raw, effect + copies, erases=True)
 
 
 def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> Deletion:
@@ -78,7 +82,7 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
     for backup in map(VolumeBackup, cluster.all(VOLUME_BACKUP)):
         made = backup.spec.bank_ref.name, backup.status.site, backup.status.backup_id
         if made == (spec.bank_ref.name, spec.site, spec.backup_id):
-            return _of_backup(backup, keeps_data=keeps_data)
+            return _of_backup(cluster, backup, keeps_data=keeps_data)
     if keeps_data:
         raise InvalidSpec(f"{title(raw)} only shows a backup of the bank, and comes back while that exists")
     bank = BackupBank(cluster.bank(spec.bank_ref.name))
@@ -89,10 +93,26 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
             f" there, or with `cinderbank bank delete {spec.backup_id} --bank FILE` and `site: {spec.site}` in that file",
             reason="BankReadOnly",
         )
-    maker = point.status.tags.get(OBJECT_TAG, "").partition("/")[0]
-    foreign = f" It was made in namespace {maker}, which may still count on it." * (maker not in ("", cluster.namespace))
+    maker = namespace_of(point)
+    foreign = f" It was made in namespace {maker}, which may still hold it." * (maker not in ("", cluster.namespace))
+    foreign += _of_copies(cluster, spec.bank_ref.name)
     volume = point.status.volume_name or spec.volume_id
-    return Deletion(raw, f"Backup {spec.backup_id} of volume {volume!r} is deleted from the bank for ever.{foreign}", True)
+    return Deletion(
+        raw, f"Backup {spec.backup_id} of volume {volume!r} is deleted from the bank for ever.{foreign}", True
+    )
+
+
+def namespace_of(point: RecoveryPoint) -> str:
+    """The namespace that has made the backup, or else that of its claim. Empty if it tells neither."""
+    return (point.status.tags.get(OBJECT_TAG) or point.status.claim or "").partition("/")[0]
+
+
+def _of_copies(cluster: Cluster, bank: str, own: Iterable[str] = ()) -> str:
+    target = None
+    with suppress(Forbidden):
+        target = BackupBank(cluster.get(BACKUP_BANK, bank)).spec.copy_to
+    later = f" Its copy in bank/{target.name} follows after 7 days." if target else ""
+    return "".join(f" So is its copy in bank/{name}." for name in own) + later
 
 
 def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:
@@ -109,8 +129,8 @@ def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:
 
 
 def begin(cluster: Cluster, deletion: Deletion) -> Raw:
-    """Requests the deletion. Returns the object that disappears when all is done. Raises Conflict if another object has
-    its name by now, and Unavailable if the operator does not answer."""
+    """Requests the deletion. Returns the object that disappears when all is done. Raises SourceGone if it is gone
+    already, and Unavailable if the operator does not answer."""
     found = typed(deletion.raw)
     raw = _stand_in(cluster, found) if isinstance(found, RecoveryPoint) else cluster.again(deletion.raw)
     match typed(raw):
@@ -129,11 +149,21 @@ def begin(cluster: Cluster, deletion: Deletion) -> Raw:
 
 def _changed(cluster: Cluster, raw: Raw, field: str, value: str, *, protects: bool = False) -> Raw:
     """Without our finalizer in the same write, the object could go before the operator has seen the change."""
-    metadata = raw["metadata"]
-    finalizers, changed = metadata.get("finalizers", ()), {"uid": metadata["uid"]}
-    if protects and FINALIZER not in finalizers and "deletionTimestamp" not in metadata:
-        changed |= {"resourceVersion": metadata["resourceVersion"], "finalizers": [*finalizers, FINALIZER]}
-    return cluster.api.merge_patch(cluster.path(raw), {"metadata": changed, "spec": {field: value}})
+
+    def patch(metadata: Raw) -> Raw:
+        finalizers, changed = (
+            metadata.get("finalizers", ()),
+            {name: metadata[name] for name in ("uid", "resourceVersion")},
+        )
+        if protects and FINALIZER not in finalizers and "deletionTimestamp" not in metadata:
+            changed["finalizers"] = [*finalizers, FINALIZER]
+        return cluster.api.merge_patch(cluster.path(raw), {"metadata": changed, "spec": {field: value}})
+
+    for _ in range(CONFLICTS):
+        with suppress(Conflict):
+            return patch(raw["metadata"])
+        raw = cluster.again(raw)
+    return patch(raw["metadata"])
 
 
 def _stand_in(cluster: Cluster, point: RecoveryPoint) -> Raw:

@@ -56,6 +56,12 @@ class Planned:
         return self.resolved.site, or_empty(self.restore.status.source, SourceVolume).id
 
     @property
+    def cloud(self) -> str:
+        """Cloud, project and region. An earlier operator says less."""
+        status, named = self.restore.status, self.restore.spec.cloud_credentials_ref
+        return status.cloud or status.project or f"{named.cloud_name} in Secret {named.secret_name}"
+
+    @property
     def problem(self) -> Problem | None:
         """Why the restore is not possible now; None if it is."""
         if is_ready(self.dry_run):
@@ -84,6 +90,7 @@ class Planned:
             "zone": placement.availability_zone or "(default)",
             "sizeBytes": planned.size_gib << 30,
             "transferBytes": planned.bytes_to_move,
+            "cloud": self.cloud,
         }
 
     @property

@@ -1,16 +1,20 @@
-"""Builds a VolumeBackupPolicy from what a user has chosen, and tells when it would run. Pure functions."""
+"""Builds a VolumeBackupPolicy from what a user has chosen, and tells when it runs and what it selects. Pure functions."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from glob import escape
 from itertools import islice
 
-from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
+from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
 from cinderbank.bank.layout import is_uuid
+from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
-from cinderbank.model import API_VERSION
+from cinderbank.model import API_VERSION, parse_duration
+from cinderbank.policy.selection import POLICY_LABEL, REPEAT_LABEL, RUN_LABEL, VOLUME_LABEL, Pattern
 
 NIGHTLY = "0 2 * * *"
 
@@ -40,5 +44,32 @@ def next_runs(spec: Raw, now: datetime, count: int = 3) -> list[datetime]:
     the API server would accept, but with which the policy would not be Ready."""
     read = VolumeBackupPolicySpec.read(spec, "spec")
     read.retention.to_domain()
+    if read.rpo:
+        parse_duration(read.rpo, "spec.rpo")
     timetable = read.to_rules("").timetable
     return [each.astimezone(timetable.zone) for each in islice(timetable.times_after(now), count)]
+
+
+def pattern_of(asked: VolumePattern | None) -> Pattern:
+    """Without claims and servers, whose volumes only the operator looks up."""
+    return Pattern(frozenset(asked.volume_ids), asked.volume_names, asked.metadata) if asked else Pattern()
+
+
+def selecting(policies: Iterable[Raw], backups: Iterable[Raw], volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
+    """Returns the names of the policies that select each volume. For claims and servers it relies on the status of the
+    policy and on its last run."""
+    runs: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
+    for labels in (VolumeBackup(raw).metadata.labels for raw in backups):
+        if {POLICY_LABEL, RUN_LABEL, VOLUME_LABEL} <= labels.keys() and REPEAT_LABEL not in labels:
+            runs[labels[POLICY_LABEL]][labels[RUN_LABEL]].add(labels[VOLUME_LABEL])
+    found: dict[str, list[str]] = defaultdict(list)
+    for policy in map(VolumeBackupPolicy, policies):
+        name, selector = policy.metadata.name, policy.spec.selector
+        known = {each.volume_id for each in policy.status.volumes}
+        if runs[name] and (not selector or selector.persistent_volume_claims or selector.servers):
+            known |= runs[name][max(runs[name])] - {each.volume_id for each in policy.status.lost_volumes or ()}
+        include, exclude = pattern_of(selector), pattern_of(selector and selector.exclude)
+        for each in volumes:
+            if (each.id in known or include.matches(each)) and not exclude.matches(each):
+                found[each.id].append(name)
+    return found

@@ -13,7 +13,7 @@ from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank import choice, succession
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.choice import Point
-from cinderbank.client import points
+from cinderbank.client import bank_points, points
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, Warned
@@ -236,7 +236,7 @@ def _sets(members: Iterable[Member]) -> Iterator[ServerSet]:
                 yield ServerSet(site, server, taken_at, tuple(good.values()), missing, lineage=lineage)
 
 
-def members_of(listed: Iterable[points.Listed]) -> list[Member]:
+def members_of(listed: Iterable[bank_points.Listed]) -> list[Member]:
     """The readable backups that describe a server."""
     return [
         Member(*point.key, point.at, point.tags, server, bool(point.fault), point.metadata, bootable)
@@ -252,4 +252,4 @@ def members_in_cluster(cluster: Cluster, bank: str) -> list[Member]:
 
 def members_in_bank(bank: StoredBank) -> list[Member]:
     """Reads the manifests of the newest MOST_MANIFESTS backups. Unreadable ones are left out."""
-    return members_of(points.in_bank(bank, MOST_MANIFESTS))
+    return members_of(bank_points.in_bank(bank, MOST_MANIFESTS))

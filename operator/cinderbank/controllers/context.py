@@ -56,7 +56,7 @@ from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.groups import OpenStackGroups
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.openstack.session import TOKEN_TYPES, Connection, LogIns, connect, parse_cloud
+from cinderbank.openstack.session import TOKEN_TYPES, Connection, LogIns, connect, parse_cloud, whereabouts
 from cinderbank.ports.clock import Clock, Identities
 from cinderbank.process import write_secret_files
 from cinderbank.runs.record import Timeouts
@@ -113,6 +113,8 @@ class Cloud:
     origin: str
     """Everything that decides which project of which cloud answers, and how its certificate is checked. Only Secrets that
     agree in all of it share lists, so that none can read or forge those of another project."""
+    whereabouts: str = ""
+    """Cloud, project and region, for people."""
 
     @property
     def nova(self) -> OpenStackNova:
@@ -180,7 +182,7 @@ class Clouds:
             connection, cinder, glance, OpenStackKeyManager(connection),
             cloud_name, secret, entry.auth_url,
             f"{project_id} {entry.region_name or ''} {entry.auth_url}"[:1024],
-            has_endpoint_overrides=bool(entry.endpoint_overrides), origin=origin,
+            has_endpoint_overrides=bool(entry.endpoint_overrides), origin=origin, whereabouts=whereabouts(connection),
         )  # fmt: skip
 
 

@@ -196,7 +196,9 @@ class Reconciler(ABC):
             self._line_up(key, raw, result.memory, error)
             self._measure(key, memory, result, started_at)
             return blocked_seconds(result, self._context.retry_seconds)
-        memory = replace(memory, project=memory.project or world.project)
+        memory = replace(
+            memory, project=memory.project or world.project, cloud=memory.cloud or world.whereabouts or None
+        )
         has_bank = not isinstance(world.bank, ClosedBank)
         record = Record(identity, replace(request(), **recalled), self._resumed(key, memory, has_bank))
         result = tick(self.kind, record, world)
@@ -295,6 +297,7 @@ class Reconciler(ABC):
             nova=lambda: cloud.nova,
             key_manager=cloud.key_manager,
             project=cloud.project,
+            whereabouts=cloud.whereabouts,
             devices=KubeDevices(context, key, cloud, open_nodes),
             ask_quota=partial(context.turns.quota.ask, key),
             take_turn=lambda: context.turns.take(key, raw, at_once),

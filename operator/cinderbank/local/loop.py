@@ -34,7 +34,7 @@ from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.openstack.session import Connection
+from cinderbank.openstack.session import Connection, whereabouts
 from cinderbank.process import SystemClock, UlidMint
 from cinderbank.restore.room import restore_standings
 from cinderbank.restore.tick import RESTORE
@@ -73,7 +73,11 @@ def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[Non
     jobs = JobProcesses[FileRecords](TRANSFER, site.temporary_folder, at_once, lambda run: None, woken.add)
     quota = Reservations[FileRecords](woken.add)
     with closing(jobs):
-        contexts = {run: replace(_context(site, jobs, run), ask_quota=partial(quota.ask, run)) for run in runs}
+        where = whereabouts(site.connection)
+        contexts = {
+            run: replace(_context(site, jobs, run), ask_quota=partial(quota.ask, run), whereabouts=where)
+            for run in runs
+        }
         for run in left[:at_once]:
             _reserve(quota, run, contexts[run])
         while left:
@@ -123,7 +127,8 @@ def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> 
     kind: Kind[Any] = BACKUP if run.is_backup else RESTORE
     record = run.record()
     if forgets_failures:
-        record = replace(record, memory=replace(record.memory, failures=0, next_try_at=None, delay=None))
+        fresh = replace(record.memory, failures=0, next_try_at=None, delay=None, cloud=context.whereabouts or None)
+        record = replace(record, memory=fresh)
     result = tick(kind, record, context)
     memory, error = result.memory, result.memory.last_error
     if result.error is not None and result.error.reason in (NOT_WRITTEN, BrokenInvariant.default_reason):

@@ -248,17 +248,22 @@ def _cloud(name: str, entry: Mapping[str, object], where: str) -> Cloud:
         raise InvalidSpec(message) from None
 
 
+def auth_keys() -> set[str]:
+    """The keys of `auth` that any of the supported types has."""
+    loaders: list[BaseLoader[BaseAuthPlugin]] = [
+        loading.get_plugin_loader(auth_type) for auth_type in get_args(AuthType)
+    ]
+    options = [option for loader in loaders for option in loader.get_options()]
+    return {each.dest for option in options for each in (option, *option.deprecated)}
+
+
 def _auth(entry: Mapping[str, object], where: str) -> dict[str, Any]:
     """The section `auth`, completed as openstacksdk does it: its keys may also be outside of it, and one domain may be
     that of both user and project."""
     section = entry.get("auth", {})
     if not isinstance(section, dict):
         raise InvalidSpec(f"{where}: `auth` is not a mapping")
-    loaders: list[BaseLoader[BaseAuthPlugin]] = [
-        loading.get_plugin_loader(auth_type) for auth_type in get_args(AuthType)
-    ]
-    options = [option for loader in loaders for option in loader.get_options()]
-    known = {each.dest for option in options for each in (option, *option.deprecated)}
+    known = auth_keys()
     beside = {key: value for key, value in entry.items() if key in known}
     auth = {key.replace("-", "_"): value for key, value in section.items() if value is not None}
     if not auth and not beside:
@@ -432,6 +437,17 @@ def connect(
         for proxy in SERVICES.values():
             getattr(connection, proxy)
     return connection
+
+
+def whereabouts(connection: Connection) -> str:
+    """Says for people which cloud, project and region this is. Sends no request while the token is valid."""
+    auth: Any = connection.session.auth
+    access = auth.get_access(connection.session)
+    found = access.service_catalog.get_endpoints_data(service_type="block-storage")
+    regions = sorted({str(data.region_name) for many in found.values() for data in many if data.region_name})
+    region = connection.config.get_region_name() or ", ".join(regions) or "(none)"
+    project = f"{access.project_name} ({access.project_id})" if access.project_name else access.project_id
+    return f"{auth.auth_url}, project {project}, region {region}"[:1024]
 
 
 def parsed_bytes(body: bytes | bytearray) -> int:

@@ -141,6 +141,8 @@ class Survey:
 
     quota_left: QuotaLeft | None
     chunks: ChunksFound
+    namesakes: Sequence[VolumeFacts] = ()
+    """For a dry run: the volumes that have the name of the new one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,6 +180,12 @@ def make_plan(
     if error := over_quota(quota, size_gib, placement.volume_type or ""):
         warnings.append(Warned(error.reason, error.message))
     warnings += damage_of(chunks, salvage=salvage)
+    for other in survey.namesakes[:1]:
+        message = (
+            f"volume {other.id} already has the name {other.name!r}, and with two of them a backup by that name fails."
+            " Choose another name (--name), or rename the old volume afterwards"
+        )
+        warnings.append(Warned("VolumeNameTaken", message))
     if chunks.looked < chunks.total and not chunks.problem:
         warnings.append(Warned("NotAllLookedAt", f"only {chunks.looked} of {chunks.total} chunks were checked"))
     first = of_choice[: max(MOST_WARNINGS - len(warnings), 0)]  # status.resolved has all of these

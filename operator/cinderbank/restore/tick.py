@@ -182,7 +182,10 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
     chunks = context.bank.find_chunks(description.site, description.backup_id)
     if not chunks.is_whole and context.bank.find(seen.backup_id, site, request.volume_id) is None:
         return replace(seen, found=None)  # it is not damaged: it was deleted in the meantime
-    return replace(seen, survey=Survey(cinder.quota_left() if request.dry_run else None, chunks))
+    if not request.dry_run:
+        return replace(seen, survey=Survey(None, chunks))
+    name = request.volume_name or ("" if request.claim else description.volume_name)
+    return replace(seen, survey=Survey(cinder.quota_left(), chunks, cinder.volumes_named(name) if name else ()))
 
 
 def temporaries(o: RestoreObserved) -> tuple[Temporary, ...]:

@@ -202,6 +202,8 @@ class Memory:
 
     project: str | None = None
     """The OpenStack project in which the run creates its resources."""
+    cloud: str | None = field(default=None, kw_only=True)
+    """The same for people."""
     nodes_project: str | None = None
     """Set if a volume has to be moved into this project before it can be attached."""
     backup_id: BackupId | None = None

@@ -97,6 +97,8 @@ class TickContext(Offline):
     key_manager: KeyManager
     project: str = ""
     """Identifies the OpenStack project."""
+    whereabouts: str = field(default="", kw_only=True)
+    """Cloud, project and region, for people."""
     take_turn: Callable[[], CinderbankError | None] = lambda: None
     """Returns why the object must not create anything in the cloud yet; None once it is its turn."""
     ask_quota: Callable[[Question], Shortage | None] = field(default=ask_alone, kw_only=True)

@@ -59,6 +59,16 @@ class S3Credentials:
     source: str = ""
     """Where they come from, for messages: the Secret and its fields."""
 
+    def __post_init__(self) -> None:
+        """Raises InvalidSpec for what cannot be sent in a header. The error of the HTTP client would quote it."""
+        in_header = self.access_key + (self.session_token or "")
+        if not (in_header.isascii() and in_header.isprintable()) or "\n" in self.secret_key:
+            raise InvalidSpec(
+                f"{self.source or 'S3 keys'}: a key has a line break, a byte order mark or another character that keys"
+                " do not have; it must be the key alone",
+                reason="BankCredentialsRefused",
+            )
+
 
 @dataclass(frozen=True, slots=True)
 class S3Location:

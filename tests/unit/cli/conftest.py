@@ -2,22 +2,34 @@
 
 from __future__ import annotations
 
+import json
+import os
+import shlex
+import signal
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from cinderbank import cli
 from tests.fakes.s3_server import S3Server, serving
+from tests.fakes.small_cloud import RestoringCloud
+
+VOLUME = "11111111-2222-4333-8444-555555555555"
 
 
 @pytest.fixture
 def bank_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The path of the bank file, in the current folder. The environment names it, and has S3 keys."""
+    """The path of the bank file, in the current folder. The environment names it, and has S3 keys. It has no
+    cloud and no cluster."""
     monkeypatch.chdir(tmp_path)
+    for name in [name for name in os.environ if name.startswith(("OS_", "AWS_", "MINIO_", "KUBE"))]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("CINDERBANK_BANK_FILE", "bank.yaml")
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "somebody")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "a-secret-of-the-test")
-    monkeypatch.delenv("AWS_SESSION_TOKEN", raising=False)
     return tmp_path / "bank.yaml"
 
 
@@ -27,3 +39,29 @@ def s3(bank_file: Path) -> Iterator[S3Server]:
     with serving() as server:
         bank_file.write_text(server.bank_file)
         yield server
+
+
+@pytest.fixture
+def cloud(s3, tmp_path, monkeypatch):
+    """The only cloud of clouds.yaml. It has the volume v0."""
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    monkeypatch.setenv("PYTHONPATH", os.pathsep.join(filter(None, sys.path)))
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
+    with RestoringCloud([VOLUME]) as found:
+        (tmp_path / "clouds.yaml").write_text(json.dumps(found.clouds_yaml()))
+        yield found
+    for number, handler in handlers.items():
+        signal.signal(number, handler)
+
+
+@pytest.fixture
+def run(cloud, capsys):
+    """Runs a command with the bank file."""
+
+    def run(words, code=0):
+        found = cli.main([*shlex.split(words), "--bank", "bank.yaml"])
+        said = capsys.readouterr()
+        assert found == code, said
+        return said
+
+    return run

@@ -51,7 +51,7 @@ def bank_command(*arguments: str) -> int:
         (),
         ("list",),
         ("ls", "--limit", "0"),
-        ("ls", "--since", "yesterday"),
+        ("ls", "--since", "01/02/2026"),
         ("ls", "-o", "yaml"),
         ("show",),
         ("show", "../../etc/passwd"),
@@ -77,12 +77,13 @@ def test_a_wrong_command_line_is_64(bank: S3Server, arguments: tuple[str, ...]) 
         ("bucket: b", "endpoint: missing"),
         (f"{PLACE}buket: x", "buket: unknown"),
         (f"{PLACE}readOnly: yes please", "readOnly: Input should be a valid boolean"),
-        (f"{PLACE}keyFiles: one", "keyFiles: Input should be a valid list"),
+        (f"{PLACE}keyFiles: {{one: 1}}", "keyFiles: Input should be a valid list"),
         (f"{PLACE}site: Paris!", "site: not a DNS label"),
         (f"{PLACE}secretAccessKeyFile: nowhere", "nowhere cannot be read"),
         ("[1, 2]", "not a mapping"),
         ("a: &a [*a", "not YAML"),
-        ("\x00", "not YAML"),
+        ("a\x01", "not YAML"),
+        ("\x00", "neither UTF-8 nor UTF-16"),
         (PLACE.replace("http://", "ftp://"), "endpoint"),
     ],
 )
@@ -98,9 +99,7 @@ def test_without_a_bank_file_it_says_how(
     bank: S3Server, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.delenv("CINDERBANK_BANK_FILE")
-    with pytest.raises(SystemExit) as ended:
-        bank_command("ls")
-    assert ended.value.code == 64
+    assert bank_command("ls") == 64
     assert "--bank FILE" in capsys.readouterr().err
     assert bank_command("ls", "--bank", "bank.yaml") == 0
 

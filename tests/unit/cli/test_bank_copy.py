@@ -44,7 +44,7 @@ def copy(*arguments: str) -> int:
 def test_backups_are_copied_and_told(s3: S3Server, offsite: MemoryStore, capsys: pytest.CaptureFixture[str]) -> None:
     assert copy("--create", BACKUP, OTHER_BACKUP) == 0
     out, err = capsys.readouterr()
-    assert err == ""
+    assert err.startswith("This creates a new bank") and err.count("\n") == 1
     assert [line.split()[0] for line in out.splitlines()] == ["BACKUP", BACKUP, OTHER_BACKUP]
     s3.store.objects.clear()
     assert read_all(bank_on(offsite), BACKUP) == CONTENT

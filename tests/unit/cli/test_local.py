@@ -3,44 +3,16 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import shlex
-import signal
-import sys
 import uuid
+from datetime import datetime
 
 import pytest
 
 from cinderbank import cli
-from tests.fakes.small_cloud import RestoringCloud
-
-VOLUME = "11111111-2222-4333-8444-555555555555"
-
-
-@pytest.fixture
-def cloud(s3, tmp_path, monkeypatch):
-    for name in [name for name in os.environ if name.startswith("OS_")]:
-        monkeypatch.delenv(name)
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    monkeypatch.setenv("PYTHONPATH", os.pathsep.join(filter(None, sys.path)))
-    handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
-    with RestoringCloud([VOLUME]) as found:
-        (tmp_path / "clouds.yaml").write_text(json.dumps(found.clouds_yaml()))
-        yield found
-    for number, handler in handlers.items():
-        signal.signal(number, handler)
-
-
-@pytest.fixture
-def run(cloud, capsys):
-    def run(words, code=0):
-        found = cli.main([*shlex.split(words), "--bank", "bank.yaml"])
-        said = capsys.readouterr()
-        assert found == code, said
-        return said
-
-    return run
+from tests.unit.cli.conftest import VOLUME
+from tests.unit.openstack.cloud import PROJECT
 
 
 def status(said):
@@ -103,3 +75,95 @@ def test_a_restore_of_a_server_prints_the_command_that_creates_it(run, cloud):
     command = run("restore --server db --yes").err.splitlines()[-1]
     [restored] = cloud.made_of
     assert " server create " in command and restored in command
+
+
+def snapshots_taken(cloud):
+    return len(cloud.asked("POST", "/snapshots"))
+
+
+@pytest.mark.parametrize(
+    ("words", "code", "said"),
+    [
+        ("backup delete v0", 64, "did you mean `cinderbank delete`"),
+        ("backup create v0", 64, "did you mean `cinderbank backup`"),
+        ("backup v0 v00", 1, "Did you mean 'v0'?"),
+        ("backup v0 00000000-2222-4333-8444-555555555555", 1, "VolumeNotFound"),
+        ("backup v0 --all", 64, "not both"),
+    ],
+)
+def test_a_wrong_name_starts_nothing_and_creates_no_bank(run, cloud, s3, words, code, said):
+    assert said in run(words, code).err
+    assert (snapshots_taken(cloud), s3.store.objects) == (0, {})
+
+
+def test_a_volume_may_have_the_name_of_a_verb(run, cloud):
+    cloud.things["volumes"][VOLUME]["name"] = "logs"
+    assert status(run("backup logs -o json"))["phase"] == "Completed"
+
+
+def test_all_volumes_are_planned_backed_up_and_listed(run, cloud, s3):
+    hostile = "$(reboot) \x1b[2J"
+    twins = [cloud._add("volumes", {"name": hostile})["id"] for _ in range(2)]
+    scratch = cloud._add("volumes", {"name": "scratch-1"})["id"]
+    cloud._add("volumes", {"name": "half", "status": "creating"})
+    assert all(each in run(f"backup {shlex.quote(hostile)}", 1).err for each in twins)
+
+    plan = json.loads(run("backup --all --exclude 'scratch-*' --dry-run -o json").out)
+    assert {row["volumeID"] for row in plan["plan"]} == {VOLUME, *twins}
+    assert plan["clouds"] == [f"{cloud.url}/identity/v3, project alpha ({PROJECT}), region One"]
+    assert "holds no bank" in run("get volumes").err
+    assert (snapshots_taken(cloud), s3.store.objects) == (0, {})
+
+    first, second = (run("backup --all --exclude 'scratch-*'") for _ in range(2))
+    assert "creates a new bank" in first.err and "not encrypted" in first.err and "new bank" not in second.err
+    del cloud.things["volumes"][VOLUME]
+    rows = {row["volumeID"]: row for row in json.loads(run("get volumes -o json").out)["volumes"]}
+    assert {key for key, row in rows.items() if row["newestAt"]} == {VOLUME, *twins}
+    assert (rows[VOLUME]["name"], rows[VOLUME]["status"]) == ("v0", "only in the bank")
+    assert scratch in run("get volumes --problems").out and VOLUME not in run("get volumes --problems").out
+    for listing in (run("get volumes").out, run("bank ls").out):
+        assert "$(reboot) ?[2J" in listing and "\x1b" not in listing
+
+    def listed(name):
+        return [row["volumeID"] for row in json.loads(run(f"bank ls --volume {name} -o json").out)["backups"]]
+
+    assert listed("v0") == [VOLUME] * 2
+    assert sorted(listed(shlex.quote(hostile))) == sorted(twins * 2)
+    assert "--bank=" not in run("bank ls --volume v9", 65).err  # the variable names the same file
+    assert "names 2 volumes" in run(f"bank check --volume {shlex.quote(hostile)}", 64).err
+
+
+def test_a_plan_names_its_cloud_its_moment_and_a_volume_that_has_the_name(run, cloud):
+    run("backup v0")
+    plan = run("restore v0 --dry-run --as-of now --timeout 1d").out
+    assert f"project alpha ({PROJECT}), region One" in plan and f"up to {datetime.now():%A %Y-%m-%d}" in plan
+    assert f"volume {VOLUME} already has the name 'v0'" in plan
+    assert "already" not in run("restore v0 --dry-run --name other").out
+    assert "2025-03-10 18:00:00Z" in run("restore v0 --dry-run --as-of 2025-03-10-18:00Z", 1).out
+    assert "Only backups begun from" in run("bank ls --since '3 hours ago'").err
+
+
+def test_advice_needs_no_cluster(run, cloud, tmp_path):
+    plain = (tmp_path / "bank.yaml").read_text()
+    assert "Keep a copy" in run("bank key generate a.key").err
+    (tmp_path / "bank.yaml").write_text(f"{plain}keyFiles: a.key\n")
+    run("backup v0")
+    said = run("backup typo", 1).err + run("backup v0 --set source.volumeName=typo", 1).err
+    (tmp_path / "bank.yaml").write_text(plain)
+    said += run("restore v0 --dry-run", 1).out
+    assert said.count("What to do:") == 3 and "keyFiles" in said
+    assert re.findall("kubectl|Secret|BackupBank|VolumeBackup|cinderbank init|--bank file", said) == []
+
+
+def test_the_variable_alone_selects_the_work_without_a_cluster(cloud):
+    assert cli.main(["backup", "v0"]) == 0
+    assert snapshots_taken(cloud) == 1
+
+
+def test_the_first_key_of_a_used_bank_says_what_follows(run, s3):
+    run("backup v0")
+    run("bank key generate a.key")
+    before = dict(s3.store.objects)
+    assert "they stay unencrypted" in run("bank key add a.key --dry-run").err
+    assert s3.store.objects == before
+    assert "they stay unencrypted" in run("bank key add a.key").err

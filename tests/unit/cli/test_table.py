@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 import subprocess
 import sys
@@ -9,7 +10,9 @@ import sys
 import pytest
 
 from cinderbank.cli import main, table
+from cinderbank.cli.command import options_of, parser_of
 from cinderbank.cli.exit_codes import exit_code
+from cinderbank.cli.words import words_of
 from cinderbank.errors import InvalidSpec
 from tests.unit.test_structure import reasons_in_code
 
@@ -61,3 +64,37 @@ def test_a_command_imports_only_what_it_needs(name, unneeded):
 def test_every_fault_of_a_key_is_a_refusal_of_the_bank():
     reasons = {each for each in reasons_in_code() if each.startswith("BankKey")}
     assert {exit_code(InvalidSpec("", reason=each)) for each in reasons} == {66}
+
+
+@pytest.mark.parametrize(
+    "words", ["--help", "restore --help", "bank prune -h", "__complete restore --", "__complete get "]
+)
+def test_help_and_the_completion_of_words_import_no_library(words):
+    code = f"import atexit, sys; from cinderbank.cli import main; atexit.register(lambda: print(*sys.modules)); main({words.split(' ')})"
+    path = os.pathsep.join(filter(None, sys.path))
+    *answer, loaded = subprocess.check_output(
+        [sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True
+    ).splitlines()
+    assert answer
+    assert {"pydantic", "kubernetes", "openstack", "yaml", "urllib3", "numpy", "cryptography"}.isdisjoint(
+        loaded.split()
+    )
+
+
+@pytest.mark.parametrize("name", RUNNABLE)
+def test_the_stored_help_is_that_of_the_command(name):
+    """If not, run `make crds`."""
+    function = table.load(name)
+    real = parser_of(name, inspect.getdoc(function), vars(function)["options"])
+    assert parser_of(name, *words_of(name)).format_help() == real.format_help()
+
+
+def test_what_changes_something_has_a_dry_run_and_takes_yes():
+    verbs = ["init", "backup", "restore", "schedule", "delete", "retry", "cancel"]
+    for name in (
+        *verbs,
+        *(f"bank {each}" for each in ("delete", "prune", "gc", "repair", "copy", "key add", "key remove")),
+    ):
+        assert {"--dry-run", "--yes", "-y"} <= {flag for each in options_of(table.load(name)) for flag in each.names}, (
+            name
+        )

@@ -21,7 +21,7 @@ from cinderbank.cli.progress import Progress
         ("-n ", ""),
         ("nothing ", ""),
         ("operator --log-format ", "json text"),
-        ("bank gc --", "--bank --max-delete-percent --output --run"),
+        ("bank gc --", "--bank --context --dry-run --kubeconfig --max-delete-percent --namespace --output --run --yes"),
         ("bank key ", "add generate ls remove"),
         ("restore db --as", "--as-of"),
         ("get -o ", "json table wide"),

@@ -282,13 +282,25 @@ def test_a_bad_bank_is_refused(raw: dict[str, Any], field: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "seconds"), [("1s", 1), ("90s", 90), ("15m", 900), ("1h30m", 5400), ("1h1h", 7200), ("720h", 2_592_000)]
+    ("text", "seconds"),
+    [
+        ("1s", 1),
+        ("90s", 90),
+        ("15m", 900),
+        ("1h30m", 5400),
+        ("1h1h", 7200),
+        ("720h", 2_592_000),
+        ("30d", 2_592_000),
+        ("1w2d12h", 820_800),
+    ],
 )
 def test_durations(text: str, seconds: int) -> None:
     assert parse_duration(text, "f").total_seconds() == seconds
 
 
-@pytest.mark.parametrize("text", ["", "5", "0s", "-1s", "1d", "1.5h", "5m ", "721h", "m", "PT5M"])
+@pytest.mark.parametrize(
+    "text", ["", "5", "0s", "-1s", "31d", "5w", "30d1s", "1h1d", "1mo", "1.5h", "5m ", "721h", "m", "PT5M"]
+)
 def test_no_durations(text: str) -> None:
     with pytest.raises(InvalidSpec, match=r"^spec\.x is .*such as 15m"):
         parse_duration(text, "spec.x")

@@ -4,29 +4,22 @@ from __future__ import annotations
 
 import argparse
 import os
-import re
-from datetime import UTC, datetime, timedelta
+import sys
+from datetime import UTC, datetime
 
 from cinderbank.bank import layout
+from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import Filter
-from cinderbank.cli.command import SITE_NAME, Option, number, text
-
-_AGE = re.compile(r"([0-9]{1,5})([hdw])")
-_HOURS = {"h": 1, "d": 24, "w": 168}
+from cinderbank.cli.command import DRY_RUN, SITE_NAME, Option, number, text, typed_by
+from cinderbank.client.bank_points import volumes_called
+from cinderbank.client.times import TIME_EXAMPLES, boundary, told
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import VolumeId
 
 
 def moment(given: str) -> datetime:
-    """Parse a time: `2026-11-22`, `2026-11-22T20:00Z`, or an age: `36h`, `7d`, `4w`. Without an offset it is UTC."""
-    age = _AGE.fullmatch(given)
-    if age is not None:
-        return datetime.now(UTC) - timedelta(hours=int(age[1]) * _HOURS[age[2]])
-    try:
-        found = datetime.fromisoformat(given)
-    except ValueError:
-        raise argparse.ArgumentTypeError(
-            f"{given!r} is not a time; write 2026-11-22, 2026-11-22T20:00Z or an age like 7d"
-        ) from None
-    return found if found.tzinfo else found.replace(tzinfo=UTC)
+    """Parse a time. A date without a zone is in UTC, and a day alone means its beginning."""
+    return typed_by(lambda text: boundary(text, datetime.now(UTC)))(given)
 
 
 def volume_id(given: str) -> str:
@@ -48,16 +41,49 @@ WORKERS = Option(
     metavar="1..64",
     help="number of chunks to read in parallel (default: more for a store that is far away)",
 )
-RUN = Option("--run", action="store_true", help="make the changes; without it nothing is written")
-_WHEN = "this time: 2026-11-22, 2026-11-22T20:00Z, or an age: 36h, 7d"
+RUN = Option("--run", "-y", "--yes", action="store_true", help="make the changes; without it nothing is written")
+RUN_OR_NOT = [DRY_RUN, RUN]
+VOLUME = Option(
+    "--volume",
+    type=text(bool, "name of a volume"),
+    metavar="VOLUME",
+    help="only backups of the volume with this name, id or claim",
+)
 FILTER = (
     Option("--site", type=SITE_NAME, help="only backups of this site"),
-    Option("--volume", type=volume_id, metavar="ID", help="only backups of this Cinder volume"),
-    Option("--since", type=moment, metavar="TIME", help=f"only backups started at or after {_WHEN}"),
-    Option("--until", type=moment, metavar="TIME", help=f"only backups started before {_WHEN}"),
+    VOLUME,
+    Option(
+        "--since",
+        type=moment,
+        metavar="TIME",
+        help=f"only backups started at or after this time: {TIME_EXAMPLES}. A date without a zone is in UTC; a day alone"
+        " means its beginning",
+    ),
+    Option("--until", type=moment, metavar="TIME", help="only backups started before this time"),
 )
 """The options that select backups."""
 
 
-def filter_of(arguments: argparse.Namespace) -> Filter:
-    return Filter(arguments.site, arguments.volume, arguments.since, arguments.until)
+def volumes_of(bank: StoredBank, given: str, site: str | None) -> list[VolumeId]:
+    """The ids that --volume stands for: a name goes from a volume to its restored one. Raises SourceGone."""
+    return [VolumeId(given.lower())] if layout.is_uuid(given.lower()) else volumes_called(bank, given, site)
+
+
+def filters_of(arguments: argparse.Namespace, bank: StoredBank) -> list[Filter]:
+    """Returns one for each volume that --volume names, and says how the times were understood. Raises SourceGone."""
+    for word, limit in (("from", arguments.since), ("before", arguments.until)):
+        if limit:
+            print(f"Only backups begun {word} {told(limit)}.", file=sys.stderr)
+    volumes = [None] if arguments.volume is None else volumes_of(bank, arguments.volume, arguments.site)
+    return [Filter(arguments.site, each, arguments.since, arguments.until) for each in volumes]
+
+
+def filter_of(arguments: argparse.Namespace, bank: StoredBank | None = None) -> Filter:
+    """Without `bank`, --volume must be an id. Raises SourceGone, InvalidSpec."""
+    if bank is None:
+        return Filter(arguments.site, arguments.volume, arguments.since, arguments.until)
+    first, *others = filters_of(arguments, bank)
+    if others:
+        ids = ", ".join(str(each.volume_id) for each in (first, *others[:9]))
+        raise InvalidSpec(f"--volume {arguments.volume!r} names {len(others) + 1} volumes; give one of the ids: {ids}")
+    return first

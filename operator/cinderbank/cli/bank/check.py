@@ -20,6 +20,7 @@ from cinderbank.cli import answers
 from cinderbank.cli.answers import camel, clean
 from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, filter_of
 from cinderbank.cli.bank_file import find_seal, open_bank
+from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.errors import InvalidSpec
@@ -82,7 +83,6 @@ def check(arguments: argparse.Namespace) -> int:
         raise InvalidSpec("--forget-difference needs a BACKUP_ID")
     level, percent = (Level.FULL, 100.0) if arguments.forget_difference else arguments.level
     seed = secrets.randbelow(2**32) if arguments.seed is None else arguments.seed
-    plan = Plan(level, filter_of(arguments), arguments.backup, percent, seed, arguments.workers)
     found: list[dict[str, Any]] = []
     flaws: list[Flaw] = []
 
@@ -99,6 +99,7 @@ def check(arguments: argparse.Namespace) -> int:
         bar.tell(tally.percent, f"{done}, {shown_bytes(tally.bytes_read)} read")
 
     with answers.Bar() as bar, open_bank(arguments.bank, writes=True) as bank:
+        plan = Plan(level, filter_of(arguments, bank), arguments.backup, percent, seed, arguments.workers)
         checker = Checker(bank, plan, on_verdict, on_flaw, on_progress)
         with _differences(bank, arguments) as forgotten:
             tally = checker.run()
@@ -108,7 +109,7 @@ def check(arguments: argparse.Namespace) -> int:
     else:
         if answers.print_table("backupID site volumeID outcome problem lostBytes", found):
             print()
-        _print_tally(checker, flaws)
+        _print_tally(checker, flaws, arguments)
         if forgotten:
             print(f"{forgotten['forgotten']} differences forgotten that drills had found in {arguments.backup}")
     if tally.damaged or tally.flaws:
@@ -175,10 +176,10 @@ def flaw_document(flaw: Flaw) -> dict[str, Any]:
     }
 
 
-def _print_tally(checker: Checker, flaws: Sequence[Flaw]) -> None:
+def _print_tally(checker: Checker, flaws: Sequence[Flaw], arguments: argparse.Namespace) -> None:
     tally, plan = checker.tally, checker.plan
     for flaw in flaws:
-        print(clean(flaw.problem))
+        print(clean(aimed(flaw.problem, arguments)))
     if tally.flaws + tally.flaws_unchecked > len(flaws):
         print("and more; `cinderbank bank repair` lists them all")
     if flaws:
@@ -192,6 +193,6 @@ def _print_tally(checker: Checker, flaws: Sequence[Flaw]) -> None:
         f"{shown_bytes(tally.bytes_read)})"
     )
     if tally.damaged:
-        print(WAY_OUT, file=sys.stderr)
+        print(aimed(WAY_OUT, arguments), file=sys.stderr)
     for problem in checker.problems:
         print(problem, file=sys.stderr)

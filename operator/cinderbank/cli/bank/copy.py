@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import argparse
-from pathlib import Path
+import sys
 from typing import Any
 
 from cinderbank.api.run_status import shown_bytes
@@ -12,7 +12,8 @@ from cinderbank.bank.health import require_fit
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
 from cinderbank.cli.bank_file import open_backup, open_bank
-from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.bank_place import place_of
+from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.facts import BackupId, TransferProgress
 from cinderbank.ports.bank import BackupDescription
@@ -25,8 +26,8 @@ from cinderbank.transfer.progress import ProgressMeter
 @options(
     BACKUPS,
     SITE,
-    Option("--from", dest="bank", type=Path, metavar="FILE", help="bank file of the source bank; the same as --bank"),
-    Option("--to", dest="target", type=Path, required=True, metavar="FILE", help="bank file of the target bank"),
+    Option("--from", dest="bank", metavar="BANK", help="the source bank; the same as --bank"),
+    Option("--to", dest="target", resolve=place_of, required=True, metavar="BANK", help="the target bank"),
     Option("--create", action="store_true", help="create a bank if there is none at --to"),
     Option(
         "--allow-plain",
@@ -38,15 +39,18 @@ from cinderbank.transfer.progress import ProgressMeter
         action="store_true",
         help="give each copy a new id: needed when the backup was deleted or interrupted in the target bank",
     ),
+    AGREEMENT,
     *BANK_AND_OUTPUT,
 )
 def copy(arguments: argparse.Namespace) -> int:
     """Copy complete backups from one bank into another, encrypted with the keys of the target bank.
 
-    Both banks are given as bank files. In the file of --to, `site:` must be the site that wrote the backup, because a
+    The site of --to must be the site that wrote the backup, because a
     copy belongs to the same site. Existing copies are compared and not copied again; interrupted ones are resumed. The
     exit code is 0 when all backups are copied.
     """
+    if arguments.dry_run:
+        return _show(arguments)
     with (
         open_bank(arguments.bank, writes=True) as source,
         open_bank(arguments.target, writes=True, creates=arguments.create) as target,
@@ -61,6 +65,21 @@ def copy(arguments: argparse.Namespace) -> int:
         answers.print_json({"backups": copied})
         return OK
     answers.print_table("backupID site volumeID sizeBytes storedBytes sharedBytes copyID", copied)
+    return OK
+
+
+def _show(arguments: argparse.Namespace) -> int:
+    with open_bank(arguments.bank) as source:
+        found = [open_backup(source, each, arguments.site).manifest.description for each in arguments.backup]
+    rows = [
+        {"backupID": it.backup_id, "site": it.site, "volumeID": it.volume_id, "sizeBytes": it.size_bytes}
+        for it in found
+    ]
+    if arguments.output == "json":
+        answers.print_json({"backups": [], "plan": rows})
+    else:
+        answers.print_table("backupID site volumeID sizeBytes", rows)
+    print("nothing was copied, and the target bank was not opened", file=sys.stderr)
     return OK
 
 

@@ -11,14 +11,14 @@ from cinderbank.bank.health import require_fit
 from cinderbank.bank.traces import Traces, begin_deletion, find_traces_anywhere
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
-from cinderbank.cli.bank_file import find_seal, open_bank
-from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.bank_file import find_seal, objects_of, open_bank
+from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK, USAGE
-from cinderbank.errors import DataCorrupt, SourceGone
+from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
 
 
-@options(BACKUPS, SITE, Option("--yes", action="store_true", help="do it"), *BANK_AND_OUTPUT)
+@options(BACKUPS, SITE, AGREEMENT, *BANK_AND_OUTPUT)
 def delete(arguments: argparse.Namespace) -> int:
     """Delete backups permanently, or what is left of damaged ones. Without --yes it only shows what would be deleted.
 
@@ -27,8 +27,11 @@ def delete(arguments: argparse.Namespace) -> int:
     with open_bank(arguments.bank, writes=True) as bank:
         # All ids are checked first, so that nothing is deleted when one is wrong.
         found = [_find(bank, backup_id, arguments.site) for backup_id in arguments.backup]
+        _refuse_those_with_objects(arguments)
         if arguments.yes:
             require_fit(bank)
+            for row, _ in found:
+                bank.require_own(row["site"])
             for row, left in found:
                 _delete(bank, row["site"], row["backupID"], left)
     rows = [row for row, _ in found]
@@ -42,8 +45,16 @@ def delete(arguments: argparse.Namespace) -> int:
                 print(f"{row['backupID']} is not a complete backup; only this is left of it: {left_over}")
     if not arguments.yes:
         print("nothing was deleted; add --yes to delete these permanently", file=sys.stderr)
-        return USAGE
+        return OK if arguments.dry_run else USAGE
+    print(f"deleted {len(rows)} backup{'s' * (len(rows) > 1)}", file=sys.stderr)
     return OK
+
+
+def _refuse_those_with_objects(arguments: argparse.Namespace) -> None:
+    """Only the object knows of a hold, and it would go on calling the backup good."""
+    objects = objects_of(arguments.bank)
+    if taken := [objects[each] for each in arguments.backup if each in objects]:
+        raise InvalidSpec(f"{taken[0]} stands for this backup; `cinderbank delete {taken[0]}` deletes both")
 
 
 def _find(bank: StoredBank, backup_id: BackupId, site: str | None) -> tuple[dict[str, Any], Traces | None]:

@@ -13,9 +13,10 @@ from cinderbank.bank.collect import CollectReport, CollectRules, collect
 from cinderbank.bank.health import require_fit
 from cinderbank.cli import answers
 from cinderbank.cli.answers import camel
-from cinderbank.cli.bank.arguments import RUN
+from cinderbank.cli.bank.arguments import RUN_OR_NOT
 from cinderbank.cli.bank.as_job import kept_message
 from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, REFUSED
 
@@ -35,7 +36,7 @@ _ALSO_TOLD = {
 
 
 @options(
-    RUN,
+    RUN_OR_NOT,
     Option(
         "--max-delete-percent",
         type=number(0, 100),
@@ -74,7 +75,7 @@ def gc(arguments: argparse.Namespace) -> int:
         # A key of JSON never goes away. A collection does not list foreign objects, so their number is not known.
         answers.print_json({**_renamed(asdict(report)), "foreignKeys": None})
     else:
-        _print_report(report)
+        _print_report(report, arguments)
     if report.refusal is None:
         return DAMAGED if report.kept else OK
     print(f"cinderbank bank gc: {report.refusal.reason}: {report.refusal.message}", file=sys.stderr)
@@ -90,7 +91,7 @@ def _renamed(value: Any) -> Any:
     return value
 
 
-def _print_report(report: CollectReport) -> None:
+def _print_report(report: CollectReport, arguments: argparse.Namespace) -> None:
     sessions = _renamed([asdict(each) for each in report.sessions[:MAX_TOLD_SESSIONS]])
     if answers.print_table("backupID site why objects bytes", sessions):
         print()
@@ -102,11 +103,11 @@ def _print_report(report: CollectReport) -> None:
     )
     for name, what in _ALSO_TOLD.items():
         if count := getattr(report, name):
-            print(f"{count} {what}")
+            print(f"{count} {aimed(what, arguments)}")
     for code, count in report.refused_deletes.items():
         print(f"{count} deletes refused by the store ({code}), e.g. {report.refused_example}")
     for volume in report.kept[:MAX_TOLD_SESSIONS]:
-        print(kept_message(volume), file=sys.stderr)
+        print(aimed(kept_message(volume), arguments), file=sys.stderr)
     if report.dry_run:
         print("nothing was deleted; add --run to do it", file=sys.stderr)
     elif not report.complete:

@@ -3,18 +3,26 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from pathlib import Path
 
 from cinderbank.bank.keyring import add_kek, read_key_file
 from cinderbank.cli.bank.keys import answer, ring_with
 from cinderbank.cli.bank_file import open_bank
-from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.consequences import of_first_key
 
 
-@options(Option("file", type=Path, help="the file of the key to add"), *BANK_AND_OUTPUT)
+@options(Option("file", type=Path, help="the file of the key to add"), AGREEMENT, *BANK_AND_OUTPUT)
 def key_add(arguments: argparse.Namespace) -> int:
     """Add the key in FILE to those that open the bank."""
-    with open_bank(arguments.bank, writes=True) as bank:
+    with open_bank(arguments.bank, writes=not arguments.dry_run) as bank:
         new = read_key_file(arguments.file)
+        if follows := of_first_key(
+            bank.store, "set `plainBackups: true` in the bank file, or Readable in the BackupBank"
+        ):
+            print(follows, file=sys.stderr)
+        if arguments.dry_run:
+            return answer(arguments, {"key": new.id}, "key {key} would be added")
         fields = {"key": new.id, "dataKeys": add_kek(ring_with(bank, new), new)}
     return answer(arguments, fields, "key {key} opens all {dataKeys} data keys")

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from pathlib import Path
 
 from cinderbank.bank.keyring import generate_kek
 from cinderbank.cli.bank.keys import answer
 from cinderbank.cli.command import BANK, OUTPUT, Option, options
+from cinderbank.cli.consequences import KEEP_THE_KEY
 
 
 @options(
@@ -18,5 +20,6 @@ from cinderbank.cli.command import BANK, OUTPUT, Option, options
 def key_generate(arguments: argparse.Namespace) -> int:
     """Create a random key in a new file (0600); needs no bank."""
     made = generate_kek(arguments.file)
+    print(KEEP_THE_KEY, file=sys.stderr)
     fields: dict[str, object] = {"key": made.id, "file": str(arguments.file)}
     return answer(arguments, fields, "created key {key} in {file}")

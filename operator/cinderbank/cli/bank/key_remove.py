@@ -4,23 +4,33 @@ from __future__ import annotations
 
 import argparse
 
+from cinderbank.bank.crypto import list_keys
 from cinderbank.bank.keyring import remove_kek
 from cinderbank.cli.bank.arguments import KEY_ID
 from cinderbank.cli.bank.keys import answer, tell_left_behind
 from cinderbank.cli.bank_file import open_bank
-from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
 from cinderbank.errors import InvalidSpec
 
 
-@options(Option("id", metavar="ID", type=KEY_ID, help="id of the key, as shown by `key ls`"), *BANK_AND_OUTPUT)
+@options(
+    Option("id", metavar="ID", type=KEY_ID, help="id of the key, as shown by `key ls`"), AGREEMENT, *BANK_AND_OUTPUT
+)
 def key_remove(arguments: argparse.Namespace) -> int:
     """Remove a key; refused unless another key of ours opens everything."""
-    with open_bank(arguments.bank, writes=True) as bank:
+    with open_bank(arguments.bank, writes=not arguments.dry_run) as bank:
         if bank.keys is None:
             raise InvalidSpec(
                 "no keyFiles in the bank file: name the files of the remaining keys, to prove that they open the bank",
                 reason="BankKeyMissing",
             )
+        if arguments.dry_run:
+            known = (
+                "would be removed, if our keys open everything without it"
+                if arguments.id in list_keys(bank.store).kek_ids
+                else "is no key of this bank"
+            )
+            return answer(arguments, {"key": arguments.id}, "key {key} " + known)
         count = remove_kek(bank.keys, arguments.id)
         tell_left_behind(bank.keys)
     fields = {"removed": arguments.id, "dataKeys": count}

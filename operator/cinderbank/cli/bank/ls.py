@@ -3,19 +3,29 @@
 from __future__ import annotations
 
 import argparse
+import heapq
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from functools import partial
+from operator import attrgetter
 
 from cinderbank.bank import catalog, scrub
-from cinderbank.bank.catalog import CatalogEntry
+from cinderbank.bank.bank import StoredBank, StoredCatalog
+from cinderbank.bank.catalog import CatalogEntry, Filter
 from cinderbank.bank.scrub import Damage
+from cinderbank.bank.store import side_by_side
 from cinderbank.cli import answers
-from cinderbank.cli.bank.arguments import FILTER, filter_of
+from cinderbank.cli.bank.arguments import FILTER, filters_of
 from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.facts import PointKey
+from cinderbank.lineage import claim_of
+from cinderbank.ports.bank import Described
 
 MAX_LISTED = 100
+_ID = attrgetter("backup_id")
 
 
 @options(
@@ -33,35 +43,55 @@ MAX_LISTED = 100
     *BANK_AND_OUTPUT,
 )
 def ls(arguments: argparse.Namespace) -> int:
-    """List the backups of all sites, newest first. STATE is Degraded when a check found damage."""
+    """List the backups of all sites, newest first. STATE is Degraded when a check found damage.
+    Names and claims of encrypted backups need a key."""
     with open_bank(arguments.bank) as bank:
         damage = scrub.known_damage(bank.store, here=bank.site, skips_unreadable=True)
+        filters = filters_of(arguments, bank)
         found: Iterable[CatalogEntry]
         if arguments.all:
-            found, more = catalog.oldest_first(bank.store, filter_of(arguments)), False
+            found, more = oldest_first(bank, filters), False
         else:
-            found, more = catalog.newest_first(bank.store, arguments.limit, filter_of(arguments))
-        rows = (
-            {
-                "backupID": entry.backup_id,
-                "begun": entry.begun,
-                "site": entry.site,
-                "volumeID": entry.volume_id,
-                "sizeBytes": entry.size_bytes,
-                "storedBytes": entry.stored_bytes,
-                "state": state_of(entry, damage),
-                "problem": entry.problem,
-            }
-            for entry in found
-        )
+            each_newest = [catalog.newest_first(bank.store, arguments.limit, each) for each in filters]
+            newest = sorted((it for some, _ in each_newest for it in some), key=_ID, reverse=True)
+            found, more = newest[: arguments.limit], len(newest) > arguments.limit or any(it for _, it in each_newest)
+        rows = _rows(bank, found, damage)
         if arguments.output == "json":
             answers.print_json({"backups": list(rows), "more": more})
             return OK
-        if answers.print_table("backupID begun site volumeID sizeBytes storedBytes state", rows) == 0:
+        if answers.print_table("backupID begun site volumeID sizeBytes storedBytes state name claim", rows) == 0:
             print("no backups", file=sys.stderr)
         if more:
             print(f"only the newest {arguments.limit} are shown; use --limit N for more", file=sys.stderr)
     return OK
+
+
+def oldest_first(bank: StoredBank, filters: Iterable[Filter]) -> Iterator[CatalogEntry]:
+    return heapq.merge(*(catalog.oldest_first(bank.store, each) for each in filters), key=_ID)
+
+
+def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[answers.Row]:
+    described = StoredCatalog(bank)
+
+    def row(entry: CatalogEntry) -> answers.Row:
+        seen = None if entry.problem else described.look(PointKey(entry.site, entry.backup_id, entry.volume_id))
+        about = seen.about if isinstance(seen, Described) else None
+        claim = about and claim_of(about.tags, about.volume_metadata)
+        return {
+            "backupID": entry.backup_id,
+            "begun": entry.begun,
+            "site": entry.site,
+            "volumeID": entry.volume_id,
+            "sizeBytes": entry.size_bytes,
+            "storedBytes": entry.stored_bytes,
+            "state": state_of(entry, damage),
+            "problem": entry.problem,
+            "name": about and about.volume_name,
+            "claim": claim and "/".join(claim),
+        }
+
+    with closing(side_by_side((partial(row, each) for each in entries), catalog.READERS)) as reading:
+        yield from (each.result() for each in reading)
 
 
 def state_of(entry: CatalogEntry, damage: Damage) -> str:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import sys
 from datetime import UTC, datetime
-from pathlib import Path
 
 from cinderbank.bank.bank import rebuild_header
 from cinderbank.bank.health import require_fit
@@ -13,15 +12,16 @@ from cinderbank.bank.repair import Flaw, Kind, Repair
 from cinderbank.bank.store import ask_clock
 from cinderbank.cli import answers
 from cinderbank.cli.answers import clean
-from cinderbank.cli.bank.arguments import RUN
+from cinderbank.cli.bank.arguments import RUN_OR_NOT
 from cinderbank.cli.bank.check import flaw_document
 from cinderbank.cli.bank_file import open_bank, open_store
+from cinderbank.cli.bank_place import BankPlace, aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.errors import InvalidSpec
 
 
-@options(RUN, *BANK_AND_OUTPUT)
+@options(RUN_OR_NOT, *BANK_AND_OUTPUT)
 def repair(arguments: argparse.Namespace) -> int:
     """Find lost or damaged metadata of a bank, and repair it from what is left. Deletes no backup and no chunk.
 
@@ -49,7 +49,7 @@ def repair(arguments: argparse.Namespace) -> int:
             if not as_json:
                 bar.clear()
                 verb = "not repaired" if not flaw.mendable else "repaired" if runs else "to repair"
-                print(clean(f"{verb}: {flaw.problem}"))
+                print(clean(f"{verb}: {aimed(flaw.problem, arguments)}"))
     mendable = sum(flaw.mendable for flaw in found) + bool(rebuilt)
     left = len(found) + bool(rebuilt) - mendable
     if as_json:
@@ -67,7 +67,7 @@ def repair(arguments: argparse.Namespace) -> int:
     return UNCHECKED if left else OK
 
 
-def _rebuild_header(file: Path, *, runs: bool) -> bool | None:
+def _rebuild_header(file: BankPlace, *, runs: bool) -> bool | None:
     """Rebuild bank.json if both copies are lost. Returns None when it exists, else whether it was rebuilt."""
     try:
         with open_bank(file):

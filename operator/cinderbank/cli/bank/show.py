@@ -11,6 +11,7 @@ from cinderbank.bank.manifest import Manifest
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import BACKUP, SITE
 from cinderbank.cli.bank_file import open_backup, open_bank
+from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 
@@ -26,7 +27,7 @@ def show(arguments: argparse.Namespace) -> int:
         )
     (answers.print_json if arguments.output == "json" else answers.print_fields)(_document(manifest, degraded))
     if degraded:
-        print("it is degraded: `cinderbank bank check` shows what is lost", file=sys.stderr)
+        print(aimed("it is degraded: `cinderbank bank check` shows what is lost", arguments), file=sys.stderr)
     return OK
 
 

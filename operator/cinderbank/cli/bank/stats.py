@@ -6,12 +6,12 @@ import argparse
 from dataclasses import asdict, dataclass
 from datetime import datetime
 
-from cinderbank.bank import catalog, layout, scrub
+from cinderbank.bank import layout, scrub
 from cinderbank.bank.store import ObjectStore
 from cinderbank.cli import answers
 from cinderbank.cli.answers import camel
-from cinderbank.cli.bank.arguments import FILTER, filter_of
-from cinderbank.cli.bank.ls import state_of
+from cinderbank.cli.bank.arguments import FILTER, filters_of
+from cinderbank.cli.bank.ls import oldest_first, state_of
 from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
@@ -49,7 +49,7 @@ def stats(arguments: argparse.Namespace) -> int:
     sites: dict[str, _Site] = {}
     with open_bank(arguments.bank) as bank:
         damage = scrub.known_damage(bank.store, here=bank.site, skips_unreadable=True)
-        for entry in catalog.oldest_first(bank.store, filter_of(arguments)):
+        for entry in oldest_first(bank, filters_of(arguments, bank)):
             count, state = sites.setdefault(entry.site, _Site()), state_of(entry, damage)
             count.backups += 1
             count.degraded += state == "Degraded"

@@ -1,0 +1,160 @@
+"""The command `cinderbank bank prune`."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from zoneinfo import ZoneInfo
+
+from cinderbank.api.volume_backup_policy import Retention
+from cinderbank.bank import catalog, state
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.health import require_fit
+from cinderbank.cli import answers
+from cinderbank.cli.bank.arguments import VOLUME, volumes_of
+from cinderbank.cli.bank_file import objects_of, open_bank
+from cinderbank.cli.bank_place import aimed
+from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, number, options, pairs
+from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED, USAGE
+from cinderbank.cli.keep_options import KEEP, retention_of, zone_of
+from cinderbank.client import bank_points
+from cinderbank.client.bank_points import Listed
+from cinderbank.client.pruning import is_of_an_operator, verdicts_on
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import BackupId, PointKey
+from cinderbank.policy import retention
+from cinderbank.policy.retention import Verdict, Why
+from cinderbank.policy.selection import ChildState
+
+
+@options(
+    *KEEP,
+    VOLUME,
+    pairs("--tag", "NAME=VALUE", "consider only backups with this tag"),
+    Option(
+        "--max-deletes",
+        type=number(0, 10_000),
+        metavar="N",
+        help="delete at most so many; by default twice the number of volumes, at least 10",
+    ),
+    Option(
+        "--adopt",
+        action="store_true",
+        help="also consider backups that an operator has made; their holds are not known",
+    ),
+    AGREEMENT,
+    *BANK_AND_OUTPUT,
+)
+def prune(arguments: argparse.Namespace) -> int:
+    """Delete the backups of this site that no keep rule keeps, by the rules of policies (docs/policies.md).
+    Without --yes it only shows what would be deleted, and why the others stay.
+
+    The newest good backup of a volume always stays. If it is damaged or cannot be read, all backups of that volume stay.
+
+    Examples:
+      cinderbank bank prune --keep-daily 7 --keep-weekly 4 --dry-run
+    """
+    rules, zone = _rules(arguments), ZoneInfo(zone_of(arguments))
+    with open_bank(arguments.bank, writes=arguments.yes) as bank:
+        backups = _considered(bank, arguments)
+        verdicts = _proven(bank, backups, rules, zone)
+        going = [BackupId(each.child.name) for each in verdicts if not each.kept]
+        if going and arguments.yes:
+            bank.require_writable()
+            require_fit(bank)
+            for backup_id in going:
+                while not bank.delete(bank.site, backup_id):
+                    pass
+                _say(f"deleted {backup_id}", arguments)
+    _show(verdicts, backups, arguments)
+    if going and not (arguments.yes or arguments.dry_run):
+        return USAGE
+    troubled = [backups[each.child.name].point for each in verdicts if each.child.state is ChildState.LOST]
+    for point in troubled[:10]:
+        _say(f"{point}: {point.problem}", arguments)
+    return DAMAGED if any(not each.is_locked for each in troubled) else UNCHECKED if troubled else OK
+
+
+def _rules(arguments: argparse.Namespace) -> retention.Retention:
+    asked = retention_of(arguments)
+    if not any(asked.values()):
+        raise InvalidSpec("say what to keep, for example --keep-daily 7; nothing was deleted")
+    return Retention.read(asked | {"maxDeletesPerRun": arguments.max_deletes}, "retention").to_domain()
+
+
+def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Listed]:
+    """By their ids. Says what it leaves out."""
+    keys = [PointKey(*each) for each in catalog.sealed_keys(bank.store, catalog.Filter(bank.site))]
+    if not keys and (others := [each for each in state.sites(bank.store) if each != bank.site]):
+        _say(
+            f"site {bank.site} has no backups; only a site itself deletes its own. There are: {', '.join(others)}",
+            arguments,
+        )
+    objects, tags = objects_of(arguments.bank), dict(arguments.tag).items()
+    found = [each for each in bank_points.read(bank, keys) if each.point.unreadable or tags <= each.point.tags.items()]
+    own = [each for each in found if each.point.key.backup_id not in objects]
+    own = [each for each in own if arguments.adopt or not is_of_an_operator(each)]
+    if left := len(found) - len(own):
+        way_out = "" if arguments.adopt else "; once that is gone, --adopt includes them, even those that it held"
+        _say(f"{left} backups of an operator are left to its retention{way_out}", arguments)
+    if arguments.volume is not None:
+        wanted = set(volumes_of(bank, arguments.volume, bank.site))
+        servers = (each.server for each in own if each.server and each.point.key.volume_id in wanted)
+        if any(it.volume_id not in wanted and not it.excluded for server in servers for it in server.volumes):
+            raise InvalidSpec(
+                f"--volume {arguments.volume!r} was backed up with its server; prune all volumes together"
+            )
+        own = [each for each in own if each.point.key.volume_id in wanted]
+    return {each.point.key.backup_id: each for each in own}
+
+
+def _proven(
+    bank: StoredBank, backups: dict[str, Listed], rules: retention.Retention, zone: ZoneInfo
+) -> Sequence[Verdict]:
+    """Before a volume loses a backup, the chunks of its newest one are looked up. Marks it in `backups` if some lack."""
+    verdicts = verdicts_on(list(backups.values()), rules, zone, bank.now())
+    looked_up: set[str] = set()
+    while True:
+        losing = {each.child.volume_id for each in verdicts if not each.kept}
+        newest = {it.child.name for it in verdicts if Why.MIN_GOOD in it.why and it.child.volume_id in losing}
+        if not (due := newest - looked_up):
+            return verdicts
+        for backup_id in due:
+            chunks, listed = bank.find_chunks(bank.site, BackupId(backup_id)), backups[backup_id]
+            if not chunks.is_whole:
+                in_time = f"only {chunks.looked} of {chunks.total} chunks could be looked up in time"
+                fault = chunks.problem or (f"{chunks.missing} chunks are missing" if chunks.missing else in_time)
+                backups[backup_id] = listed._replace(point=replace(listed.point, fault=fault))
+        looked_up |= due
+        verdicts = verdicts_on(list(backups.values()), rules, zone, bank.now())
+
+
+def _show(verdicts: Sequence[Verdict], backups: dict[str, Listed], arguments: argparse.Namespace) -> None:
+    rows = [
+        {
+            "backupID": each.child.name,
+            "snapshotAt": each.child.point_at,
+            "volumeID": each.child.volume_id,
+            "kept": each.kept,
+            "why": [str(why) for why in each.why],
+            "name": backups[each.child.name].point.name,
+        }
+        for each in sorted(verdicts, key=lambda it: (it.child.volume_id, it.child.point_at))
+    ]
+    if arguments.output == "json":
+        answers.print_json({"deleted": arguments.yes, "backups": rows})
+    else:
+        answers.print_table("backupID snapshotAt volumeID kept why name", rows)
+    kept = sum(each.kept for each in verdicts)
+    _say(f"{len(rows) - kept} backups {'were' if arguments.yes else 'would be'} deleted, {kept} are kept", arguments)
+    if later := sum(Why.DELETES_LIMITED in each.why for each in verdicts):
+        _say(f"{later} more are left for the next time; --max-deletes raises that limit", arguments)
+    if kept < len(rows):
+        after = "`cinderbank bank gc --run` frees what is left of them" if arguments.yes else "add --yes to delete them"
+        _say(after, arguments)
+
+
+def _say(text: str, arguments: argparse.Namespace) -> None:
+    print(answers.clean(aimed(text, arguments)), file=sys.stderr)

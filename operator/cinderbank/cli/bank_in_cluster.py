@@ -1,0 +1,89 @@
+"""Reads a BackupBank and its Secrets as a bank file, with the rights of the user's kubeconfig."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, NamedTuple
+
+from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, AccessMode, BackupBankSpec, PlainBackups
+from cinderbank.api.view import BackupBank, VolumeBackup
+from cinderbank.bank.crypto import parse_kek
+from cinderbank.cli.bank_place import FILE_VARIABLE, ClusterBank
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.client import connect_as_user
+from cinderbank.kube.objects import VOLUME_BACKUP
+from cinderbank.process import secret_files
+
+
+class AsFile(NamedTuple):
+    fields: dict[str, Any]
+    """Of a bank file."""
+    contents: Mapping[str, bytes]
+    """Of the files that these name."""
+    title: str
+
+
+def _cluster(place: ClusterBank) -> Cluster:
+    try:
+        api, namespace = connect_as_user(place.kubeconfig, place.context)
+    except InvalidSpec as error:
+        asked = f"there is no bank file {place.name}." if place.name else "which bank?"
+        raise InvalidSpec(
+            f"{asked} Give --bank FILE or --bank s3://BUCKET/PREFIX, or set {FILE_VARIABLE}. For a BackupBank:"
+            f" {error.message}"
+        ) from None
+    return Cluster(api, place.namespace or namespace)
+
+
+@contextmanager
+def bank_file_of(place: ClusterBank) -> Iterator[AsFile]:
+    """Keys stay in memory. Raises InvalidSpec, and what KubeApi raises."""
+    cluster = _cluster(place)
+    raw = cluster.bank(place.name)
+    spec, status = BackupBankSpec.read(raw["spec"], "spec"), BackupBank(raw).status
+    s3, known = spec.s3, status.encryption
+    access = _entries(cluster, s3.credentials_secret_ref.name, ACCESS_KEY_ID, SECRET_ACCESS_KEY)
+    keys = _entries(cluster, spec.encryption.key_secret_ref.name) if spec.encryption else {}
+    removed = known.removed_key_ids if known else ()
+    if keys and not (keys := {name: key for name, key in keys.items() if parse_kek(key, name).id not in removed}):
+        raise InvalidSpec(f"all keys of {title(raw)} were removed from the bank", reason="BankKeyRetired")
+    ca = _entries(cluster, s3.ca_secret_ref.name, s3.ca_secret_ref.key) if s3.ca_secret_ref else {}
+    with secret_files({"ca": b"".join(ca.values())}) as folder:
+        access_key, secret_key = access
+        fields = {
+            "endpoint": s3.endpoint,
+            "bucket": s3.bucket,
+            "prefix": s3.prefix or "",
+            "region": s3.region or "",
+            "addressing": s3.addressing.value,
+            "site": spec.site,
+            "bankID": status.bank_id,
+            "readOnly": spec.access_mode is AccessMode.READ_ONLY,
+            "accessKeyIDFile": access_key,
+            "secretAccessKeyFile": secret_key,
+            "caFile": str(folder / "ca") if ca else None,
+            "insecureSkipVerify": s3.insecure_skip_verify,
+            "keyFiles": list(keys),
+            "plainBackups": bool(spec.encryption and spec.encryption.plain_backups is PlainBackups.READABLE),
+            "newestDataKeyID": known.newest_data_key_id if known else None,
+            "patches": spec.patches,
+            "concurrentRequests": spec.limits.concurrent_requests,
+        }
+        yield AsFile(fields, access | keys, title(raw))
+
+
+def _entries(cluster: Cluster, name: str, *wanted: str) -> dict[str, bytes]:
+    """These entries of a Secret, or all, by names that tell where they are from."""
+    where, data = f"Secret {cluster.namespace}/{name}", cluster.secret(name)
+    if not data or (missing := [key for key in wanted if key not in data]):
+        why = f"has no key {missing[0]}" if data else "does not exist, or is empty"
+        raise InvalidSpec(f"{where} {why}; `cinderbank init` writes it", reason="SecretNotFound")
+    return {f"{where}, {key}": data[key] for key in wanted or data}
+
+
+def objects_of(place: ClusterBank) -> Mapping[str, str]:
+    """The VolumeBackups of the namespace, by the id of their backup."""
+    found = ((VolumeBackup(raw).status.backup_id, title(raw)) for raw in _cluster(place).all(VOLUME_BACKUP))
+    return {backup_id: name for backup_id, name in found if backup_id}

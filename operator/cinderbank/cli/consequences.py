@@ -1,0 +1,27 @@
+"""Says what follows from a step that cannot be taken back: a new bank, a new key, the first key of a used bank."""
+
+from __future__ import annotations
+
+from cinderbank.bank import catalog
+from cinderbank.bank.crypto import list_keys
+from cinderbank.bank.store import ObjectStore
+
+KEEP_THE_KEY = "Keep a copy of the key in another place: without it nobody can restore the backups that it encrypts."
+
+
+def of_new_bank(where: str, site: str, *, is_encrypted: bool) -> str:
+    how = f"encrypted. {KEEP_THE_KEY}" if is_encrypted else "not encrypted: whoever can read the bucket can read them."
+    return (
+        f"This creates a new bank at {where}. If you expected backups there, correct bucket and prefix. New backups"
+        f" belong to site {site}, and are {how}"
+    )
+
+
+def of_first_key(store: ObjectStore, way_to_read: str) -> str:
+    """Empty unless the bank has backups and no key. `way_to_read` tells how to allow backups without encryption."""
+    if list_keys(store).wrapped or next(catalog.sealed_keys(store), None) is None:
+        return ""
+    return (
+        f"Warning: the bank has backups, and they stay unencrypted. With a key, a restore refuses them unless you {way_to_read}."
+        f" Every site needs the key from now on, and encryption cannot be turned off again. {KEEP_THE_KEY}"
+    )

@@ -1,0 +1,165 @@
+"""The command `cinderbank delete`."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+
+from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
+from cinderbank.bank.layout import is_backup_id
+from cinderbank.cli.agreement import asked
+from cinderbank.cli.answers import print_json
+from cinderbank.cli.bank_place import is_without_cluster
+from cinderbank.cli.cluster import cluster_of, command, print_labeled, problem_lines, say
+from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, Option, options
+from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
+from cinderbank.cli.look import names_of, needs_attention
+from cinderbank.cli.where import TIMEOUT
+from cinderbank.client.advice import problems
+from cinderbank.client.cluster import KINDS, Cluster, kind_and_name, title
+from cinderbank.client.deletion import Deletion, begin, deletion_of, namespace_of
+from cinderbank.client.points import point_of
+from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, Unavailable
+from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
+
+PATIENCE_SECONDS = 300.0
+
+
+@options(
+    Option(
+        "objects",
+        nargs="+",
+        metavar="OBJECT",
+        help="KIND/NAME, such as backup/db-x7k2p or policy/db; or the id of a backup",
+    ),
+    Option(
+        "--all",
+        action="store_true",
+        help="the arguments are volumes or claims: delete all their backups of this site and namespace",
+    ),
+    Option("--keep-data", action="store_true", help="delete only the objects; their backups stay in the bank"),
+    Option("--bank", metavar="NAME", help="with --all or an id: only in this BackupBank"),
+    AGREEMENT,
+    Option(*TIMEOUT.names, **{**TIMEOUT.how, "help": "stop waiting after this time; by default 5m"}),
+    *CLUSTER,
+    OUTPUT,
+)
+def delete(arguments: argparse.Namespace) -> int:
+    """Delete backups with their data in the bank, or other objects. Shows first what goes and what stays, and asks.
+    A held backup is refused. No volume is deleted, unless a restore has spec.onDelete: Delete.
+
+    Examples:
+      cinderbank delete backup/db-x7k2p
+      cinderbank delete db --all --dry-run
+      cinderbank delete policy/db
+    """
+    if is_without_cluster(arguments.bank or ""):
+        raise InvalidSpec("with a bank file, use `cinderbank bank delete BACKUP_ID` or `cinderbank bank prune`")
+    cluster = cluster_of(arguments)
+    # All are looked at first, so that nothing is deleted when one is wrong.
+    judged = (deletion_of(cluster, raw, keeps_data=arguments.keep_data) for raw in _named(cluster, arguments))
+    deletions = list({title(each.raw): each for each in judged}.values())
+    is_result = arguments.dry_run and arguments.output != "json"
+    lines = [(title(each.raw), each.effect) for each in deletions]
+    print_labeled(lines, sys.stdout if is_result else sys.stderr, max(len(name) for name, _ in lines) + 2)
+    if arguments.dry_run:
+        return _report(deletions, [*deletions], OK, arguments)
+    if not asked(f"Delete {'this' if len(deletions) == 1 else f'these {len(deletions)}'}?", arguments):
+        say("Nothing was deleted.")
+        return FAILED
+    going, refused = [], []
+    for each in deletions:
+        try:
+            going.append((each, begin(cluster, each)))
+        except CinderbankError as error:
+            say(f"{title(each.raw)} was not deleted: {error.reason}: {error.message}")
+            refused.append(each)
+    left = _awaited(cluster, going, arguments.timeout or PATIENCE_SECONDS)
+    for _, raw in left:
+        say(f"{title(raw)} is still being deleted; {command(arguments, 'describe', title(raw))} shows its state.")
+        for problem in problems(raw):
+            print_labeled(problem_lines(problem), sys.stderr)
+    code = FAILED if refused or any(needs_attention(raw) for _, raw in left) else TRY_AGAIN if left else OK
+    return _report(deletions, [*refused, *(each for each, _ in left)], code, arguments)
+
+
+def _named(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
+    words = arguments.objects
+    if len(words) > 1 and words[0].lower() in KINDS and not arguments.all:
+        words = [name if is_backup_id(name) else f"{words[0]}/{name}" for name in words[1:]]
+    found = []
+    for given in words:
+        if arguments.all or is_backup_id(given):
+            found += _backups(cluster, given, arguments)
+            continue
+        kind, name = kind_and_name(given)
+        if kind is None and any(name in _volume_names(raw) for raw in _all_backups(cluster)):
+            raise InvalidSpec(
+                f"{name!r} is a volume. Write KIND/NAME, such as policy/NAME or backup/NAME"
+                f" ({command(arguments, 'get', 'backups', name)} lists them), or add --all for all its backups"
+            )
+        found.append(cluster.find(given))
+    return found
+
+
+def _all_backups(cluster: Cluster) -> list[Raw]:
+    return [*cluster.all(VOLUME_BACKUP), *cluster.all(RECOVERY_POINT)]
+
+
+def _volume_names(raw: Raw) -> set[str]:
+    point = point_of(raw)
+    return names_of(raw) - ({raw["metadata"]["name"]} - {point.name if point else ""})
+
+
+def _backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> list[Raw]:
+    """Each backup once: as its VolumeBackup if it has one. Raises SourceGone, InvalidSpec."""
+    sites = {bank.metadata.name: bank.spec.site for bank in map(BackupBank, cluster.all(BACKUP_BANK))}
+    found: dict[tuple[str, str], Raw] = {}
+    for raw in _all_backups(cluster):
+        if raw["kind"] == VOLUME_BACKUP:
+            made = VolumeBackup(raw)
+            bank, backup_id, is_own = made.spec.bank_ref.name, made.status.backup_id or title(raw), True
+        else:
+            point = RecoveryPoint(raw)
+            bank, backup_id = point.spec.bank_ref.name, point.spec.backup_id
+            # Other namespaces may have the same site, and claims of the same names.
+            is_own = sites.get(bank) == point.spec.site and namespace_of(point) in ("", cluster.namespace)
+        is_meant = backup_id == given or (arguments.all and is_own and given in _volume_names(raw))
+        if is_meant and arguments.bank in (None, bank):
+            found.setdefault((bank, backup_id), raw)
+    if not found:
+        raise SourceGone(
+            f"namespace {cluster.namespace} knows no backup of {given!r}; `cinderbank bank ls` lists all of the bank",
+            reason="BackupNotFound",
+        )
+    if len(banks := sorted({bank for bank, _ in found})) > 1:
+        raise InvalidSpec(f"several banks have backups of {given!r}; choose one with --bank: {', '.join(banks)}")
+    return list(found.values())
+
+
+def _awaited(cluster: Cluster, going: list[tuple[Deletion, Raw]], seconds: float) -> list[tuple[Deletion, Raw]]:
+    """Returns those that still exist at the end."""
+    deadline = time.monotonic() + seconds
+    while True:
+        left = []
+        for deletion, raw in going:
+            with suppress(SourceGone):
+                try:
+                    left.append((deletion, cluster.again(raw)))
+                except Unavailable:
+                    left.append((deletion, raw))
+        if not (going := left) or time.monotonic() > deadline:
+            return left
+        cluster.pause()
+
+
+def _report(deletions: Sequence[Deletion], left: Sequence[Deletion], code: int, arguments: argparse.Namespace) -> int:
+    rows = [{"name": title(each.raw), "effect": each.effect, "deleted": each not in left} for each in deletions]
+    if arguments.output == "json":
+        print_json({"deletions": rows})
+    else:
+        print(*(f"{row['name']} deleted\n" for row in rows if row["deleted"]), sep="", end="")
+    return code

@@ -1,0 +1,70 @@
+"""The options that say which backups to keep. `schedule` and `bank prune` have the same."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from contextlib import suppress
+from datetime import timedelta
+from pathlib import Path
+from zoneinfo import ZoneInfo
+
+from cinderbank.cli.command import Option, duration, number
+from cinderbank.durations import duration_text
+
+UTC_NAME = "Etc/UTC"
+_PERIODS = {"hourly": "hours", "daily": "days", "weekly": "weeks", "monthly": "months", "yearly": "years"}
+_COUNT = number(0, 10_000)
+
+
+def _age(given: str) -> str:
+    age = duration(given)
+    if age % timedelta(hours=1) or age > timedelta(days=366 * 100):
+        raise argparse.ArgumentTypeError(f"{given!r} is not a number of whole hours; m is minutes, and mo is months")
+    return duration_text(age, "y d h")
+
+
+def _is_zone(name: str) -> bool:
+    with suppress(KeyError, ValueError, OSError):
+        return name not in ("localtime", "posixrules") and bool(ZoneInfo(name).key)
+    return False
+
+
+def _zone(given: str) -> str:
+    if not _is_zone(given):
+        raise argparse.ArgumentTypeError(f"{given!r} is not a time zone; write it like Europe/Paris or Etc/UTC")
+    return given
+
+
+KEEP = (
+    Option("--keep-last", type=_COUNT, metavar="N", help="keep the N newest backups of each volume"),
+    *(
+        Option(
+            f"--keep-{name}",
+            type=_COUNT,
+            metavar="N",
+            help=f"keep the newest backup of each of the last N {unit} that have one",
+        )
+        for name, unit in _PERIODS.items()
+    ),
+    Option(
+        "--keep-within",
+        type=_age,
+        metavar="DURATION",
+        help="keep all that are at most this much older than the newest, such as 90d",
+    ),
+    Option("--time-zone", type=_zone, metavar="ZONE", help="such as Europe/Paris; by default that of this machine"),
+)
+
+
+def retention_of(arguments: argparse.Namespace) -> dict[str, object]:
+    """Returns the fields of spec.retention that the options name."""
+    asked = {f"keep{name.title()}": vars(arguments)[f"keep_{name}"] for name in ("last", *_PERIODS, "within")}
+    return {field: value for field, value in asked.items() if value is not None}
+
+
+def zone_of(arguments: argparse.Namespace) -> str:
+    """Returns a name of the IANA database; UTC if the zone of this machine has none."""
+    here = os.environ.get("TZ", "").lstrip(":") or str(Path("/etc/localtime").resolve())
+    name = here.rpartition("zoneinfo/")[2]
+    return str(arguments.time_zone or (name if _is_zone(name) else UTC_NAME))

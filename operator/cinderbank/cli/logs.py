@@ -1,0 +1,92 @@
+"""The command `cinderbank logs`."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from contextlib import suppress
+
+from cinderbank.cli.answers import clean, print_json
+from cinderbank.cli.bank.arguments import moment
+from cinderbank.cli.cluster import cluster_of, say
+from cinderbank.cli.command import CLUSTER, OUTPUT, Option, number, options
+from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.look import named_objects
+from cinderbank.client.cluster import Cluster, is_over, title
+from cinderbank.client.object_logs import Line, log_of
+from cinderbank.client.times import told
+from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
+from cinderbank.kube.objects import Raw
+
+FOLLOW_PAUSES = 3
+"""Each look reads whole logs."""
+
+
+@options(
+    Option(
+        "objects",
+        nargs="*",
+        metavar="OBJECT",
+        help="NAME or KIND/NAME; a volume stands for its newest backup or restore",
+    ),
+    Option("-f", "--follow", action="store_true", help="go on until the backup or restore has ended"),
+    Option("--since", type=moment, metavar="TIME", help="only lines from this time on, such as 2h"),
+    Option("--tail", type=number(1, 1_000_000), metavar="N", help="only the last N lines"),
+    *CLUSTER,
+    OUTPUT,
+)
+def logs(arguments: argparse.Namespace) -> int:
+    """Show the Events of an object, what the operator has logged about it, and the log of its Job while that exists.
+    Without an object: the log of the operator. Who may not read the operator's Pods sees only the Events.
+
+    Examples:
+      cinderbank logs db --follow
+      cinderbank logs --since 10m
+    """
+    if arguments.follow and arguments.output == "json":
+        raise InvalidSpec("--follow cannot be combined with -o json, which prints one document")
+    cluster = cluster_of(arguments)
+    found = named_objects(cluster, arguments.objects, by_volume=True)
+    if len(found) > 1:
+        raise InvalidSpec("name one object")
+    raw = found[0] if found else None
+    if arguments.since:
+        say(f"Only lines from {told(arguments.since)}.")
+    log = log_of(cluster, raw)
+    lines = [each for each in log.lines if not (arguments.since and each.time and each.time < arguments.since)]
+    lines = lines[-(arguments.tail or len(lines)) :]
+    for gap in log.gaps:
+        say(gap)
+    if arguments.output == "json":
+        print_json({"lines": [each._asdict() for each in lines], "gaps": log.gaps})
+        return OK
+    _print(lines)
+    if arguments.follow:
+        _follow(cluster, raw, set(log.lines))
+    elif not lines:
+        say(
+            f"Nothing was found{f' about {title(raw)}' if raw else ''}. Events last an hour, and logs as long as their Pod."
+        )
+    return OK
+
+
+def _follow(cluster: Cluster, raw: Raw | None, seen: set[Line]) -> None:
+    while not (raw and is_over(raw)):
+        for _ in range(FOLLOW_PAUSES):
+            cluster.pause()
+        with suppress(Unavailable):
+            try:
+                raw = raw and cluster.again(raw)
+            except SourceGone:
+                return
+            lines = log_of(cluster, raw).lines
+            _print([each for each in lines if each not in seen])
+            seen = set(lines)
+
+
+def _print(lines: list[Line]) -> None:
+    for line in lines:
+        when = f"{line.time:%Y-%m-%d %H:%M:%S}Z" if line.time else ""
+        message = "\n    ".join(map(clean, line.message.split("\n")))
+        print(clean(f"{when:<20}  {line.source}  {line.level:<7}  ") + message)
+    sys.stdout.flush()

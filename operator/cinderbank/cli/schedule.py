@@ -1,0 +1,279 @@
+"""The command `cinderbank schedule`."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+import sys
+from collections.abc import Iterator
+from contextlib import redirect_stdout, suppress
+from datetime import UTC, datetime, timedelta
+from itertools import pairwise
+
+import yaml
+
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
+from cinderbank.bank.layout import is_uuid
+from cinderbank.cli.agreement import asked
+from cinderbank.cli.answers import print_json
+from cinderbank.cli.bank_place import OF_CLUSTER, is_without_cluster
+from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines, say
+from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, Option, duration, names, options, pairs, text, typed_by
+from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.in_cluster import InCluster
+from cinderbank.cli.keep_options import KEEP, UTC_NAME, retention_of, zone_of
+from cinderbank.cli.names import Named, resolved
+from cinderbank.client.cluster import credentials_named, new, title
+from cinderbank.client.one_run import some
+from cinderbank.client.policy_specs import NIGHTLY, next_runs, pattern_of, policy_body, policy_spec, selector_of
+from cinderbank.client.specs import merged, with_fields
+from cinderbank.client.times import time_of_day
+from cinderbank.durations import duration_text
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.policy.selection import POLICY_LABEL, select
+
+WIDTH = 15
+RPO_MARGIN = timedelta(hours=2)
+"""For a backup to complete, and for the day on which the clocks go back."""
+_NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", given)), "name: use a-z, 0-9 and -")
+
+
+def _labels(given: str) -> dict[str, str]:
+    found = [re.fullmatch(r"\s*([\w./-]+)==?([\w.-]*)\s*", each) for each in given.split(",")]
+    if not all(found):
+        raise argparse.ArgumentTypeError(
+            f"{given!r} is not LABEL=VALUE. A policy selects claims by labels: kubectl label pvc NAME backup=nightly"
+        )
+    return {each[1]: each[2] for each in found if each}
+
+
+@options(
+    Option("volumes", nargs="*", metavar="VOLUME", help="name or id of a Cinder volume, or a pattern such as 'db-*'"),
+    Option(
+        "-l",
+        "--claims",
+        type=_labels,
+        metavar="LABELS",
+        help="the volumes of the claims with these labels, such as app=db",
+    ),
+    names("--server", "all volumes of the Nova server with this name, id or pattern"),
+    pairs("--property", "NAME=VALUE", "the volumes that have all of these properties in Cinder"),
+    Option("--all", action="store_true", help="every volume of the project, also later ones"),
+    names("--exclude", "leave out the volumes with this name, id or pattern", "VOLUME"),
+    Option("--name", type=_NAME, help="name of the policy; by default after what it selects"),
+    [
+        Option(
+            "--at", type=typed_by(time_of_day), metavar="TIME", help="run each day at this time; by default at 02:00"
+        ),
+        Option("--cron", metavar="SCHEDULE", help="run at these times, such as '0 */6 * * *' or @hourly"),
+    ],
+    *KEEP,
+    Option(
+        "--rpo",
+        type=duration,
+        metavar="DURATION",
+        help="alert if the newest backup is older; by default 2h more than between two runs",
+    ),
+    Option("--now", action="store_true", help="also start a run now"),
+    SET,
+    AGREEMENT,
+    BANK_NAME,
+    CREDENTIALS,
+    *CLUSTER,
+    Option(
+        *OUTPUT.names,
+        **{**OUTPUT.how, "choices": ("table", "json", "yaml"), "help": "yaml prints the policy, and creates nothing"},
+    ),
+)
+def schedule(arguments: argparse.Namespace) -> int:
+    """Back up volumes regularly: create a VolumeBackupPolicy. Without a keep rule, all backups stay.
+    If the policy exists, change only what the options name, after asking.
+
+    Examples:
+      cinderbank schedule db --at 02:30 --keep-daily 7 --keep-weekly 4
+      cinderbank schedule --claims app=db --cron @hourly --keep-within 2d -o yaml > policy.yaml
+      cinderbank schedule --name db --set suspend=true --yes
+    """
+    if is_without_cluster(arguments.bank or ""):
+        raise InvalidSpec(
+            "a policy needs a cluster. With a bank file, let cron run `backup` and `bank prune` (docs/bank-cli.md)"
+        )
+    selector = _selector(arguments)
+    name = arguments.name or _name_for(arguments)
+    if arguments.output == "yaml":
+        return _print_yaml(name, selector, arguments)
+    backend = InCluster(cluster_of(arguments), arguments)
+    cluster = backend.cluster
+    old = cluster.get(VOLUME_BACKUP_POLICY, name)
+    spec = _changed(old, selector, backend, arguments) if old else _new(selector, backend, arguments)
+    runs = next_runs(spec, datetime.now(UTC))
+    backend.credentials = spec["template"]["spec"]["cloudCredentialsRef"]
+    named = resolved(backend, "schedule", [each for each in arguments.volumes if not re.search(r"[*?\[]", each)])
+    body = policy_body(name, spec)
+    with redirect_stdout(sys.stdout if arguments.dry_run and arguments.output != "json" else sys.stderr):
+        _show(body, runs, named)
+        if old:
+            print_labeled(_changes(old["spec"], spec), width=WIDTH)
+    if missing := {label: it for label, it in named.problems.items() if it.reason == "VolumeNotFound"}:
+        for label, problem in missing.items():
+            print_labeled([("Not possible:", label), *problem_lines(problem)], sys.stderr)
+        return FAILED
+    stored = body if arguments.dry_run else _store(backend, old, body, arguments)
+    if stored is None:
+        say("Nothing was changed.")
+        return FAILED
+    if arguments.output == "json":
+        print_json({"items": [stored]})
+    elif not arguments.dry_run:
+        print(title(stored))
+        say(f"{command(arguments, 'describe', title(stored))} shows its state.")
+    return OK
+
+
+def _selector(arguments: argparse.Namespace) -> Raw:
+    found = selector_of(arguments.volumes)
+    if arguments.server:
+        ids = [each.lower() for each in arguments.server if is_uuid(each.lower())]
+        others = [each for each in arguments.server if each.lower() not in ids]
+        found["servers"] = {field: it for field, it in (("ids", ids), ("names", others)) if it}
+    found = merged(found, {"metadata": dict(arguments.property) or None})
+    found = merged(found, {"persistentVolumeClaims": arguments.claims and {"matchLabels": arguments.claims}})
+    if arguments.all and found:
+        raise InvalidSpec("give --all or names, not both")
+    return {"volumeNames": ["*"]} if arguments.all else found
+
+
+def _name_for(arguments: argparse.Namespace) -> str:
+    values = (*(arguments.claims or {}).values(), *(value for _, value in arguments.property))
+    first = "all" if arguments.all else next(iter((*arguments.volumes, *arguments.server, *values)), None)
+    if first is None:
+        raise InvalidSpec("name what to back up, or give --all; `cinderbank schedule --help` has examples")
+    return str(new(VOLUME_BACKUP_POLICY, first, {})["metadata"]["generateName"]).rstrip("-")
+
+
+def _cron(arguments: argparse.Namespace) -> str | None:
+    return f"{arguments.at.minute} {arguments.at.hour} * * *" if arguments.at is not None else arguments.cron
+
+
+def _with_options(spec: Raw, arguments: argparse.Namespace) -> Raw:
+    asked = {
+        "schedule": _cron(arguments),
+        "timeZone": arguments.time_zone,
+        "retention": retention_of(arguments) or None,
+        "rpo": arguments.rpo and duration_text(arguments.rpo),
+        "selector": {"exclude": selector_of(arguments.exclude)} if arguments.exclude else None,
+        "trigger": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}" if arguments.now else None,
+    }
+    changed = merged(spec, {field: value for field, value in asked.items() if value is not None})
+    return with_fields(VOLUME_BACKUP_POLICY, changed, arguments.set)
+
+
+def _usual_rpo(spec: Raw) -> str | None:
+    """None if the runs are too far apart for any."""
+    runs = next_runs(spec | {"timeZone": UTC_NAME}, datetime.now(UTC), 200)
+    longest = max(later - earlier for earlier, later in pairwise(runs)) + RPO_MARGIN
+    return duration_text(longest, "h m") if longest <= timedelta(days=30) else None
+
+
+def _new(selector: Raw, backend: InCluster | None, arguments: argparse.Namespace) -> Raw:
+    if not selector:
+        raise InvalidSpec(f"there is no policy {arguments.name}; name what a new one backs up, or give --all")
+    bank = backend.bank_name if backend else arguments.bank or "main"
+    credentials = backend.credentials if backend else arguments.credentials or credentials_named("openstack")
+    spec = policy_spec(selector, _cron(arguments) or NIGHTLY, zone_of(arguments), {}, bank, credentials)
+    return _with_options(merged(spec, {"rpo": _usual_rpo(spec)}), arguments)
+
+
+def _changed(old: Raw, selector: Raw, backend: InCluster, arguments: argparse.Namespace) -> Raw:
+    before = old["spec"]
+    selected = {field: it for field, it in before.get("selector", {}).items() if it and field != "exclude"}
+    if selector and selector != selected and not arguments.name:
+        raise InvalidSpec(f"{title(old)} exists, and selects other volumes; name the new policy with --name")
+    spec = dict(before)
+    if selector:
+        spec["selector"] = merged(selector, {"exclude": before.get("selector", {}).get("exclude")})
+    template = {"bankRef": arguments.bank and {"name": backend.bank_name}, "cloudCredentialsRef": arguments.credentials}
+    spec = merged(spec, {"template": {"spec": {field: it for field, it in template.items() if it}}})
+    with suppress(InvalidSpec):  # the old schedule may be wrong; a wrong new one is reported later
+        if (cron := _cron(arguments)) and before.get("rpo") == _usual_rpo(before):  # the user has not chosen it
+            spec = merged(spec, {"rpo": _usual_rpo(spec | {"schedule": cron})})
+    if arguments.exclude:
+        spec = merged(spec, {"selector": {"exclude": None}})
+    return _with_options(spec, arguments)
+
+
+def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
+    """Needs a cluster only for the defaults of bank and credentials."""
+    try:
+        backend = None if arguments.bank and arguments.credentials else InCluster(cluster_of(arguments), arguments)
+    except InvalidSpec:
+        if any(vars(arguments)[each] for each in OF_CLUSTER[1:]):
+            raise
+        say("There is no kubeconfig. Check the names of bank and Secret, or give --bank and --credentials.")
+        backend = None
+    body = policy_body(name, _new(selector, backend, arguments))
+    next_runs(body["spec"], datetime.now(UTC))
+    body["metadata"] = merged(body["metadata"], {"namespace": arguments.namespace})
+    print(yaml.safe_dump(body, sort_keys=False, allow_unicode=True), end="")
+    return OK
+
+
+def _show(body: Raw, runs: list[datetime], named: Named) -> None:
+    spec = VolumeBackupPolicySpec.read(body["spec"], "spec")
+    selector, volumes = spec.volumes, ""
+    if named.project and not (selector.persistent_volume_claims or selector.servers):
+        found = select(named.project.volumes, pattern_of(selector), pattern_of(selector.exclude)).volumes
+        volumes = some([each.name or each.id for each in found]) or "none matches now"
+    rules = {field: it for field, it in body["spec"].get("retention", {}).items() if field.startswith("keep")}
+    cloud = spec.template.spec.cloud_credentials_ref
+    print_labeled([
+        ("Policy:", body["metadata"]["name"]),
+        ("Cloud:", named.project.whereabouts if named.project else f"{cloud.cloud_name} in Secret {cloud.secret_name}"),
+        ("Bank:", spec.template.spec.bank_ref.name),
+        ("Selects:", _in_a_line(body["spec"].get("selector"))),
+        ("Volumes:", volumes),
+        ("Next runs:", "none, as it is suspended" if spec.suspend else ", ".join(f"{it:%a %Y-%m-%d %H:%M %Z}" for it in runs)),
+        ("Time zone:", spec.time_zone),
+        ("Keeps:", ", ".join(f"{field} {it}" for field, it in rules.items()) or "all backups; --keep-daily and others limit them"),
+        ("Too old after:", spec.rpo),
+    ], width=WIDTH)  # fmt: skip
+
+
+def _in_a_line(value: object) -> str:
+    return "unset" if value is None else json.dumps(value, ensure_ascii=False)
+
+
+def _changes(before: Raw, after: Raw) -> Iterator[tuple[str, str]]:
+    changed = [field for field in before | after if before.get(field) != after.get(field)]
+    for field in changed:
+        yield "Changes:", f"{field} from {_in_a_line(before.get(field))} to {_in_a_line(after.get(field))}"
+    if "selector" in changed:
+        yield "Warning:", "volumes that only the old selector matches get no more backups"
+    if {"retention", "timeZone"} & set(changed):
+        yield (
+            "Warning:",
+            "existing backups that the new rules do not keep are deleted; `--set retention.dryRun=true` only lists them",
+        )
+
+
+def _store(backend: InCluster, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
+    """Returns None if the user does not agree. It asks whenever existing backups could be deleted."""
+    cluster, name = backend.cluster, body["metadata"]["name"]
+    if old is None:
+        has_backups = "retention" in body["spec"] and any(cluster.all(VOLUME_BACKUP, f"{POLICY_LABEL}={name}"))
+        is_agreed = not has_backups or asked(
+            f"An earlier policy {name} has backups. Apply these rules to them?", arguments
+        )
+        return cluster.create(body) if is_agreed else None
+    if body["spec"] == old["spec"]:
+        return old
+    is_only_a_run = merged(body["spec"], {"trigger": None}) == merged(old["spec"], {"trigger": None})
+    if not is_only_a_run and not asked(f"Change {title(old)}?", arguments):
+        return None
+    changes = [
+        {"op": "test", "path": "/metadata/generation", "value": old["metadata"]["generation"]},
+        {"op": "replace", "path": "/spec", "value": body["spec"]},
+    ]
+    return cluster.api.json_patch(cluster.path(old), changes, "cinderbank-schedule")

@@ -1,0 +1,46 @@
+"""Rewords the advice for a backup or restore that runs without Kubernetes, where there are no objects to edit."""
+
+from __future__ import annotations
+
+import re
+
+LOCAL_CREDENTIALS = {"secretName": "file", "cloudName": "file"}
+"""The cloudCredentialsRef of such a run."""
+
+_PHRASES = (
+    (
+        r"name a Secret with one of them in the BackupBank's spec\.encryption\.keySecretRef, or its file",
+        "name the file of one",
+    ),
+    (
+        r"spec\.encryption\.plainBackups: Readable of the BackupBank \(plainBackups: true in a bank file\)",
+        "plainBackups: true in the bank file",
+    ),
+    (
+        r"(?:spec\.encryption\.keySecretRef of the BackupBank|a BackupBank with spec\.encryption\.keySecretRef)",
+        "keyFiles in the bank file",
+    ),
+    (r"\b(?:in|of) a new (?:VolumeBackup|VolumeRestore|object)\b", "with --set"),
+    (r"\bcreate a new (?:VolumeBackup|VolumeRestore|object)\b", "run the command again"),
+    (r"\bCreate a new (?:VolumeBackup|VolumeRestore|object)\b", "Run the command again"),
+    (r"\bthe BackupBank\b", "the bank file"),
+    (r"\bThe operator\b", "The command"),
+    (r"\bthe operator\b", "the command"),
+    (r"`cinderbank get points`", "`cinderbank bank ls`"),
+)
+_NEEDS_CLUSTER = re.compile(
+    r"kubectl|helm|Secret|BackupBank|BankCheck|RecoveryPoint|VolumeBackup|VolumeRestore|\bPods?\b|\bJobs?\b|\bchart\b"
+    r"|`cinderbank (?:init|get|describe|doctor|retry|logs|delete|schedule|support-bundle)"
+)
+
+
+def reworded(text: str) -> str:
+    for phrase, instead in _PHRASES:
+        text = re.sub(phrase, instead, text)
+    return text
+
+
+def without_cluster(advice: str) -> str:
+    """Also drops the sentences that still need a cluster."""
+    sentences = re.split(r"(?<=\.) (?=[A-Z`])", reworded(advice))
+    return " ".join(each for each in sentences if not _NEEDS_CLUSTER.search(each))

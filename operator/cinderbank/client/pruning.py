@@ -1,0 +1,62 @@
+"""Applies the retention rules of policies to the backups of a bank, without their objects. Pure functions."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+from cinderbank import lineage
+from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
+from cinderbank.bank.catalog import FUTURE
+from cinderbank.client.bank_points import Listed
+from cinderbank.facts import VolumeId
+from cinderbank.policy.retention import Retention, Verdict, judge, needed_together
+from cinderbank.policy.selection import Child, ChildState
+
+
+def verdicts_on(backups: Sequence[Listed], retention: Retention, zone: ZoneInfo, now: datetime) -> tuple[Verdict, ...]:
+    """The backups are of one site, and the name of a verdict's child is the id of its backup. One that is damaged or
+    cannot be read never counts as good, and is never deleted."""
+    begun: dict[str, datetime] = {}
+    for each in sorted(backups, key=lambda it: it.point.at):
+        begun.setdefault(_run_of(each), each.point.at)
+    children = [_child(each, begun[_run_of(each)], now) for each in backups]
+    lines = {each.volume_id: each.volume_id for each in children}
+    rules = replace(retention, now=now)
+    return judge(rules, children, zone, needed=needed_together(rules, children, zone, lines))
+
+
+def is_of_an_operator(backup: Listed) -> bool:
+    """Its VolumeBackup may have a hold, of which the bank does not know."""
+    point = backup.point
+    return lineage.OBJECT_TAG in point.tags or "/" in (lineage.run_of({}, point.backup_name) or "")
+
+
+def _run_of(backup: Listed) -> str:
+    point = backup.point
+    return (
+        lineage.run_of(point.tags, point.backup_name) or (backup.server and backup.server.set_id) or point.key.backup_id
+    )
+
+
+def _child(backup: Listed, run_at: datetime, now: datetime) -> Child:
+    point, server = backup.point, backup.server
+    state = ChildState.LOST if point.problem else ChildState.WORKING if point.at > now + FUTURE else ChildState.GOOD
+    size = point.tags.get(lineage.SET_SIZE_TAG, "")[:3]
+    return Child(
+        point.key.backup_id,
+        point.key.backup_id,
+        point.key.volume_id,
+        run_at,
+        state,
+        point.at,
+        server_id=server.id if server else "",
+        server_volumes=tuple(VolumeId(it.volume_id) for it in server.volumes if not it.excluded) if server else (),
+        set_name=point.tags.get(lineage.SET_TAG, ""),
+        set_size=int(size) if size.isdecimal() else 1,
+        has_hooks=CONSISTENT_TAG in point.tags,
+        is_consistent=point.tags.get(CONSISTENT_TAG) == "true",
+        is_apart=point.tags.get(TOGETHER_TAG) == "false",
+    )

@@ -1,0 +1,183 @@
+"""The one grammar of times that people type, such as "yesterday 18:00". Pure functions."""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from typing import NamedTuple
+from zoneinfo import ZoneInfo
+
+from cinderbank.durations import read_duration
+from cinderbank.errors import InvalidSpec
+
+TIME_EXAMPLES = '"yesterday 18:00", "monday 6:30 UTC", "3 hours ago", 2026-11-22 or 2026-11-22T18:00Z'
+
+_WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_MONTHS = (
+    "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
+    "december",
+)  # fmt: skip
+_WEEKDAY = "|".join(f"{name}|{name[:3]}" for name in _WEEKDAYS)
+_DATES = (
+    r"(?P<year>\d{4})[-/](?P<month>\d\d?)[-/](?P<day>\d\d?)",
+    r"(?P<day>\d\d?)\.(?P<month>\d\d?)\.(?P<year>\d{4})",
+    rf"(?:(?:{_WEEKDAY}),? )?(?P<day>\d\d?) (?P<month>[a-z]+),? (?P<year>\d{{4}})",
+    rf"(?:(?:{_WEEKDAY}),? )?(?P<month>[a-z]+) (?P<day>\d\d?),? (?P<year>\d{{4}})",
+)
+"""01/02/2026 is none of them: countries disagree on its meaning."""
+_CLOCK = r"(?P<clock>\d\d?(?::[\d:.]+|(?= ?[ap]m))) ?(?P<half>[ap]m(?![a-z]{2}[a-z]*/))?"
+_ZONE = r" ?(?P<offset>[+-]\d\d(?::?\d\d)?)? ?(?P<zone>[a-z][\w/+-]*)?"
+_FORMS = [
+    re.compile(form + _ZONE, re.IGNORECASE | re.ASCII)
+    for form in (
+        *(rf"{each}(?:(?:t|-|_|,? at |,? ){_CLOCK})?" for each in _DATES),
+        rf"(?:last )?(?P<word>today|yesterday|{_WEEKDAY})(?:(?:t|,? at |,? ){_CLOCK})?",
+        rf"(?:at )?{_CLOCK}",
+    )
+]
+_OF_DATE_COMMAND = re.compile(r"([a-z]{3} [a-z]{3} \d\d?) (\d\d:.*) (\d{4})", re.IGNORECASE)
+_DAY_WITH_OFFSET = re.compile(r"\d{4}-\d\d-\d\d ?[+z]|\d{4}-\d\d-\d\d -", re.IGNORECASE)
+_LONGEST_TEXT = 100
+
+
+class Typed(NamedTuple):
+    """What a text says, before an option gives it a meaning."""
+
+    day: date
+    clock: time | None
+    zone: tzinfo | None
+    """None for that of this machine."""
+
+
+def past_time(given: str, now: datetime, zone: tzinfo | None = None) -> datetime:
+    """Reads a time up to which backups count. Raises InvalidSpec, also for a time of day that is still to come.
+
+    Without a zone of its own the time is in `zone`, by default that of this machine. A day alone means its end. A
+    weekday is the last one before today.
+    """
+    typed = _read(given, now, zone, zone)
+    found = _moment(given, typed, time(23, 59, 59))
+    if found > now and (typed.clock or typed.day > now.astimezone(typed.zone).date()):
+        raise InvalidSpec(f"{given!r} is in the future: it is {now.astimezone(typed.zone):%Y-%m-%d %H:%M %Z} now")
+    return min(found, now)
+
+
+def boundary(given: str, now: datetime, zone: tzinfo | None = None) -> datetime:
+    """Reads an end of a period, in the spellings of `past_time`. It may be in the future, and a day alone means its
+    beginning. A date without a zone is in UTC, as in the tables from which it is copied. Raises InvalidSpec."""
+    return _moment(given, _read(given, now, zone, UTC), time())
+
+
+def told(moment: datetime) -> str:
+    """Says a moment in the zone of this machine, and in UTC."""
+    return f"{moment.astimezone():%A %Y-%m-%d %H:%M %Z} ({moment.astimezone(UTC):%Y-%m-%d %H:%M:%S}Z)"
+
+
+def _moment(given: str, typed: Typed, otherwise: time) -> datetime:
+    try:
+        found = datetime.combine(typed.day, typed.clock or otherwise, typed.zone).astimezone(UTC)
+        found.astimezone()  # so that `told` can say it
+    except (ValueError, OverflowError, OSError):
+        raise _no_time(given) from None
+    return found
+
+
+def _read(given: str, now: datetime, zone: tzinfo | None, zone_of_dates: tzinfo | None) -> Typed:
+    text = " ".join(given[: _LONGEST_TEXT + 1].split())
+    try:
+        if len(given) > _LONGEST_TEXT:
+            raise ValueError(text)
+        if (exact := _relative(text.lower(), now)) is not None:
+            return Typed(exact.astimezone(UTC).date(), exact.astimezone(UTC).time(), UTC)
+        return _iso(text, zone_of_dates) or _spelled(_OF_DATE_COMMAND.sub(r"\1 \3 \2", text), now, zone, zone_of_dates)
+    except (ValueError, OverflowError, OSError):
+        raise _no_time(given) from None
+
+
+def _no_time(given: str) -> InvalidSpec:
+    return InvalidSpec(f"{given[:_LONGEST_TEXT]!r} is not a time; write it like {TIME_EXAMPLES}")
+
+
+def _relative(text: str, now: datetime) -> datetime | None:
+    if text in ("now", "latest"):
+        return now
+    if re.fullmatch(r"@[0-9]{1,11}", text):
+        return datetime.fromtimestamp(int(text[1:]), UTC)
+    age = read_duration(re.sub(r"^(\d+ ?)ms\b", r"\1m", text.removesuffix(" ago")))
+    return None if age is None else now - age
+
+
+def _iso(text: str, zone: tzinfo | None) -> Typed | None:
+    if _DAY_WITH_OFFSET.match(text):  # ISO 8601 would take the offset for a time of day
+        return None
+    with suppress(ValueError):
+        return Typed(date.fromisoformat(text), None, zone)
+    with suppress(ValueError):
+        found = datetime.fromisoformat(text.upper())
+        return Typed(found.date(), found.time(), found.tzinfo or zone)
+    return None
+
+
+def _spelled(text: str, now: datetime, local: tzinfo | None, zone_of_dates: tzinfo | None) -> Typed:
+    match = next(filter(None, (form.fullmatch(text) for form in _FORMS)), None)
+    if match is None:
+        raise ValueError(text)
+    parts = {name: value for name, value in match.groupdict().items() if value}
+    clock = _clock(parts["clock"], parts.get("half", "").lower()) if "clock" in parts else None
+    if "year" in parts:
+        day = date(int(parts["year"]), _month(parts["month"].lower()), int(parts["day"]))
+        return Typed(day, clock, _zone(parts, day, clock, local) or zone_of_dates)
+    word = parts.get("word", "today").lower()
+    zone = _zone(parts, _day(word, now.astimezone(local).date()), clock, local) or local
+    return Typed(_day(word, now.astimezone(zone).date()), clock, zone)
+
+
+def _zone(parts: dict[str, str], day: date, clock: time | None, local: tzinfo | None) -> tzinfo | None:
+    """An abbreviation such as CST has several meanings, so only that of the user's own zone on that day is accepted."""
+    name = parts.get("zone", "")
+    if "offset" in parts:
+        return time.fromisoformat(f"00:00{parts['offset']}").tzinfo
+    if not name:
+        return None
+    if name.lower() in ("z", "utc", "gmt"):
+        return UTC
+    if "/" in name:
+        with suppress(KeyError, ValueError, OSError):
+            return ZoneInfo(name)
+    for fold in (0, 1):
+        here = datetime.combine(day, (clock or time(12)).replace(fold=fold), local).astimezone(local)
+        if here.tzname() == name.upper():
+            return time.fromisoformat(f"00:00{here:%z}").tzinfo
+    raise InvalidSpec(
+        f"{name!r} is not the zone of this machine on that day; write an offset such as +01:00, or a name such as"
+        " Europe/Paris"
+    )
+
+
+def _month(text: str) -> int:
+    names = {name: number for number, full in enumerate(_MONTHS, 1) for name in (full, full[:3])}
+    return names.get(text) or int(text)
+
+
+def _day(word: str, today: date) -> date:
+    days_ago = {"today": 0, "yesterday": 1}
+    for number, name in enumerate(_WEEKDAYS):
+        days_ago[name] = days_ago[name[:3]] = (today.weekday() - number) % 7 or 7
+    return today - timedelta(days=days_ago[word])
+
+
+def _clock(text: str, half: str) -> time:
+    hour, colon, rest = text.partition(":")
+    found = time.fromisoformat(f"{hour:0>2}{colon}{rest}")
+    if half and not 1 <= found.hour <= 12:
+        raise ValueError(text)
+    return found.replace(hour=found.hour % 12 + 12 * (half == "pm")) if half else found
+
+
+def time_of_day(given: str) -> time:
+    """Reads 02:30 or 2am. Raises InvalidSpec."""
+    with suppress(ValueError):
+        if found := re.fullmatch(_CLOCK, given.strip().lower(), re.ASCII):
+            return _clock(found["clock"], found["half"] or "")
+    raise InvalidSpec(f"{given[:_LONGEST_TEXT]!r} is not a time of day; write it like 02:30 or 2am")

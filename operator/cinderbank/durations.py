@@ -1,0 +1,50 @@
+"""The one grammar of durations: numbers with units, such as 90s, 1h30m, 7d or 1y6mo."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+
+DAY_SECONDS = 24 * 3600
+SECONDS = {
+    "y": 366 * DAY_SECONDS,
+    "mo": 31 * DAY_SECONDS,
+    "w": 7 * DAY_SECONDS,
+    "d": DAY_SECONDS,
+    "h": 3600,
+    "m": 60,
+    "s": 1,
+}
+"""The longest month and year, so that nothing is deleted earlier than a calendar says."""
+EXAMPLES = "90s, 30m, 1h30m, 7d or 2w"
+
+_WORDS = {
+    "y": "year yr", "mo": "month", "w": "week wk", "d": "day", "h": "hour hr", "m": "minute min", "s": "second sec",
+}  # fmt: skip
+_UNITS = {unit: unit for unit in SECONDS} | {
+    word + plural: unit for unit, words in _WORDS.items() for word in (unit, *words.split()) for plural in ("", "s")
+}
+del _UNITS["ms"]  # it looks like milliseconds
+_PART = re.compile(r"([0-9]{1,7}(?:\.[0-9]{1,3})?) ?([a-z]{1,7}) ?")
+_LONGEST_TEXT = 100
+
+
+def read_duration(text: str) -> timedelta | None:
+    """Also reads what people type: "1h 30m", "2 days", 1.5h. Returns None for anything else."""
+    plain = " ".join(text[: _LONGEST_TEXT + 1].lower().split())
+    parts = _PART.findall(plain)
+    if len(text) > _LONGEST_TEXT or not parts or _PART.sub("", plain) or any(unit not in _UNITS for _, unit in parts):
+        return None
+    try:
+        return timedelta(seconds=round(sum(float(number) * SECONDS[_UNITS[unit]] for number, unit in parts)))
+    except OverflowError:
+        return None
+
+
+def duration_text(duration: timedelta, units: str = "d h m s") -> str:
+    """Returns the form of the custom resources, such as 1d12h. What is less than the last unit is dropped."""
+    left, parts = int(duration.total_seconds()), []
+    for unit in units.split():
+        count, left = divmod(left, SECONDS[unit])
+        parts += [f"{count}{unit}"] * bool(count)
+    return "".join(parts)

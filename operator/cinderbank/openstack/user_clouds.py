@@ -1,0 +1,214 @@
+"""Finds the user's own cloud as the command `openstack` does: in clouds.yaml and its companions, and in OS_* variables.
+
+openstack.config says where the files are, and combines entry, profile, region and variables. It gets the files after they
+were decoded here: by itself it passes over one that it cannot read, logs its lines, and makes 83 of `project_id: 0123`.
+
+| the cloud is | variables |
+|---|---|
+| not named, and OS_AUTH_URL is set | are the cloud |
+| named, and OS_AUTH_URL is set | are of another cloud: they are not used, with a warning |
+| named by OS_CLOUD, or the only one | replace values of the entry, except its secrets |
+| named by an option | only choose among its regions, and add a missing secret or CA |
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import warnings
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import yaml
+from openstack.config import loader
+from openstack.exceptions import SDKException
+
+from cinderbank.errors import InvalidSpec, naming
+from cinderbank.logs import redact
+from cinderbank.openstack.session import FILE_LIMIT_BYTES, OVERRIDES, auth_keys, load_clouds
+from cinderbank.process import secret_files
+from cinderbank.saved_text import read_text
+
+Entry = dict[str, Any]
+
+FOLDERS = (".", "~/.config/openstack", "/etc/openstack")
+"""The usual ones of the folders in which OpenStack's clients look for clouds.yaml."""
+VARIABLES = "the OS_* variables"
+
+_SECRETS = ("password", "application_credential_secret", "token")
+_SETTINGS = ("auth_type", "region_name", "interface", "verify", "insecure", "cacert", "cert", "key", *OVERRIDES)
+_RIVALS = (
+    ("project_id", "project_name", "tenant_id", "tenant_name"),
+    ("user_id", "username"),
+    ("project_domain_id", "project_domain_name"),
+    ("user_domain_id", "user_domain_name"),
+)
+"""A variable for one of these replaces all of them in the entry."""
+
+
+@dataclass(frozen=True, slots=True)
+class UserCloud:
+    name: str
+    entry: Entry = field(repr=False)
+    """Complete by itself, in the form that `parse_cloud` reads. `cacert` still names a file."""
+    path: Path | None
+    """None if it comes from the variables alone."""
+    warning: str = ""
+
+
+def find_cloud(path: Path | None, name: str | None) -> UserCloud:
+    """`path` and `name` are the options. Sends no request, unless a profile is a URL. Raises InvalidSpec, OSError."""
+    variables = {key[3:].lower(): value.rstrip("\r\n") for key, value in os.environ.items() if key.startswith("OS_")}
+    variables = {key: value for key, value in variables.items() if value}
+    named = name or variables.get("cloud")
+    if "auth_url" in variables and not (named or path):
+        with naming(VARIABLES):
+            return UserCloud("openrc", _combined("openrc", {}, variables), None)
+    found = path or _first("clouds", variables.get("client_config_file"))
+    if found is None:
+        raise InvalidSpec(
+            f"there is no clouds.yaml in any of the folders {' '.join(FOLDERS)}; name it with --clouds, or source an openrc"
+            + (" and unset OS_CLOUD" if variables.get("cloud") else "")
+        )
+    chosen, entry = _entry_in(found, named, variables.get("client_secure_file"), searches=path is None)
+    used, warning = _applicable(entry, variables, is_option=bool(name or path))
+    with naming(f"{found}, cloud {chosen!r}"):
+        combined = _combined(chosen, entry, used)
+    return UserCloud(chosen, combined, found, warning and f"{warning}: the cloud is {chosen!r} of {found}")
+
+
+def _first(stem: str, named: str | None = None, folders: tuple[str, ...] | None = None) -> Path | None:
+    if named:
+        return Path(os.path.expanduser(named))
+    # The first folder of the SDK is the one that was current when it was imported.
+    for folder in folders or (FOLDERS[0], *loader.CONFIG_SEARCH_PATH[1:], *FOLDERS):
+        for suffix in (*loader.YAML_SUFFIXES, *loader.JSON_SUFFIXES):
+            if os.path.exists(path := os.path.expanduser(Path(folder, stem + suffix))):
+                return Path(path)
+    return None
+
+
+def _entry_in(path: Path, name: str | None, secure_file: str | None, *, searches: bool) -> tuple[str, Entry]:
+    clouds = _read(path).get("clouds")
+    if not isinstance(clouds, dict) or not clouds:
+        raise InvalidSpec(f"{path}: there is no entry under `clouds`")
+    name = name or (next(iter(clouds)) if len(clouds) == 1 else None)
+    if name is None or not isinstance(clouds.get(name), dict):
+        problem = f"{path} has no cloud {name!r}" if name else f"{path} has {len(clouds)} clouds"
+        raise InvalidSpec(f"{problem}; choose one with --cloud: {', '.join(clouds)}")
+    secure = _first("secure", secure_file, (str(path.parent),)) or (_first("secure") if searches else None)
+    more = _read(secure).get("clouds") if secure else None
+    hidden = more.get(name) if isinstance(more, dict) else None
+    return name, _merged(clouds[name], hidden if isinstance(hidden, dict) else {})
+
+
+def _read(path: Path) -> dict[str, Any]:
+    text = read_text(path, 2 * FILE_LIMIT_BYTES)
+    if path.suffix == ".json":
+        with suppress(ValueError, RecursionError):  # YAML has no tabs; it reports the other faults with their line
+            text = json.dumps(json.loads(text))
+    with naming(str(path)):
+        if text.lstrip().startswith(("#!", "export ", "unset ")) and "OS_AUTH_URL=" in text:
+            raise InvalidSpec("this is an openrc, not a clouds.yaml; `source` it, and name no file")
+        content = load_clouds(text.encode()) if text.strip() else {}
+        for event in yaml.parse(text, yaml.BaseLoader):
+            if isinstance(event, yaml.ScalarEvent) and (event.tag or "").startswith("!"):
+                line = event.start_mark.line + 1 if event.start_mark else "?"
+                raise InvalidSpec(f"line {line}: a value begins with !, which YAML drops; put it in quotes")
+    return _merged({}, content)
+
+
+def _merged(old: Mapping[str, Any], new: Mapping[str, Any]) -> Entry:
+    """Without the keys that have no value, which the SDK cannot bear."""
+    found = dict(old)
+    for key, value in new.items():
+        if isinstance(value, dict):
+            found[key] = _merged(found[key] if isinstance(found.get(key), dict) else {}, value)
+        elif value is not None:
+            found[key] = value
+    return found
+
+
+def _applicable(entry: Entry, variables: Mapping[str, str], *, is_option: bool) -> tuple[dict[str, str], str]:
+    """Returns the variables that apply to this entry, and a warning about the others."""
+    own = entry | (entry["auth"] if isinstance(entry.get("auth"), dict) else {})
+    missing = {key: value for key, value in variables.items() if key in (*_SECRETS, "cacert") and key not in own}
+    if "username" not in own and "user_id" not in own:
+        missing.pop("password", None)
+    if own.keys() & {"password", "application_credential_id", "application_credential_name"}:
+        missing.pop("token", None)
+    if "auth_url" in variables and own.keys() & {"auth_url", "profile"}:
+        is_same = _site(variables["auth_url"]) == _site(str(own.get("auth_url")))
+        return missing if is_same else {}, "OS_AUTH_URL and the other variables of the openrc are not used"
+    if is_option and "auth_url" not in variables:
+        region = variables.get("region_name")
+        if region and own.get("region_name") not in (None, region) and "regions" not in own:
+            return missing, "OS_REGION_NAME is not used"
+        return missing | ({"region_name": region} if region else {}), ""
+    return {key: value for key, value in variables.items() if key not in _SECRETS or key not in own}, ""
+
+
+def _site(url: str) -> str:
+    return url.rstrip("/").removesuffix("/v3")
+
+
+def _combined(name: str, entry: Entry, variables: Mapping[str, str]) -> Entry:
+    """Raises InvalidSpec."""
+    if not isinstance(entry.get("auth", {}), dict):
+        raise InvalidSpec("`auth` is not a mapping")
+    known = auth_keys()
+    auth = {key: value for key, value in variables.items() if key in known}
+    replaced = {key for rivals in _RIVALS if auth.keys() & set(rivals) for key in rivals}
+    entry = {key: value for key, value in entry.items() if key not in replaced}
+    entry["auth"] = {key: value for key, value in entry.get("auth", {}).items() if key not in replaced} | auth
+    renamed = {"endpoint_type": "interface", "auth_plugin": "auth_type"}
+    asked = {renamed.get(key, key): value for key, value in variables.items() if renamed.get(key, key) in _SETTINGS}
+    if "regions" in entry and "region_name" in entry:
+        asked.setdefault("region_name", entry["region_name"])
+    for place in (entry, asked):
+        if "insecure" in place:  # the SDK knows only `true`
+            place["insecure"] = str(str(place["insecure"]).lower() in ("true", "yes", "on", "1"))
+    config = _resolved(name, entry, asked)
+    found = {key: config[key] for key in _SETTINGS if config.get(key) not in (None, "", False)}
+    found = {
+        key: value for key, value in found.items() if (key, value) not in (("interface", "public"), ("verify", True))
+    }
+    if config.get("verify") is False:
+        found["verify"] = False
+    found["auth"] = {key: value for key, value in config.items() if key in known and value} | config["auth"]
+    if str(variables.get("identity_api_version") or config.get("identity_api_version")).startswith("3"):
+        _add_default_domain(found["auth"], variables.get("default_domain") or config.get("default_domain") or "default")
+    if "profile" in entry and "auth_url" not in found["auth"]:
+        raise InvalidSpec(f"profile {entry['profile']!r} is in no clouds-public.yaml; add that file, or auth.auth_url")
+    return found
+
+
+def _resolved(name: str, entry: Entry, asked: Mapping[str, Any]) -> Entry:
+    public = _first("clouds-public") if entry.keys() & {"profile", "cloud"} else None
+    files = {"clouds.json": {"clouds": {name: entry}}, "public.json": _read(public) if public else {}}
+    contents = {file: json.dumps(content).encode() for file, content in files.items()}
+    try:
+        with secret_files(contents) as folder, warnings.catch_warnings(action="ignore"):
+            config = loader.OpenStackConfig(
+                config_files=[str(folder / "clouds.json")],
+                vendor_files=[str(folder / "public.json")],
+                secure_files=[],
+                override_defaults={"auth_type": None},
+                load_envvars=False,
+            )
+            return dict(config.get_one(name, validate=False, **asked).config)
+    except SDKException as error:
+        raise InvalidSpec(redact(str(error))) from None
+    except Exception as error:  # noqa: BLE001 - whatever a wrong type causes in the SDK; its text may quote a secret
+        raise InvalidSpec(
+            f"openstacksdk cannot use it ({type(error).__name__}); check the types of its values"
+        ) from None
+
+
+def _add_default_domain(auth: Entry, domain_id: str) -> None:
+    for owner, key in (("user", "username"), ("project", "project_name")):
+        if key in auth and not auth.keys() & {f"{owner}_domain_id", f"{owner}_domain_name", "domain_id", "domain_name"}:
+            auth[f"{owner}_domain_id"] = domain_id

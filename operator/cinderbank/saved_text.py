@@ -1,0 +1,37 @@
+"""Reads a text file as editors and Windows save it: with a byte order mark, as UTF-16, with any line ends."""
+
+from __future__ import annotations
+
+import codecs
+from pathlib import Path
+
+from cinderbank.errors import InvalidSpec
+
+_MARKS = (
+    (codecs.BOM_UTF32_LE, "utf-32"),
+    (codecs.BOM_UTF32_BE, "utf-32"),
+    (codecs.BOM_UTF16_LE, "utf-16"),
+    (codecs.BOM_UTF16_BE, "utf-16"),
+)
+
+
+def text_of(content: bytes, where: str) -> str:
+    """Returns the text, with line feeds as line ends. Raises InvalidSpec, which shows none of the content."""
+    encoding = next((name for mark, name in _MARKS if content.startswith(mark)), None)
+    if encoding is None and 0 in content[:2]:  # UTF-16 without a mark
+        encoding = "utf-16-be" if content[0] == 0 else "utf-16-le"
+    try:
+        text = content.decode(encoding or "utf-8")
+    except UnicodeDecodeError as error:
+        line = content.count(b"\n", 0, error.start) + 1
+        raise InvalidSpec(f"{where}: line {line} is neither UTF-8 nor UTF-16; save the file as UTF-8") from None
+    return text.lstrip("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+
+
+def read_text(path: Path, most_bytes: int) -> str:
+    """Raises InvalidSpec, OSError."""
+    with path.open("rb") as file:
+        content = file.read(most_bytes + 1)
+    if len(content) > most_bytes:
+        raise InvalidSpec(f"{path} is longer than {most_bytes} bytes; is it the right file?")
+    return text_of(content, str(path))
