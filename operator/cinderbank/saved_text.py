@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import re
 from pathlib import Path
 
 from cinderbank.errors import InvalidSpec
@@ -26,6 +27,16 @@ def text_of(content: bytes, where: str) -> str:
         line = content.count(b"\n", 0, error.start) + 1
         raise InvalidSpec(f"{where}: line {line} is neither UTF-8 nor UTF-16; save the file as UTF-8") from None
     return text.lstrip("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+
+
+def invisible_in(text: str) -> str:
+    """Names the first character that looks like a space and is none to YAML, for the end of a message. Else empty."""
+    found = re.search("[\t\xa0\u2000-\u200b\u202f\u3000]", text)
+    if found is None:
+        return ""
+    what = "a tab" if found[0] == "\t" else f"the special space U+{ord(found[0]):04X}"
+    line = text.count("\n", 0, found.start()) + 1
+    return f"; line {line} has {what}, where YAML needs ordinary spaces"
 
 
 def read_text(path: Path, most_bytes: int) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from contextlib import suppress
 
 import pytest
@@ -82,14 +83,16 @@ def test_a_claim_in_use_is_frozen_backed_up_and_restored_through_devices(stage, 
     written = in_pod(home, "data", "head -c 9M /dev/urandom > /data/table; sha256sum /data/table")
 
     home.apply(backup("data", source={"persistentVolumeClaim": {"name": "data"}}, hooks=[HOOK]))
-    done = home.wait_phase("vbk", "data", "Completed", seconds=LIMIT_SECONDS)
+    person = Person(site, home, tmp_path / "a")
+    with person.running("logs", "backup/data", "--follow") as following:
+        done = home.wait_phase("vbk", "data", "Completed", seconds=LIMIT_SECONDS)
+        assert following.process.wait(LIMIT_SECONDS) == 0
+    assert re.search("  cinderbank-operator-.*Seal", following.log.read_text())
     assert (done["status"]["transport"], condition(done, "Consistent")["status"]) == ("Device", "True")
     assert in_pod(home, "data", "cat /data/state") == "thawed"
 
     words = "--claim=data", "--to-claim=copy", "--set=target.persistentVolumeClaim.reclaimPolicy=Delete"
-    [restored] = Person(site, home, tmp_path / "a").items(
-        "restore", *words, "--set=transport=Device", "--yes", "--wait"
-    )
+    [restored] = person.items("restore", *words, "--set=transport=Device", "--yes", "--wait")
     assert restored["status"]["transport"] == "Device"
     home.apply(pod(stage, "copy"))
     assert in_pod(home, "copy", "cat /data/state; sha256sum /data/table") == f"frozen\n{written}"

@@ -12,7 +12,7 @@ import yaml
 from cinderbank.cli.answers import clean
 from cinderbank.errors import InvalidSpec
 from cinderbank.s3.user_keys import AWS, split_url, usual_store
-from cinderbank.saved_text import read_text
+from cinderbank.saved_text import invisible_in, read_text
 
 MAX_FILE_BYTES = 64 * 1024
 _NOT_TEXT = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", "concurrentRequests")
@@ -41,7 +41,9 @@ def fields_of_file(path: Path) -> Any:
     except (yaml.YAMLError, RecursionError, ValueError) as error:
         mark = getattr(error, "problem_mark", None)
         line = f" (line {mark.line + 1})" if mark else ""
-        raise InvalidSpec(f"bank file {path} is not YAML{line}; docs/bank-cli.md has an example") from None
+        raise InvalidSpec(
+            f"bank file {path} is not YAML{line}{invisible_in(text)}; docs/bank-cli.md has an example"
+        ) from None
     return {name: value for name, value in found.items() if value is not None}
 
 

@@ -30,7 +30,7 @@ from cinderbank.errors import InvalidSpec, naming
 from cinderbank.logs import redact
 from cinderbank.openstack.session import FILE_LIMIT_BYTES, OVERRIDES, auth_keys, load_clouds
 from cinderbank.process import secret_files
-from cinderbank.saved_text import read_text
+from cinderbank.saved_text import invisible_in, read_text
 
 Entry = dict[str, Any]
 
@@ -113,7 +113,10 @@ def _read(path: Path) -> dict[str, Any]:
     with naming(str(path)):
         if text.lstrip().startswith(("#!", "export ", "unset ")) and "OS_AUTH_URL=" in text:
             raise InvalidSpec("this is an openrc, not a clouds.yaml; `source` it, and name no file")
-        content = load_clouds(text.encode()) if text.strip() else {}
+        try:
+            content = load_clouds(text.encode()) if text.strip() else {}
+        except InvalidSpec as error:
+            raise InvalidSpec(error.message + invisible_in(text)) from None
         for event in yaml.parse(text, yaml.BaseLoader):
             if isinstance(event, yaml.ScalarEvent) and (event.tag or "").startswith("!"):
                 line = event.start_mark.line + 1 if event.start_mark else "?"

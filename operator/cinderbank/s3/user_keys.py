@@ -113,10 +113,10 @@ def _config_file() -> Path:
 
 
 def _section(path: Path) -> dict[str, str]:
-    """The settings of the chosen profile; none if there is no such file."""
+    """The settings of the chosen profile, without quotes around their values; none if there is no such file."""
     if not os.path.exists(path):
         return {}
-    parser = configparser.RawConfigParser()
+    parser = configparser.RawConfigParser(inline_comment_prefixes=("#", ";"))
     try:
         parser.read_string(read_text(path, MOST_FILE_BYTES))
     except configparser.Error as error:  # its text quotes the line
@@ -126,4 +126,5 @@ def _section(path: Path) -> dict[str, str]:
             reason="CredentialsMissing",
         ) from None
     names = (name for name in (_profile(), f"profile {_profile()}") if parser.has_section(name))
-    return next((dict(parser[name]) for name in names), {})
+    found = next((dict(parser[name]) for name in names), {})
+    return {name: re.sub(r"""^(["'])(.*)\1$""", r"\2", value) for name, value in found.items()}

@@ -48,7 +48,7 @@ def signer(s3):
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_the_credentials_file_of_aws(ls, s3, no_variables, monkeypatch, encoding):
     assert "~/.aws/credentials" in ls(code=64)
-    other = "[other]\naws_access_key_id=second\naws_secret_access_key=hunter2\naws_session_token=token\n"
+    other = "[other]\naws_access_key_id='second' # new\naws_secret_access_key=hunter2\naws_session_token=token\n"
     Path(".aws/credentials").write_text(OF_AWS + other, encoding, newline="\r\n")
     ls()
     assert signer(s3) == ("user", None)
@@ -124,6 +124,8 @@ def test_a_bank_file_is_read_as_it_was_meant(bank_file, capsys):
 def test_a_file_with_secrets_in_the_place_of_the_bank_file(ls, bank_file):
     bank_file.write_text(OF_AWS)
     assert "is not YAML (line 2)" in ls(code=64)
+    bank_file.write_text("endpoint:\xa0https://s3\nbucket: b\n")
+    assert "line 1 has the special space U+00A0" in ls(code=64)
 
 
 @pytest.mark.parametrize("form", ["bom", "utf-16", "hex"])

@@ -126,6 +126,7 @@ def test_variables_choose_region_and_project(run, cloud, auth, export):
         (b"clouds: {here: {auth: hunter2}}", "`auth` is not a mapping"),
         (b"clouds: {here: {auth: {auth_url: 'http://k/{hunter2}'}}}", "cannot use it"),
         (b"clouds: {here: {regions: [{password: hunter2}]}}", "Invalid region"),
+        (b"clouds:\n\there: {}\n", "line 2 has a tab"),
         (b"", "no entry under `clouds`"),
     ],
 )
