@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from cinderbank.cli import main
 from cinderbank.client.cluster import CLOUD_ANNOTATION
 from tests.e2e.conftest import Running
 from tests.e2e.test_claims import bound, claim
@@ -141,6 +142,22 @@ def test_a_schedule_and_deletions(here: Person, volume_id: str) -> None:
     until(lambda: len(here.items("get", "points")) == 2, 120, "the catalogue")
     assert here.runs("delete", NAME, "--all", "--yes").count(" deleted\n") == 2
     assert in_bank() == here.items("get", "backups") == []
+
+
+@pytest.mark.nightly
+def test_a_used_bank_gets_a_key_that_the_bank_verbs_then_use(here: Person, volume_id: str) -> None:
+    here.inits("--bucket", f"s3://{here.site.stage.environment['S3_BUCKET']}/")
+    [plain] = here.items("backup", NAME, "--wait")
+    assert main(["bank", "key", "generate", str(here.folder / "a.key")]) == 0
+    here.runs("init", "--key-file", here.folder / "a.key")
+    assert "they stay unencrypted" in here.stderr and "plainBackups=Readable" in here.stderr
+    [encrypted] = here.items("backup", NAME, "--wait")
+    assert json.loads(here.runs("bank", "show", encrypted["status"]["backupID"], "-o", "json"))["encrypted"]
+    here.runs("bank", "show", plain["status"]["backupID"], code=66)
+    here.runs("init", "--set", "encryption.plainBackups=Readable")
+    assert "2 ok" in here.runs("bank", "check", "--bank", "main", "--level", "full", "--volume", NAME)
+    here.runs("delete", NAME, "--all", "--yes")
+    assert json.loads(here.runs("bank", "ls", "-o", "json"))["backups"] == []
 
 
 @pytest.mark.nightly

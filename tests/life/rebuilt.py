@@ -180,5 +180,46 @@ def a_dated_backup_takes_no_later_snapshot(scene):
         assert (scene.backup(name).status.phase, scene.backup(name).condition("Ready").reason) == ("Failed", reason)
 
 
+def commands_schedule_and_delete(scene):
+    def runs(words, code=0):
+        done = scene.site.command(*words.split())
+        assert done.code == code, done.text
+        return done
+
+    disk, claim = scene.team.disks["data-db-0"], {"persistentVolumeClaim": {"name": "data-db-0"}}
+    scene.run(MINUTE)
+    git = scene.new("VolumeBackup", "from-git", source=claim, deletionPolicy="Delete", **PLACES)
+    scene.run(DAY)
+    scene.rebuild()
+    scene.apply(git)
+    bank = scene.manifest("BackupBank", "main")
+    scene.kube.create(collection_path("BackupBank", "spare"), bank | {"spec": bank["spec"] | {"copyTo": None}})
+    scene.run(15 * MINUTE)
+    before, (newest, oldest) = scene.stored(), scene.team.stored(disk)
+
+    runs("-n spare delete data-db-0 --all --yes", 65)  # the same site, but not its claim
+    assert scene.backup("from-git").status.ignores_delete
+    assert "Its copy in bank/offsite follows" in runs("delete backup/from-git --yes").text
+    assert scene.stored() == before - {oldest.id}
+    points = json.loads(runs("get points -o json -l cinderbank.io/bank=main").out)["items"]
+    assert {each["spec"]["backupID"] for each in points} == scene.stored()
+    runs("delete data-db-0 --all --bank main --yes")
+    assert scene.stored() == before - {oldest.id, newest.id} and not scene.site.all("VolumeBackup")
+
+    gone = scene.team.stored(scene.team.disks["files"])[0]
+    scene.team.bank().delete("site-a", gone.id)
+    runs(f"delete {gone.id} --bank main --yes")  # the catalogue still has it
+
+    runs("schedule --claims app=db --name again --keep-last 1 --time-zone Etc/UTC")
+    for _ in range(2):
+        scene.run(DAY)
+        [made] = scene.team.stored(disk)
+        assert all(map(scene.policy("again").holds, ("Ready", "RPOMet", "RetentionApplied")))
+        [row] = json.loads(runs("get volumes data-db-0 -o json").out)["volumes"]
+        assert (row["backupID"], row["claim"]) == (made.id, "team/data-db-0")
+    runs("delete policy/again --yes")
+    assert scene.team.stored(disk) == [made]
+
+
 with tempfile.TemporaryDirectory() as folder:
     globals()[sys.argv[1]](Scene(Path(folder)))

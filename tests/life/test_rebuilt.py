@@ -11,7 +11,13 @@ ROOT = Path(__file__).parents[2]
 
 
 @pytest.mark.parametrize(
-    "scene", ["policies_adopt", "a_backup_from_git_stands_for_the_old_one", "a_dated_backup_takes_no_later_snapshot"]
+    "scene",
+    [
+        "policies_adopt",
+        "a_backup_from_git_stands_for_the_old_one",
+        "a_dated_backup_takes_no_later_snapshot",
+        "commands_schedule_and_delete",
+    ],
 )
 def test_in_a_rebuilt_cluster(scene):
     environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "operator"), "PYTHONHASHSEED": "0"}

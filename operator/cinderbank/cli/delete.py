@@ -6,7 +6,6 @@ import argparse
 import sys
 import time
 from collections.abc import Sequence
-from contextlib import suppress
 
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.layout import is_backup_id
@@ -20,7 +19,7 @@ from cinderbank.cli.look import names_of, needs_attention
 from cinderbank.cli.where import TIMEOUT
 from cinderbank.client.advice import problems
 from cinderbank.client.cluster import KINDS, Cluster, kind_and_name, title
-from cinderbank.client.deletion import Deletion, begin, deletion_of, namespace_of
+from cinderbank.client.deletion import Deletion, begin, deletion_of, forget_points, namespace_of
 from cinderbank.client.points import point_of
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
@@ -146,11 +145,13 @@ def _awaited(cluster: Cluster, going: list[tuple[Deletion, Raw]], seconds: float
     while True:
         left = []
         for deletion, raw in going:
-            with suppress(SourceGone):
-                try:
-                    left.append((deletion, cluster.again(raw)))
-                except Unavailable:
-                    left.append((deletion, raw))
+            try:
+                left.append((deletion, cluster.again(raw)))
+            except Unavailable:
+                left.append((deletion, raw))
+            except SourceGone:
+                if deletion.erases and raw["kind"] == VOLUME_BACKUP:
+                    forget_points(cluster, VolumeBackup(raw))
         if not (going := left) or time.monotonic() > deadline:
             return left
         cluster.pause()

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
+from cinderbank.api.recovery_point import BACKUP_ID_LABEL, BANK_LABEL
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import (
     BackupBank,
@@ -21,7 +22,7 @@ from cinderbank.client.advice import has_failed, problems
 from cinderbank.client.cluster import Cluster, new, title
 from cinderbank.client.swaps import ClaimRestore
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, Unavailable
-from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, Raw
+from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 from cinderbank.lineage import OBJECT_TAG
 from cinderbank.model import FINALIZER
 from cinderbank.restore.steps import OnDelete
@@ -177,10 +178,24 @@ def _stand_in(cluster: Cluster, point: RecoveryPoint) -> Raw:
     }
     made = cluster.create(new(VOLUME_BACKUP, f"delete-{spec.backup_id}", asked))
     try:
-        return _awaited(cluster, made, lambda it: bool(it.status.adopted))
+        # The catalogue may be behind. If the backup is gone already, there is only this object to delete.
+        return _awaited(cluster, made, lambda it: bool(it.status.adopted) or _has_found_nothing(it))
     except BaseException:
         cluster.api.delete(cluster.path(made), made["metadata"]["uid"])
         raise
+
+
+def _has_found_nothing(backup: VolumeBackup) -> bool:
+    return has_failed(dict(backup.raw)) and backup.condition("Ready").reason == "BackupNotFound"
+
+
+def forget_points(cluster: Cluster, deleted: VolumeBackup) -> None:
+    """Deletes the RecoveryPoints of a backup that has been deleted, which would stay until the next sync."""
+    if backup_id := deleted.status.backup_id or deleted.spec.backup_id:
+        with suppress(Forbidden, Conflict, Unavailable):
+            labels = f"{BANK_LABEL}={deleted.spec.bank_ref.name},{BACKUP_ID_LABEL}={backup_id}"
+            for raw in cluster.all(RECOVERY_POINT, labels):
+                cluster.api.delete(cluster.path(raw), raw["metadata"]["uid"])
 
 
 def _awaited(cluster: Cluster, raw: Raw, is_there: Callable[[VolumeBackup], bool]) -> Raw:
