@@ -1,0 +1,34 @@
+"""Cancels a backup or a restore."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from cinderbank.api.view import VolumeBackup, VolumeRestore
+from cinderbank.client.cluster import Cluster
+from cinderbank.client.swaps import ClaimRestore
+from cinderbank.kube.objects import VOLUME_BACKUP, Raw
+
+
+class TooLate(Enum):
+    ENDED = auto()
+    """It has an outcome."""
+    SWAPPING = auto()
+    """Its swap has begun. Only an undo goes back."""
+
+
+def too_late(raw: Raw) -> TooLate | None:
+    """Returns why this VolumeBackup or VolumeRestore cannot be canceled; None if it can."""
+    if raw["kind"] == VOLUME_BACKUP:
+        return TooLate.ENDED if VolumeBackup(raw).status.outcome else None
+    if VolumeRestore(raw).status.outcome:
+        return TooLate.ENDED
+    return TooLate.SWAPPING if ClaimRestore(raw).is_committed else None
+
+
+def cancel(cluster: Cluster, raw: Raw) -> TooLate | None:
+    """Asks the operator to cancel this very object, unless it is too late. Idempotent."""
+    if not (why := too_late(raw)):
+        change = {"metadata": {"uid": raw["metadata"]["uid"]}, "spec": {"cancel": True}}
+        cluster.api.merge_patch(cluster.path(raw), change)
+    return why
