@@ -20,7 +20,8 @@ from cinderbank.api.view import (
 )
 from cinderbank.client.advice import has_failed, problems
 from cinderbank.client.cluster import Cluster, new, title
-from cinderbank.client.swaps import ClaimRestore
+from cinderbank.client.creation import create_once
+from cinderbank.client.swaps import ClaimRestore, digest
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, Unavailable
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 from cinderbank.lineage import OBJECT_TAG
@@ -176,7 +177,9 @@ def _stand_in(cluster: Cluster, point: RecoveryPoint) -> Raw:
         "bankRef": {"name": spec.bank_ref.name},
         "cloudCredentialsRef": cluster.credentials(cluster.bank(spec.bank_ref.name)),
     }
-    made = cluster.create(new(VOLUME_BACKUP, f"delete-{spec.backup_id}", asked))
+    # With a random name, a repeat after a lost answer would leave a second one.
+    named = {"metadata": {"name": f"delete-{spec.backup_id.lower()}-{digest(asked)}"}}
+    made = create_once(cluster, new(VOLUME_BACKUP, "", asked) | named)
     try:
         # The catalogue may be behind. If the backup is gone already, there is only this object to delete.
         return _awaited(cluster, made, lambda it: bool(it.status.adopted) or _has_found_nothing(it))
