@@ -2,33 +2,29 @@
 
 from __future__ import annotations
 
-import base64
 import json
 import os
 import re
 import signal
-import time
-import uuid
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 from selenium.webdriver.common.keys import Keys
 
-from cinderbank.api.kinds import PLURALS
+from cinderbank.bank.layout import tomb
 from cinderbank.kube.paths import object_path
 from tests.e2e.conftest import Running
-from tests.rig import apt, kubernetes, loopback
+from tests.rig import apt, kubernetes
 from tests.rig.cluster import Cluster
 from tests.rig.rig import Rig
+from tests.stage.bucket import Bucket
 from tests.stage.cloud import Content, until
-from tests.stage.namespace import GROUP, Namespace, Object
-from tests.stage.site import Stage, install
+from tests.stage.namespace import GROUP, Object
+from tests.stage.site import Stage, backup
 from tests.ui import samples
+from tests.ui.api_server import API_SERVER, api_server
 from tests.ui.browser import PACKAGES, Browser
 from tests.ui.command import command, store, user
-
-ETCD, API_SERVER = "cluster-a.etcd", "cluster-a.kube-apiserver"
 
 
 @pytest.fixture
@@ -42,24 +38,14 @@ def browser(stage: Stage) -> Iterator[Browser]:
 
 @pytest.fixture(scope="module")
 def own(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
-    """An API server without an operator, which the tests may fill and stop."""
-    rig = Rig.make(tmp_path_factory.mktemp("ui"))
-    kubernetes.before_start(rig)
-    try:
-        for name in (ETCD, API_SERVER):
-            rig.supervisor.start(name)
-            rig.wait_ready(name)
+    with api_server(tmp_path_factory.mktemp("ui")) as rig:
         yield rig
-    finally:
-        for name in (API_SERVER, ETCD):
-            rig.supervisor.kill(name)
 
 
 @pytest.fixture(scope="module")
 def cluster(own: Rig) -> Cluster:
     found = kubernetes.cluster(own, "a")
-    install(Namespace(found.kubectl, found.kubeconfig, "cinderbank-system"))
-    for name in ("shop", "hostile", "large"):
+    for name in ("shop", "hostile"):
         found.run_kubectl("create", "namespace", name)
     for sample in samples.shop():
         store(found, "shop", sample)
@@ -87,7 +73,8 @@ def test_a_reader_of_one_namespace_sees_its_state_change(browser: Browser, clust
     with command(user(cluster, "shop", "cinderbank-view")) as ui:
         browser.driver.get(link := ui.link())
         browser.wait("3 Volumes protected 2 At risk 2 Running 1 Problem")
-        assert re.search("invoices .* No backup .* search-index .* Too old 2 days ago", browser.text("#volumes"))
+        assert re.search("invoices .* No backup .* search-index .* Too old .* 2 days ago", browser.text("#volumes"))
+        assert re.search("Ready 4 of 4 volumes backed up in [0-9]+ hours", browser.text("#policies"))
         assert "What to do: Free or raise the quota" in browser.text("#problems")
         assert "code=" not in browser.driver.current_url
         browser.picture("overview")
@@ -105,9 +92,27 @@ def test_a_reader_of_one_namespace_sees_its_state_change(browser: Browser, clust
         browser.press(Keys.ENTER)
         browser.wait("You may not create restores in namespace shop", "dialog")
         browser.press(Keys.ESCAPE)
+        for label in ("Back up", "Protect", "Retry", "Cancel", "Delete"):
+            browser.click(label)
+            browser.wait("You may not", "dialog")
+            assert browser.text("dialog footer") == "Close"
+            browser.press(Keys.ESCAPE)
+
+        browser.screen(1060, 690)
+        browser.driver.find_element("link text", "orders-db").click()
+        browser.wait("Backups 24 ", "#backups")
+        assert browser.text("#backups").count("consistent · checked in part · drilled") == 1
+        counted = "document.querySelectorAll('.history rect.{}').length".format
+        marks = ("stored", "made.good", "consistent.good", "checked.good", "checked.partly", "drilled.good")
+        assert [browser.value(counted(each)) for each in marks] == [24, 24, 24, 15, 7, 1]
+        browser.picture("volume")
+        browser.click("Roll back")
+        browser.wait("You may not create volumerestores", "dialog")
+        browser.press(Keys.ESCAPE)
+
         browser.screen(375, 640, "dark")
         browser.driver.find_element("link text", "Volumes").click()
-        until(lambda: not browser.text("#problems"), 60, "the list of volumes")
+        browser.wait("invoices", "#volumes:only-child")
         browser.picture("phone")
         assert browser.complaints() == []
 
@@ -122,18 +127,39 @@ def test_a_reader_of_one_namespace_sees_its_state_change(browser: Browser, clust
 
 @pytest.mark.nightly
 def test_hostile_texts_are_only_text_and_fit_on_a_phone(browser: Browser, cluster: Cluster) -> None:
-    store(cluster, "hostile", samples.point(samples.HOSTILE, 5, site="elsewhere"))
-    store(cluster, "hostile", samples.backup(samples.HOSTILE, 1, fault="VolumeBusy", text=samples.HOSTILE))
+    text, shown = samples.HOSTILE, samples.HOSTILE.replace("\u202e", "\ufffd")
+    policy, point = samples.policy({}), samples.point(text, 5, site="elsewhere")
+    policy["spec"]["schedule"], point["status"]["claim"] = text[:128], f"hostile/{text}"
+    failed = samples.backup(text, 1, fault="VolumeBusy", text=text)
+    for each in (samples.bank(), policy, point, samples.made(text, 3), failed, samples.running(text, 5)):
+        store(cluster, "hostile", each)
     browser.screen(320, 640)
+
+    def is_only_text(selector: str, expected: str = shown) -> None:
+        browser.wait(expected, selector)
+        assert browser.value("document.querySelectorAll('img, script').length") == 2
+        assert browser.value("document.documentElement.scrollWidth") == 320
+        assert browser.value("(it => it.scrollWidth - it.clientWidth)(document.querySelector('dialog'))") == 0
+
     with command(cluster.kubeconfig, "-n", "hostile") as ui:
         browser.driver.get(ui.link())
-        for view in ("volumes", "activity", "problems", "backups"):
-            browser.choose(view.title())
-            browser.wait(samples.HOSTILE.replace("\u202e", "\ufffd"), f"#{view}:only-child")
-            assert browser.value("document.documentElement.scrollWidth") == 320
-        browser.choose("Restore")
-        browser.wait("Show plan", "dialog")
-        assert browser.value("document.querySelectorAll('img, script').length") == 2
+        for view, labels in {
+            "policies": (),
+            "volumes": ("Back up", "Protect"),
+            "activity": ("Retry", "Cancel"),
+            "problems": (),
+            "backups": ("Delete", "Restore", "Roll back"),
+        }.items():
+            browser.driver.find_element("link text", view.title()).click()
+            is_only_text(f"#{view}:only-child", shown[:128] if view == "policies" else shown)
+            for label in labels:
+                browser.click(label)
+                if label == "Protect":
+                    browser.click("Show plan")
+                is_only_text("#title" if label in ("Restore", "Roll back") else "#plan")
+                browser.click("Close")
+        browser.driver.find_element("css selector", "#backups a").click()
+        is_only_text("#volume")
         assert browser.complaints() == []
 
 
@@ -197,52 +223,97 @@ def test_a_restore_by_keyboard_at_a_site_with_only_the_bank(
     b.site.cloud.delete_volume(volume_id)
 
 
-def put_into_etcd(cluster: Cluster, objects: list[Object]) -> None:
-    """Through the API server, 10,000 objects with a status would take minutes."""
+@pytest.mark.nightly
+def test_a_volume_is_backed_up_protected_and_its_backup_deleted(browser: Browser, a: Running) -> None:
+    namespace, volume = a.namespace("deeds"), f"ledger-{os.urandom(2).hex()}"
+    a.site.furnish(namespace, prefix=namespace.name)
+    bucket = Bucket(a.site.stage.environment)
+    browser.screen(900, 800)
+    with command(user(a.site.cluster, namespace.name, "cinderbank-view", "cinderbank-edit")) as ui:
+        browser.driver.get(ui.link())
+        browser.click("Back up…")
+        browser.wait("Show plan", "dialog")
+        browser.press(volume, Keys.ENTER)
+        browser.wait("only the operator can tell whether this volume exists", "dialog")
+        browser.value("[1, 2].forEach(() => document.querySelector('#start').click())")
+        browser.wait("Failed", "#activity")
+        assert len(namespace.items("vbk")) == 1
 
-    def put(raw: Object) -> Object:
-        metadata = {**raw["metadata"], "namespace": "large", "uid": str(uuid.uuid4()), "resourceVersion": ""}
-        key = f"/registry/cinderbank.io/{PLURALS[raw['kind']]}/large/{metadata['name']}"
-        pair = {"key": key, "value": json.dumps({**raw, "metadata": metadata})}
-        return {"requestPut": {name: base64.b64encode(text.encode()).decode() for name, text in pair.items()}}
+        volume_id = a.site.make_volume(volume, Content(size_gib=1, used_mib=16))
+        browser.click("Retry")
+        browser.click("Retry backup")
+        browser.click("Cancel")
+        browser.click("Cancel backup")
+        browser.wait("Canceled", "#activity")
+        browser.click("Retry")
+        browser.click("Retry backup")
+        [name] = [it["metadata"]["name"] for it in namespace.items("vbk") if not it["status"].get("outcome")]
+        backup_id = namespace.wait_phase("vbk", name, "Completed", seconds=600)["status"]["backupID"]
 
-    url = f"http://127.0.0.1:{cluster.port('etcd-client')}/v3/kv/txn"
-    assert loopback.request("POST", url, body=json.dumps({"success": list(map(put, objects))}).encode()).status == 200
+        browser.driver.find_element("link text", "Volumes").click()
+        browser.click(f"Protect {volume}")
+        browser.wait("Show plan", "dialog")
+        browser.fill("schedule", "30 1 * * *")
+        browser.fill("timeZone", "Europe/Paris")
+        browser.click("Show plan")
+        browser.wait("Keeps 7 daily, 4 weekly, 6 monthly", "dialog")
+        browser.picture("protect")
+        browser.click("Create policy")
+        namespace.wait("vbp", volume, lambda found: found["status"].get("volumesCovered"), seconds=600)
+        browser.wait("Ready 1 of 1 volumes backed up in ", "#policies")
+
+        browser.driver.find_element("link text", "Backups").click()
+        browser.wait("Backups 2 ", "#backups")
+        assert tomb("site-a", backup_id) not in bucket.keys(namespace.name)
+        browser.click(f"Delete backup {name}")
+        browser.wait(f"Backup {backup_id} of volume '{volume}' is deleted from the bank for ever", "dialog")
+        browser.click("Delete backup")
+        namespace.wait_gone("vbk", name, seconds=600)
+        browser.wait("Backups 1 ", "#backups")
+        assert tomb("site-a", backup_id) in bucket.keys(namespace.name)
+        assert browser.complaints() == []
+    namespace.run("delete", "namespace", namespace.name)
+    a.site.cloud.delete_volume(volume_id)
 
 
 @pytest.mark.nightly
-def test_10000_backups(browser: Browser, cluster: Cluster, made: tuple[str, Object]) -> None:
-    """Prints the times of docs/sizing.md. The objects are as large as a real one."""
-    real = made[1]
-    for volume in (f"volume-{number:03}" for number in range(500)):
-        backups = [samples.backup(volume, 1 + 24 * day, conditions=real["status"]["conditions"]) for day in range(20)]
-        whole = [each | {part: real[part] | each[part] for part in ("metadata", "status")} for each in backups]
-        put_into_etcd(cluster, [*whole, samples.point(volume, 1), samples.point(volume, 25)])
-    last = object_path("VolumeBackup", "large", backups[-1]["metadata"]["name"])
-    cached = f"{cluster.server}{last}?resourceVersion=0"
-    until(lambda: loopback.answers(cached, cluster.admin_context()), 600, "the cache of the API server")
-    print(f"\n{len(json.dumps(real))} bytes for each backup; load {os.getloadavg()[0]:.1f}")
-    times = [time.monotonic()]
+def test_a_claim_is_rolled_back(browser: Browser, a: Running) -> None:
+    """Its PersistentVolume is written by hand, so that no CSI driver is needed."""
+    a.site.install_persistent_volumes()
+    a.site.allow_replacing_claims()
+    namespace = a.namespace("rollback")
+    a.site.furnish(namespace, prefix=namespace.name)
+    old_id = a.site.make_volume("orders", Content(size_gib=1, used_mib=16))
+    common = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
+    source = {"capacity": {"storage": "1Gi"}, "csi": {"driver": "cinder.csi.openstack.org", "volumeHandle": old_id}}
+    wanted = {"volumeName": namespace.name, "resources": {"requests": {"storage": "1Gi"}}}
+    namespace.apply(
+        {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": namespace.name}, "spec": common | source},
+        {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": common | wanted},
+    )
+    namespace.wait("pvc", "data", lambda found: found["status"]["phase"] == "Bound", seconds=240)
+    namespace.apply(backup("data", source={"persistentVolumeClaim": {"name": "data"}}))
+    namespace.wait_phase("vbk", "data", "Completed", seconds=600)
+    backed_up = a.site.volume_sha256(old_id)
+    a.site.stage.rig.site("a").write_volume(old_id, [(0, b"a mistake")])
 
-    def measure(what: str, text: str, selector: str) -> None:
-        browser.wait(text, selector)
-        times.append(time.monotonic())
-        print(f"{times[-1] - times[-2]:6.2f} s  {what}")
-
-    with command(cluster.kubeconfig, "-n", "large") as ui:
+    browser.screen(900, 640)
+    with command(user(a.site.cluster, namespace.name, "view", "cinderbank-view", "cinderbank-edit")) as ui:
         browser.driver.get(ui.link())
+        browser.wait(f"claim {namespace.name}/data", "#volumes")
         browser.driver.find_element("link text", "Backups").click()
-        measure("from the start of the command to the first rows", "volume-", "#backups")
-        measure("until all are read", "Backups 10,000", "#backups")
-        ticks = Path(f"/proc/{ui.process.pid}/stat").read_text().split()[13:15]
-        print(f"{sum(map(int, ticks)) / os.sysconf('SC_CLK_TCK'):6.2f} s  CPU of the command so far")
-        browser.driver.refresh()
-        measure("reload", "Backups 10,000", "#backups")
-        browser.driver.find_element("link text", "Next").click()
-        measure("next page", "51–100", "#backups")
-        assert browser.value("document.querySelectorAll('tbody tr').length") == 50
-        browser.press("/", "volume-499")
-        measure("search", "Backups 20 ", "#backups")
-        cluster.request("DELETE", last)
-        measure("a change in the cluster", "Backups 19 ", "#backups")
-        print(re.findall("VmHWM.*", Path(f"/proc/{ui.process.pid}/status").read_text())[0])
+        browser.click("Roll back")
+        browser.click("Show plan")
+        browser.wait(f"Claims data, now on {namespace.name}", "dialog")
+        browser.click("Roll back and restart")
+        browser.wait("Completed", "#activity")
+        assert browser.complaints() == []
+    [restore] = namespace.items("vrs")
+    new = namespace.get("pv", namespace.get("pvc", "data")["spec"]["volumeName"])
+    new_id = new["spec"]["csi"]["volumeHandle"]
+    assert new_id == restore["status"]["volumeID"]
+    assert a.site.volume_sha256(new_id) == backed_up != a.site.volume_sha256(old_id)
+    namespace.run("delete", "namespace", namespace.name)
+    namespace.run("delete", "pv", namespace.name, new["metadata"]["name"])
+    for each in (old_id, new_id):
+        a.site.cloud.delete_volume(each)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+from cinderbank.kube.paths import collection_path
 from tests.stage.cloud import until
 from tests.stage.site import Site
 from tests.ui import samples
@@ -36,4 +37,56 @@ def test_it_follows_the_cluster_with_the_rights_of_the_user(site: Site) -> None:
         refused = stranger.call("view", lists=[])
         assert not refused["complete"]
         assert "in namespace default" in refused["forbidden"][0]
+    namespace.delete("namespace", namespace.name)
+
+
+def test_each_deed_needs_the_session_the_rights_and_a_plan_and_happens_once(site: Site) -> None:
+    """The plan of a rollback needs an operator: tests/ui/life.py and tests/e2e/test_ui.py have the rest of it."""
+    namespace = site.namespace(f"ui-{os.urandom(4).hex()}")
+    namespace.create()
+    good, failed, running = samples.made("db", 9), samples.backup("db", 2, fault="VolumeBusy"), samples.running("db", 5)
+    for each in (samples.bank(), good, failed, running):
+        store(site.cluster, namespace.name, each)
+    volume = {"volume": samples.volume_id("db"), "bank": "main", "credentials": "openstack"}
+    deeds = {
+        "backup": volume,
+        "protect": volume,
+        "retry": {"what": "backup", "name": failed["metadata"]["name"]},
+        "cancel": {"what": "backup", "name": running["metadata"]["name"]},
+        "delete": {"what": "backup", "name": good["metadata"]["name"]},
+        "rollback": {"bank": "main", "site": "paris", "backupID": good["status"]["backupID"]},
+    }
+
+    def versions() -> dict[str, str]:
+        paths = (collection_path(kind, namespace.name) for kind in ("VolumeBackup", "VolumeBackupPolicy"))
+        found = (each["metadata"] for path in paths for each in site.cluster.request("GET", path)["items"])
+        return {each["name"]: each["resourceVersion"] for each in found}
+
+    with (
+        command(user(site.cluster, namespace.name, "cinderbank-view")) as reader,
+        command(user(site.cluster, namespace.name, "cinderbank-view", "cinderbank-edit")) as editor,
+    ):
+        until(lambda: editor.call("view", lists=[])["complete"], 120, "the lists")
+        for deed, fields in deeds.items():
+            request, before = {"deed": deed, "namespace": namespace.name, **fields}, versions()
+            assert "You may not" in reader.call("offer", **request)["refusal"]
+            assert "You may not" in reader.call("propose", **request)["error"]
+            assert "You may not" in editor.call("propose", **request | {"namespace": "default"})["error"]
+            if deed == "rollback":
+                continue
+            plan = {"plan": editor.call("propose", **request)["plan"]}
+            for action in ("offer", "propose", "confirm"):
+                assert editor.send(action, request | plan, Authorization="")[0] == 401
+                assert editor.send(action, request | plan, Origin="http://other.example")[0] == 403
+            assert "request.plan" in editor.call("confirm", **request)["error"]
+            assert "show the plan first" in reader.call("confirm", **plan)["error"]
+            assert versions() == before
+            result, after = editor.call("confirm", **plan), versions()
+            assert "done" in result and len(after.items() - before.items()) == 1, (deed, result)
+            assert (editor.call("confirm", **plan), versions()) == (result, after)
+    deleted = namespace.get("vbk", good["metadata"]["name"])
+    assert deleted["spec"]["deletionPolicy"] == "Delete" and "deletionTimestamp" in deleted["metadata"]
+    assert namespace.get("vbk", running["metadata"]["name"])["spec"]["cancel"] is True
+    assert namespace.get("vbp", "db")["spec"]["selector"] == {"volumeNames": ["db"]}
+    namespace.patch("vbk", good["metadata"]["name"], {"metadata": {"finalizers": None}})
     namespace.delete("namespace", namespace.name)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from typing import Any
 
+from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver.chrome.options import Options
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.chrome.webdriver import WebDriver
@@ -18,7 +19,8 @@ PACKAGES = ("chromium", "chromium-driver", "fonts-inter")
 
 
 class Browser:
-    def __init__(self) -> None:
+    def __init__(self, look_seconds: float = 0.1) -> None:
+        self._look_seconds = look_seconds
         options = Options()
         options.binary_location = "/usr/bin/chromium"
         for each in (
@@ -49,7 +51,7 @@ class Browser:
 
     def wait(self, text: str, selector: str = "body") -> None:
         try:
-            WebDriverWait(self.driver, 180, 0.1).until(lambda _: text in self.text(selector))
+            WebDriverWait(self.driver, 180, self._look_seconds).until(lambda _: text in self.text(selector))
         except Exception as error:
             raise AssertionError(f"{text!r} is not in {selector}: {self.text()} {self.complaints()}") from error
 
@@ -66,6 +68,25 @@ class Browser:
     def choose(self, text: str) -> None:
         self.tab_to(text)
         self.press(Keys.ENTER)
+
+    def click(self, label: str) -> None:
+        """Clicks the first visible button whose label for a screen reader, or else whose text, begins like this."""
+
+        def clicked(driver: WebDriver) -> bool:
+            found = "[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button')]"
+            fits = "it => it.checkVisibility() && (it.ariaLabel ?? it.innerText).startsWith(arguments[0])"
+            button = driver.execute_script(f"return {found}.find({fits})", label)
+            return bool(button) and (button.click() or True)
+
+        try:
+            WebDriverWait(self.driver, 180, 0.1, [StaleElementReferenceException]).until(clicked)
+        except Exception as error:
+            raise AssertionError(f"there is no button {label!r}: {self.text()} {self.complaints()}") from error
+
+    def fill(self, name: str, text: str) -> None:
+        field = self.driver.find_element("css selector", f"dialog [name={name}]")
+        field.clear()
+        field.send_keys(text)
 
     def complaints(self) -> list[str]:
         """Script errors, failed requests and violations of the content security policy since the last call."""

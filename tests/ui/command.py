@@ -37,9 +37,12 @@ class Command:
         url, code = self.link().split("#code=")
         return url, post(f"{url}api/login", code, {})[1]["token"]
 
-    def call(self, action: str, **request: Any) -> Any:
+    def send(self, action: str, request: object, **headers: str) -> tuple[int, Any]:
         url, token = self._session
-        return post(f"{url}api/{action}", token, request)[1]
+        return post(f"{url}api/{action}", token, request, **headers)
+
+    def call(self, action: str, /, **request: Any) -> Any:
+        return self.send(action, request)[1]
 
 
 @contextmanager

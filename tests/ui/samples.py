@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import uuid
 import zlib
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -60,15 +61,52 @@ def backup(
     return found
 
 
-def running(volume: str, percent: int) -> Object:
-    progress = {
+def made(volume: str, hours: float, stored_mib: int = 0, *, consistent: bool | None = None, claim: str = "") -> Object:
+    """A completed backup with all that the operator leaves in its status."""
+    outcome = {"phase": "Completed", "reason": "Committed", "message": "", "time": ago(hours - 0.05), "final": True}
+    found = backup(volume, hours, outcome=outcome, progress=_progress(100) | {"bytesStored": stored_mib << 20})
+    if consistent is not None:
+        reason = "HooksHeld" if consistent else "HookFailed"
+        found["status"]["conditions"].append(condition("Consistent", reason, "a message", holds=consistent))
+    if claim:
+        found["status"]["persistentVolumeClaim"] = {"name": claim, "persistentVolume": "pvc-1"}
+    return found
+
+
+def check(hours: float, level: str = "Full", *, damaged: Sequence[Object] = (), **spec: Any) -> Object:
+    """A completed BankCheck. `damaged` are backups."""
+    status = {"phase": "Completed", "startedTime": ago(hours), "completedTime": ago(hours - 0.05)}
+    found = sample("BankCheck", f"check-{int(hours * 60)}", hours, {"bankRef": MAIN, "level": level, **spec}, status)
+    reason = "DamageFound" if damaged else "AllWhole"
+    found["status"]["conditions"].append(condition("Intact", reason, "a message", holds=not damaged))
+    where = {"site": "paris", "volumeID": "", "outcome": "damaged", "problem": "a chunk is missing"}
+    found["status"]["damaged"] = [{"backupID": each["status"]["backupID"], **where} for each in damaged]
+    return found
+
+
+def drill(of: Object, *, is_equal: bool = True) -> Object:
+    """The drill of this backup, which has ended."""
+    name, taken = of["metadata"]["name"], {each: of["status"][each] for each in ("backupID", "site", "snapshotTime")}
+    spec = {"source": {"backupRef": {"name": name}}, "cloudCredentialsRef": CREDENTIALS, "drill": True}
+    status = {"phase": "Completed" if is_equal else "Failed", "resolved": {**taken, "bank": "main", "reason": "Named"}}
+    fault = "" if is_equal else "DrillFoundDifference"
+    found = sample("VolumeRestore", f"{name}-drill", 0.5, spec, status | {"source": of["status"]["source"]}, fault)
+    found["status"]["conditions"].append(condition("Verified", fault or "RestoreDrill", "a message", holds=is_equal))
+    return found
+
+
+def _progress(percent: int) -> Object:
+    return {
         "percent": percent,
         "summary": f"{percent} %  212 MiB/s  ETA {(100 - percent) // 6}m",
         "rateBytesPerSecond": 212 << 20,
         **{f"bytes{each}": 0 for each in ("Total", "Processed", "Stored", "Reused", "Zero")},
     }
+
+
+def running(volume: str, percent: int) -> Object:
     text = "moving the data between image and bank"
-    return backup(volume, 0.1, fault="Transferring", text=text, phase="Transferring", progress=progress)
+    return backup(volume, 0.1, fault="Transferring", text=text, phase="Transferring", progress=_progress(percent))
 
 
 def point(volume: str, hours: float, *, site: str = "paris", fault: str = "") -> Object:
@@ -101,10 +139,19 @@ def shop() -> list[Object]:
     """A namespace with some of everything."""
     ages = {"search-index": 48.1, "orders-db": 24.1, "uploads": 24.1, "web-root": 0.1}
     quota = "Cinder refused the snapshot: maximum number of snapshots allowed (10) exceeded"
+    orders = [
+        made("orders-db", 24.1 + 24 * day, 900 + day**3 * 37 % 1500, consistent=True, claim="data-orders-0")
+        for day in range(24)
+    ]
+    others = [(volume, hours) for volume, hours in ages.items() if volume != "orders-db"]
     return [
-        bank(counts={"backups": 28, "stored": "1.2 TiB"}),
-        policy({**ages}, unprotected={"count": 1, "volumes": listed({"invoices": None})}),
-        *(backup(volume, hours + 24 * day) for volume, hours in ages.items() for day in range(7)),
+        bank(counts={"backups": 45, "stored": "1.2 TiB"}),
+        policy({**ages}, unprotected={"count": 1, "volumes": listed({"invoices": None})}, volumesCovered=4),
+        *orders,
+        *(made(volume, hours + 24 * day, 300) for volume, hours in others for day in range(7)),
+        check(60, "Existence"),
+        check(220),
+        drill(orders[2]),
         backup("search-index", 24.1, fault="QuotaExceeded", text=quota),
         running("orders-db", 64),
         running("uploads", 23),

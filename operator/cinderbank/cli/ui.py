@@ -22,7 +22,8 @@ def ui(arguments: argparse.Namespace) -> int:
     The page has the rights of your kubeconfig. It shows all namespaces if you may list them.
     """
     page = Actions(cluster_of(arguments), everywhere=not arguments.namespace)
-    actions = {each.__name__: each for each in (page.view, page.prepare, page.plan, page.start)}
+    offered = page.view, page.prepare, page.plan, page.start, page.offer, page.propose, page.confirm
+    actions = {each.__name__: each for each in offered}
     with suppress(KeyboardInterrupt), Server(arguments.port, actions, _print_link) as server:
         say("Open this link in a browser. It works once; then a new one appears here. Ctrl-C ends the command.")
         server.serve_forever()

@@ -1,34 +1,39 @@
-"""What the page can ask for: lists, the plan of a restore, and its start. Nothing else reaches the API server."""
+"""What the page can ask for: lists, a restore, and the deeds of `deeds.py`. Nothing else reaches the API server."""
 
 from __future__ import annotations
 
-import secrets
 import threading
 import time
-from contextlib import suppress
 from dataclasses import asdict, replace
 from typing import Annotated, Literal
 
 from pydantic import Field
 
-from cinderbank.api.kinds import PLURALS
-from cinderbank.client.cluster import Cluster, credentials_named, credentials_of, credentials_text
+from cinderbank.client.cluster import Cluster, credentials_named
+from cinderbank.client.creation import create_once, with_name
 from cinderbank.client.plan import plan
-from cinderbank.errors import Conflict, Forbidden, InvalidSpec
-from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.model import GROUP, ApiModel, ObjectName
+from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.model import ApiModel, ObjectName
+from cinderbank.ui.deeds import Deeds
 from cinderbank.ui.lists import Lists, lists_of
 from cinderbank.ui.mirror import Mirror
+from cinderbank.ui.nights import DAY_SECONDS
+from cinderbank.ui.plans import Plans, refusal, suggested_credentials
 
 FRESH_SECONDS = 10
 """Lists are computed again after this time even without a change: backups grow old."""
 
 
 class View(ApiModel):
-    lists: tuple[Literal["volumes", "backups", "activity", "running", "problems", "banks"], ...]
+    lists: tuple[Literal["volumes", "backups", "activity", "running", "problems", "banks", "policies"], ...]
     search: str = ""
     start: int = 0
     size: Annotated[int, Field(ge=1, le=500)] = 50
+    volume: tuple[str, str] | None = None
+    """Namespace and id of the only volume to show."""
+    nights: Annotated[int, Field(ge=1, le=100)] = 14
+    noon: Annotated[int, Field(ge=0, le=1 << 40)] | None = None
+    """When the present night began where the user is. By default at noon UTC."""
 
 
 class Backup(ApiModel):
@@ -79,13 +84,20 @@ class Actions:
         self._mirror = Mirror(cluster, everywhere=everywhere)
         self._lock = threading.Lock()
         self._computed: tuple[object, Lists] | None = None
-        self._planned: dict[str, tuple[Cluster, Raw]] = {}
+        self._restores = Plans()
+        deeds = Deeds(cluster, self._lists)
+        self.offer, self.propose, self.confirm = deeds.offer, deeds.propose, deeds.confirm
 
     def view(self, request: object) -> Raw:
         view = View.read(request, "request")
         state = self._mirror.state()  # before the items: a list that ends in between must not make them look complete
         lists = self._lists()
-        pages = {name: lists.page(name, view.search, view.start, view.size) for name in view.lists}
+        pages = {name: lists.page(name, view.search, view.start, view.size, view.volume) for name in view.lists}
+        noon = view.noon or (time.time() - DAY_SECONDS / 2) // DAY_SECONDS * DAY_SECONDS + DAY_SECONDS / 2
+        if page := pages.get("volumes"):
+            page["rows"] = [row | {"nights": lists.nights(row, noon, view.nights)} for row in page["rows"]]
+        if page := pages.get("backups"):
+            page["rows"] = [row | {"proofs": lists.proofs.of(row)} for row in page["rows"]]
         return {**state, "counts": lists.counts, "notes": lists.notes, "lists": pages}
 
     def _lists(self) -> Lists:
@@ -100,15 +112,8 @@ class Actions:
         """Says whether the user may restore this backup, and suggests the credentials of the cloud."""
         backup = Backup.read(request, "request")
         cluster = replace(self._cluster, namespace=backup.namespace)
-        right = {"group": GROUP, "resource": PLURALS[VOLUME_RESTORE], "verb": "create", "namespace": backup.namespace}
-        review = cluster.api.create(
-            "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", {"spec": {"resourceAttributes": right}}
-        )
-        credentials = ""
-        with suppress(InvalidSpec, Forbidden):  # the user has to fill them in
-            credentials = credentials_of(cluster.get(VOLUME_BACKUP, backup.name) or {})
-            credentials = credentials or credentials_text(cluster.credentials(cluster.bank(backup.bank)))
-        return {"allowed": review["status"]["allowed"], "credentials": credentials}
+        is_allowed = not refusal(cluster, [("create", VOLUME_RESTORE)])
+        return {"allowed": is_allowed, "credentials": suggested_credentials(cluster, backup.bank, backup.name)}
 
     def plan(self, request: object) -> Raw:
         """Waits for the operator's plan. If the restore is possible, the answer has its name for `start`."""
@@ -121,19 +126,11 @@ class Actions:
         planned = planned.noting(
             self._lists().warnings.get((backup.namespace, backup.bank, backup.site, backup.backup_id), ())
         )
-        name = planned.body["metadata"]["generateName"] + secrets.token_hex(4)
-        self._planned[name] = cluster, {**planned.body, "metadata": {"name": name}}
+        body = with_name(planned.body)
+        name = body["metadata"]["name"]
+        self._restores.keep(lambda: {"restore": create_once(cluster, body)["metadata"]["name"]}, name)
         return {"restore": name, "plan": planned.row, "warnings": planned.warnings}
 
     def start(self, request: object) -> Raw:
         """Creates the restore of a plan. Its name is fixed, so a second click creates no second volume."""
-        name = Start.read(request, "request").restore
-        if name not in self._planned:
-            raise InvalidSpec(f"there is no plan for restore {name!r}; show the plan first")
-        cluster, body = self._planned[name]
-        try:
-            cluster.create(body)
-        except Conflict:
-            if cluster.get(VOLUME_RESTORE, name) is None:  # a ResourceQuota can cause a conflict, too
-                raise
-        return {"restore": name}
+        return self._restores.start(Start.read(request, "request").restore)

@@ -1,4 +1,4 @@
-"""Decides what the page lists: backups, volumes and how well they are protected, runs, problems, banks. Pure functions."""
+"""Decides what the page lists: backups, volumes and their protection, runs, problems, policies, banks. Pure functions."""
 
 from __future__ import annotations
 
@@ -38,6 +38,7 @@ from cinderbank.kube.objects import (
 )
 from cinderbank.runs.record import TERMINAL_PHASES
 from cinderbank.ui.mirror import Item, unix_time
+from cinderbank.ui.nights import Proofs, nights_of
 
 Row = dict[str, Any]
 
@@ -66,10 +67,21 @@ class Lists:
     """Which volumes and backups the lists may lack."""
     warnings: Mapping[tuple[str, ...], tuple[Warned, ...]] = field(default_factory=dict)
     """What is newer than the newest usable backup of a volume, by namespace, bank, site and id of that backup."""
+    volumes: Mapping[Name, Volume] = field(default_factory=dict)
+    """By namespace and id."""
+    proofs: Proofs = field(default_factory=Proofs)
 
-    def page(self, name: str, search: str, start: int, size: int) -> Row:
-        """Returns a part of the rows that contain every word of `search`. A `start` beyond the end gives the last part."""
+    def nights(self, row: Row, noon: float, count: int) -> list[Row]:
+        """Returns the last nights of a row of the volumes."""
+        volume = self.volumes[row["namespace"], row["volumeID"]]
+        return nights_of(volume.counted, volume.attempts, self.proofs, noon, count)
+
+    def page(self, name: str, search: str, start: int, size: int, volume: Name | None = None) -> Row:
+        """Returns a part of the rows that contain every word of `search`, and are of this `volume`. A `start` beyond the
+        end gives the last part."""
         rows = self.rows[name]
+        if volume:
+            rows = [row for row in rows if (row["namespace"], row.get("volumeID")) == volume]
         for word in search.lower().split():
             rows = [row for row in rows if word in " ".join([v for v in row.values() if type(v) is str]).lower()]
         if name == "problems":
@@ -85,7 +97,8 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
             of[item.kind].append(item)
     backups, points = _backups(of)
     warnings = dict(_warnings(points))
-    volumes = [_volume_row(key, volume, now) for key, volume in _volumes(of, backups, now).items()]
+    known = dict(_volumes(of, backups, now))
+    volumes = [_volume_row(key, volume, now) for key, volume in known.items()]
     for row in volumes:
         newest = tuple(row["newest"][each] for each in ("namespace", "bank", "site", "backupID") if row["newest"])
         row["warnings"] = [each.message for each in warnings.get(newest, ())]
@@ -97,6 +110,7 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         "activity": runs,
         "running": [row for row in runs if row["running"]],
         "problems": list(_problems(of, now)),
+        "policies": sorted((_policy_row(item, now) for item in of[VOLUME_BACKUP_POLICY]), key=_policy_order),
         "banks": [_bank_row(item) for item in of[BACKUP_BANK]],
     }
     severities = Counter(row["severity"] for row in volumes)
@@ -108,7 +122,7 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         "running": len(rows["running"]),
         "problems": len(_grouped(rows["problems"], 0)),
     }
-    return Lists(rows, counts, list(_notes(of)), warnings)
+    return Lists(rows, counts, list(_notes(of)), warnings, known, Proofs(of[BANK_CHECK], of[VOLUME_RESTORE]))
 
 
 # Backups
@@ -151,6 +165,11 @@ def _backups(of: Mapping[str, list[Item]]) -> tuple[list[Row], dict[Name, list[P
                 "time": item.snapshot_at or (shown.at.timestamp() if shown else 0),
                 "sizeGiB": item.size_gib,
                 "fault": fault,
+                "point": point.name if point else "",
+                "run": (point or item).run,
+                "consistent": item.consistent,
+                "storedBytes": (point or item).stored_bytes,
+                "inBankAt": item.ended_at if key in made else item.created_at,
             }
         )
     return sorted(rows, key=lambda row: (row["time"], row["name"]), reverse=True), by_bank
@@ -193,6 +212,21 @@ class Volume:
     """The policies that select it now."""
     failed_at: float = 0
     """When the newest failed backup was created."""
+    attempts: list[tuple[float, str]] = field(default_factory=list)
+    """The time of each backup that is "running" or has "failed"."""
+    known_by: tuple[str, str] | None = None
+    """Kind and name of an object that has the credentials for it."""
+    cinder_name: str = ""
+    """Empty unless it is known exactly. `name` may be that of a claim."""
+
+    @property
+    def is_own(self) -> bool:
+        return bool(self.policies or self.made_by) or any(row["own"] for row in self.backups)
+
+    @property
+    def counted(self) -> list[Row]:
+        """Another site may write a backup with the id of one of our volumes. That does not protect the volume."""
+        return [row for row in self.backups if row["own"]] if self.is_own else self.backups
 
 
 def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row], now: float) -> dict[Name, Volume]:
@@ -202,8 +236,13 @@ def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row], now: float) -
         volume = volumes[item.namespace, item.volume_id]
         volume.name = item.volume_name or volume.name
         volume.made_by[item.policy] = item.snapshot_at if item.ready else volume.made_by.get(item.policy, 0)
+        volume.known_by = item.kind, item.name
+        volume.cinder_name = item.point.name if item.point else volume.cinder_name
         if item.phase == "Failed":
             volume.failed_at = item.created_at
+            volume.attempts.append((item.snapshot_at or item.created_at, "failed"))
+        elif item.phase not in (*TERMINAL_PHASES, "Deleting") and not item.ready:
+            volume.attempts.append((item.snapshot_at or item.created_at, "running"))
     for row in backups:
         volume = volumes[row["namespace"], row["volumeID"]]
         volume.name = volume.name or row["volume"]
@@ -212,9 +251,12 @@ def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row], now: float) -
         for each in (*VolumeBackupPolicy(policy.raw).status.volumes, *_unprotected(policy).volumes):
             volume = volumes[policy.namespace, each.volume_id]
             volume.name = volume.name or each.name or ""
+            volume.known_by = volume.known_by or (policy.kind, policy.name)
+            volume.cinder_name = each.name or ""
         promise = _promise(policy, now)
         for key in _selected(policy, volumes):
             volumes[key].policies.append(promise)
+            volumes[key].known_by = policy.kind, volumes[key].policies[0].name
     return volumes
 
 
@@ -235,13 +277,11 @@ def _selected(policy: Item, volumes: Mapping[Name, Volume]) -> set[Name]:
 
 
 def _volume_row(key: Name, volume: Volume, now: float) -> Row:
-    # Another site may write a backup with the id of one of our volumes. That does not protect the volume.
-    is_own = bool(volume.policies or volume.made_by) or any(row["own"] for row in volume.backups)
-    backups = [row for row in volume.backups if row["own"] or not is_own]
+    backups = volume.counted
     good = [row for row in backups if not row["fault"]]
     if not good:
         state = "No backup"
-    elif not is_own:
+    elif not volume.is_own:
         state = "Other site"
     elif any(now - good[0]["time"] > policy.rpo_seconds for policy in volume.policies):
         state = "Too old"
@@ -256,6 +296,7 @@ def _volume_row(key: Name, volume: Volume, now: float) -> Row:
         "volumeID": key[1],
         "volume": volume.name,
         "claim": good[0]["claim"] if good else next((row["claim"] for row in backups), ""),
+        "own": volume.is_own or not backups,
         "state": state,
         "severity": STATES[state],
         "policy": ", ".join(policy.name for policy in volume.policies),
@@ -309,7 +350,7 @@ def _notes(of: Mapping[str, list[Item]]) -> Iterator[str]:
         yield f"Only a policy finds volumes that were never backed up. There is none in namespace {names}."
 
 
-# Runs, problems and banks
+# Runs, problems, policies and banks
 
 
 def _word(item: Item) -> str:
@@ -357,6 +398,7 @@ def _problems(of: Mapping[str, list[Item]], now: float) -> Iterator[Row]:
             for problem in problems(item.raw or {}, datetime.fromtimestamp(now, UTC)):
                 if not (problem.passes and kind in RUN_KINDS and item.phase != "Failed"):
                     about = {"namespace": item.namespace, "name": item.name, "volume": item.volume_name}
+                    about["phase"] = item.phase if kind in RUN_KINDS else ""
                     yield {"what": _word(item), "time": item.ended_at, **about, **asdict(problem)}
 
 
@@ -383,6 +425,40 @@ def _grouped(rows: Iterable[Row], most_objects: int) -> list[Row]:
     ]
 
 
+def _policy_row(item: Item, now: float) -> Row:
+    policy = VolumeBackupPolicy(item.raw)
+    spec, status = policy.spec, policy.status
+    is_current = status.observed_generation == policy.metadata.generation
+    next_run = unix_time(status.next_run_time) if is_current and not spec.suspend else 0
+    trouble = next((it for it in problems(item.raw or {}, datetime.fromtimestamp(now, UTC)) if not it.passes), None)
+    if trouble:
+        state, severity = trouble.reason, "bad"
+    elif spec.suspend:
+        state, severity = "Suspended", "warning"
+    elif not (item.ready and is_current):
+        state, severity = "Pending" if item.ready else item.reason, "neutral"
+    elif next_run < now - LATE_SECONDS:
+        state, severity = "Late", "bad"
+    else:
+        state, severity = "Ready", "good"
+    return {
+        "namespace": item.namespace,
+        "name": item.name,
+        "state": state,
+        "severity": severity,
+        "schedule": spec.schedule,
+        "timeZone": spec.time_zone,
+        "bank": spec.template.spec.bank_ref.name,
+        "nextRun": next_run,
+        "selected": status.volumes_selected,
+        "covered": status.volumes_covered,
+    }
+
+
+def _policy_order(row: Row) -> tuple[Any, ...]:
+    return row["severity"] == "good", row["nextRun"], row["namespace"], row["name"]
+
+
 def _bank_row(item: Item) -> Row:
     bank = BackupBank(item.raw)
     counts, copy_to, copies = bank.status.counts, bank.spec.copy_to, bank.status.copies
@@ -390,6 +466,7 @@ def _bank_row(item: Item) -> Row:
         "namespace": item.namespace,
         "name": item.name,
         "site": item.site,
+        "readOnly": bank.spec.access_mode == "ReadOnly",
         "fault": "" if item.ready else item.reason,
         "backups": counts.backups if counts else None,
         "stored": counts.stored if counts else None,

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
 
+from cinderbank import lineage
 from cinderbank.api.kinds import PLURALS
 from cinderbank.api.run_status import ClaimStatus, RunStatus, SourceVolume
 from cinderbank.api.view import (
@@ -28,6 +29,7 @@ from cinderbank.api.view import (
     typed,
 )
 from cinderbank.api.volume_backup import ClaimSource
+from cinderbank.backup.sets import CONSISTENT_TAG
 from cinderbank.bank.choice import Point, lean
 from cinderbank.client.advice import problems
 from cinderbank.client.cluster import NOT_INSTALLED, Cluster
@@ -42,6 +44,8 @@ WATCH_SECONDS = 10
 """Watches are short, because only their end shows that a silent API server is still there."""
 RETRY_SECONDS = 2
 FORBIDDEN_RETRY_SECONDS = 15
+FIRST_ITEMS = 50
+"""They are read by themselves at the start: a whole page of each kind takes seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +73,12 @@ class Item:
     claim: str = ""
     point: Point | None = None
     """The backup that it shows."""
+    run: str = ""
+    """What the backups of one run have in common."""
+    consistent: bool | None = None
+    """None for a backup without hooks."""
+    stored_bytes: int | None = None
+    """What the backup has added to the bank."""
 
 
 def unix_time(value: object) -> float:
@@ -97,6 +107,7 @@ def item_of(raw: Raw) -> Item:
         raw=None if is_good else raw,
         claim=claim_in(raw),
         point=point and lean(point),
+        run=(point and lineage.run_of(point.tags, point.backup_name)) or "",
     )
 
 
@@ -112,6 +123,8 @@ class _Subject(NamedTuple):
     site: str = ""
     backup_id: str = ""
     policy: str = ""
+    consistent: bool | None = None
+    stored_bytes: int | None = None
 
 
 def _subject_of(found: Ours) -> _Subject:
@@ -130,6 +143,8 @@ def _subject_of(found: Ours) -> _Subject:
                 bank=spec.bank_ref.name,
                 site=spec.site,
                 backup_id=spec.backup_id,
+                consistent={"true": True, "false": False}.get(status.tags.get(CONSISTENT_TAG, "")),
+                stored_bytes=status.stored_bytes,
             )
         case BankCheck():
             ended_at = unix_time(found.status.completed_time)
@@ -162,6 +177,8 @@ def _of_backup(backup: VolumeBackup) -> _Subject:
         volume_name=name,
         bank=backup.spec.bank_ref.name,
         policy=backup.metadata.labels[POLICY_LABEL] if child else "",
+        consistent=backup.holds("Consistent"),
+        stored_bytes=progress.bytes_stored if (progress := backup.status.progress) else None,
     )
 
 
@@ -204,6 +221,9 @@ class Collection:
 
     def _list(self, *, everywhere: bool) -> str:
         """Returns the resourceVersion of the list. The first list is visible while it grows, later ones when whole."""
+        if not self.current_at and (first := self._cluster.api.get(f"{self._path(everywhere)}?limit={FIRST_ITEMS}")):
+            self.items = {raw["metadata"]["uid"]: item_of(raw) for raw in first["items"]}
+            self.changes += 1
         found: dict[str, Item] = {}
         for page in self._cluster.api.pages(self._path(everywhere)):
             found.update({raw["metadata"]["uid"]: item_of(raw) for raw in page["items"]})

@@ -29,9 +29,10 @@ from cinderbank.errors import CinderbankError, InvalidSpec, Retryable
 FILES = {
     "/": ("index.html", "text/html"),
     "/page.css": ("page.css", "text/css"),
-    "/page.js": ("page.js", "text/javascript"),
-    "/parts.js": ("parts.js", "text/javascript"),
-    "/restore.js": ("restore.js", "text/javascript"),
+    **{
+        f"/{name}.js": (f"{name}.js", "text/javascript")
+        for name in ("page", "lists", "nights", "dialog", "deeds", "restore", "parts")
+    },
     "/icon.svg": ("icon.svg", "image/svg+xml"),
 }
 HEADERS = {
@@ -146,7 +147,7 @@ def _shown(value: object) -> object:
             return shown_text(value.replace("\n", " "), LONGEST_TEXT)
         case dict():
             return {name: _shown(each) for name, each in value.items()}
-        case list():
+        case list() | tuple():
             return [_shown(each) for each in value]
         case datetime():
             return value.timestamp()

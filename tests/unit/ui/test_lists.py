@@ -74,6 +74,36 @@ def test_what_is_a_problem(objects: list[Object], reasons: list[str]) -> None:
     assert [row["reason"] for row in lists(*objects).rows["problems"]] == reasons
 
 
+@pytest.mark.parametrize(
+    ("found", "state", "in_hours"),
+    [
+        (DB, "Ready", 20),
+        (policy({}, suspend=True), "Suspended", None),
+        (policy({}, fault="SecretNotFound"), "SecretNotFound", 20),
+        (policy({}, nextRunTime=ago(1)), "Late", -1),
+        (policy({}, observedGeneration=2), "Pending", None),
+        (
+            policy({}, conditions=[*DB["status"]["conditions"], condition("RPOMet", "TooOld", "", holds=False)]),
+            "TooOld",
+            20,
+        ),
+    ],
+)
+def test_the_state_and_the_next_run_of_a_policy(found: Object, state: str, in_hours: int | None) -> None:
+    [row] = lists(found).rows["policies"]
+    assert (row["state"], row["severity"] == "good") == (state, state == "Ready")
+    assert row["nextRun"] == (0 if in_hours is None else NOW.timestamp() + in_hours * 3600)
+
+
+def test_the_view_of_one_volume_has_no_backup_of_another_namespace() -> None:
+    twin = GOOD | {"metadata": GOOD["metadata"] | {"namespace": "other"}}
+    found, key = lists(GOOD, twin, backup("logs", 2)), ("shop", GOOD["spec"]["source"]["volumeID"])
+    for name in ("volumes", "backups"):
+        assert [(row["namespace"], row["volume"]) for row in found.page(name, "", 0, 9, key)["rows"]] == [
+            ("shop", "db")
+        ]
+
+
 def test_one_reason_is_one_problem() -> None:
     found = lists(*(backup(f"db-{number}", 1, fault="QuotaExceeded") for number in range(30)))
     [problem] = found.page("problems", "", 0, 50)["rows"]

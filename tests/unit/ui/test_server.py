@@ -77,6 +77,11 @@ def test_invisible_characters_are_replaced(served: Served) -> None:
     assert served.echo({"rows": ["é\u202e\x1b"]}) == (200, {"rows": ["é\ufffd\ufffd"]})
 
 
+def test_they_are_replaced_in_a_tuple_too(served: Served) -> None:
+    served.server.actions["/api/echo"] = lambda request: {"lines": (request,)}
+    assert served.echo("\u202e") == (200, {"lines": ["\ufffd"]})
+
+
 def test_a_port_that_cannot_be_used(served: Served) -> None:
     for port in (served.server.server_address[1], 70_000):
         with pytest.raises(InvalidSpec, match=f"--port {port}"):

@@ -1,8 +1,8 @@
-// What the lists and the restore dialog share: requests, elements, and the formats of times and sizes.
+// What the lists and the dialog share: requests, elements, and the formats of times and sizes.
 
 export const find = (selector) => document.querySelector(selector);
 
-/** Calls an action of ui/actions.py. Throws an Error with a message for the user. */
+/** Calls an action of ui/actions.py. Throws an Error with a message for the user; with `isFinal` if a repeat is no use. */
 export async function call(action, request, secret = localStorage.token) {
   let response, answer;
   try {
@@ -16,14 +16,16 @@ export async function call(action, request, secret = localStorage.token) {
   } catch {
     throw new Error("The command `cinderbank ui` does not answer. If it has ended, start it and open its link.");
   }
-  if (!response.ok) throw new Error(answer.error);
+  if (!response.ok) throw Object.assign(new Error(answer.error), { isFinal: response.status === 422 });
   return answer;
 }
+
+const SVG = ["svg", "g", "rect", "path", "title"];
 
 /** Makes an element such as "p.muted". An object sets attributes. A string becomes a text node, never HTML. */
 export function el(selector, ...contents) {
   const [tag, ...classes] = selector.split(".");
-  const element = document.createElement(tag);
+  const element = SVG.includes(tag) ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
   element.classList.add(...classes);
   for (const content of contents.flat(Infinity).filter(Boolean)) {
     if (content.constructor !== Object) element.append(content);
@@ -51,11 +53,20 @@ const DATE = new Intl.DateTimeFormat("en-GB", {
 
 export const date = (unixTime) => (unixTime ? DATE.format(unixTime * 1000) : "an unknown time");
 
+function span(minutes) {
+  if (minutes < 120) return `${minutes} min`;
+  return minutes < 48 * 60 ? `${Math.floor(minutes / 60)} hours` : `${Math.floor(minutes / 1440)} days`;
+}
+
 export function age(unixTime) {
   if (!unixTime) return "–";
   const minutes = Math.floor((Date.now() / 1000 - unixTime) / 60);
   if (minutes < -5) return "in the future";
-  if (minutes < 1) return "just now";
-  if (minutes < 120) return `${minutes} min ago`;
-  return minutes < 48 * 60 ? `${Math.floor(minutes / 60)} hours ago` : `${Math.floor(minutes / 1440)} days ago`;
+  return minutes < 1 ? "just now" : `${span(minutes)} ago`;
+}
+
+export function due(unixTime) {
+  const minutes = Math.ceil((unixTime - Date.now() / 1000) / 60);
+  if (minutes > 0) return `in ${span(minutes)}`;
+  return minutes > -5 ? "now" : `due ${age(unixTime)}`;
 }

@@ -1,0 +1,145 @@
+"""What the page does to an object that exists: retry, cancel, delete. A plan holds for that very object, by its uid."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Literal
+
+from cinderbank.api.view import AnyKind
+from cinderbank.client import cancellation, deletion, live_claims
+from cinderbank.client.cancellation import TooLate
+from cinderbank.client.cluster import Cluster, kind_named, title
+from cinderbank.client.creation import create_once, with_name
+from cinderbank.client.one_run import some
+from cinderbank.client.repeats import repeats_of
+from cinderbank.client.swaps import ClaimRestore, History
+from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.model import ObjectName
+from cinderbank.ui.lists import Lists, Row
+from cinderbank.ui.mirror import item_of
+from cinderbank.ui.plans import Deed, Plan, Right, done
+
+
+class _OfObject(Deed):
+    what: str
+    """The word for its kind, as in the lists."""
+    name: ObjectName
+
+    @property
+    def kind(self) -> str:
+        return VOLUME_RESTORE if self.what == "drill" else kind_named(self.what)
+
+    def found(self, cluster: Cluster) -> Raw:
+        if (raw := cluster.get(self.kind, self.name)) is None:
+            raise SourceGone(f"namespace {self.namespace} has no {self.what} {self.name!r} any more")
+        return raw
+
+
+def _about(raw: Raw) -> dict[str, object]:
+    item = item_of(raw)
+    return {"Object": title(raw), "Volume": item.volume_name or item.volume_id, "Bank": item.bank}
+
+
+class Retry(_OfObject):
+    what: Literal["backup", "restore", "drill"]
+
+    def rights(self) -> Sequence[Right]:
+        return [("create", self.kind)]
+
+    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
+        raw = self.found(cluster)
+        repeats = repeats_of(cluster, [raw])
+        bodies = list(map(with_name, repeats.bodies))
+        names = [each["metadata"]["name"] for each in bodies]
+        lines = _about(raw) | {"Ended as": AnyKind(raw).condition("Ready").reason}
+        if repeats.claims:
+            History(cluster.all(VOLUME_RESTORE)).require_free(repeats.claims, None)
+            pods = live_claims.users_of(cluster, repeats.claims)
+            lines["Pods that restart"] = some([each.name for each in pods]) or "none"
+
+        def start() -> Raw:
+            created = [title(create_once(cluster, each)) for each in bodies]
+            return done(f"Created {some(created)}.", "activity", names[0] if len(names) == 1 else "")
+
+        return Plan(lines, f"A new {self.what} with the same spec begins. The old object stays.", start, repeats.notes)
+
+
+class Cancel(_OfObject):
+    what: Literal["backup", "restore", "drill"]
+
+    def rights(self) -> Sequence[Right]:
+        return [("patch", self.kind)]
+
+    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
+        raw = self.found(cluster)
+        _refuse(raw, cancellation.too_late(raw))
+
+        def start() -> Raw:
+            present = cluster.again(raw)
+            _refuse(present, cancellation.cancel(cluster, present))
+            return done(f"{title(raw)} is being canceled.")
+
+        is_swap = self.kind == VOLUME_RESTORE and ClaimRestore(raw).is_swap
+        warnings = ["This stops its whole set. The claims keep their present volumes."] if is_swap else []
+        effect = "It stops, and the operator deletes what it has created in the cloud."
+        return Plan(_about(raw) | {"Phase": item_of(raw).phase}, effect, start, warnings)
+
+
+def _refuse(raw: Raw, why: TooLate | None) -> None:
+    if why is TooLate.ENDED:
+        raise InvalidSpec(f"{title(raw)} has ended, so it cannot be canceled any more")
+    if why is TooLate.SWAPPING:
+        raise InvalidSpec(
+            f"{title(raw)} cannot be canceled any more, as its swap has begun. Afterwards `cinderbank restore --undo"
+            f" {title(raw)} -n {raw['metadata']['namespace']}` goes back"
+        )
+
+
+class Delete(_OfObject):
+    what: Literal["backup", "point", "restore", "drill", "check", "policy"]
+
+    def rights(self) -> Sequence[Right]:
+        if self.kind == RECOVERY_POINT:  # a VolumeBackup stands in for it
+            return [(verb, VOLUME_BACKUP) for verb in ("delete", "patch", "create")]
+        verbs = ("delete", "patch") if self.kind in (VOLUME_BACKUP, VOLUME_RESTORE) else ("delete",)
+        return [(verb, self.kind) for verb in verbs]
+
+    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
+        planned = deletion.deletion_of(cluster, raw := self.found(cluster))
+        field = {VOLUME_BACKUP: "name", RECOVERY_POINT: "point"}.get(self.kind)
+        rows = [it for it in lists.rows["backups"] if field and (it["namespace"], it[field]) == self._key]
+
+        def start() -> Raw:
+            with suppress(SourceGone):  # the answer to an earlier start was lost, or somebody else was faster
+                present = deletion.deletion_of(cluster, cluster.again(planned.raw))
+                if (present.effect, present.erases) != (planned.effect, planned.erases):
+                    raise InvalidSpec(f"{title(raw)} has changed since this plan; show the plan again")
+                deletion.begin(cluster, present)
+                if planned.erases:
+                    _forget_points(cluster, rows)
+                return done(f"{title(raw)} is being deleted.")
+            return done(f"{title(planned.raw)} was gone already, so nothing was deleted now.")
+
+        lines = _about(raw) | {"Data as of": [each["time"] for each in rows]}
+        return Plan(lines, planned.effect, start, list(_last_backups(lists, rows)))
+
+    @property
+    def _key(self) -> tuple[str, str]:
+        return self.namespace, self.name
+
+
+def _last_backups(lists: Lists, rows: Sequence[Row]) -> Iterator[str]:
+    for row in rows:
+        usable = [each for each in lists.volumes[row["namespace"], row["volumeID"]].backups if not each["fault"]]
+        if usable == [row]:
+            yield "This is the only usable backup of the volume that the page knows."
+
+
+def _forget_points(cluster: Cluster, rows: Sequence[Row]) -> None:
+    """Until the next sync of the catalogue, its RecoveryPoint would show a deleted backup as Ready."""
+    for row in rows:
+        with suppress(CinderbankError):
+            if point := cluster.get(RECOVERY_POINT, row["point"]):
+                cluster.api.delete(cluster.path(point), point["metadata"]["uid"])

@@ -1,0 +1,82 @@
+// The deeds of ui/deeds.py, for dialog.js: what each is called, and its form.
+
+import { checkbox, credentials, field, more } from "./dialog.js";
+import { call, el } from "./parts.js";
+import { ofBackup, restore } from "./restore.js";
+
+/** `form` gets the suggested values. Without one, the plan comes at once. */
+function asking(request, looks, form = () => ({ skipsForm: true })) {
+  return {
+    ...looks,
+    async prepare() {
+      const { refusal, values } = await call("offer", request);
+      return refusal ? { refusal } : form(values);
+    },
+    async plan(values) {
+      const answer = await call("propose", { ...request, ...values });
+      return { ...answer, start: () => call("confirm", { plan: answer.plan }) };
+    },
+  };
+}
+
+const REQUIRED = { required: "" };
+const COUNT = { inputmode: "numeric", pattern: "[0-9]*", placeholder: "none" };
+
+/** Of a row of the volumes. That of a bank has no volume, so the user names one. */
+function ofVolume(deed, { namespace, volume, volumeID, bank }, looks, form) {
+  const title = `${looks.verb} ${volume || volumeID || "a volume"}`;
+  const name = () => !volumeID && field("Name or id of the Cinder volume", "volume", "", REQUIRED);
+  const place = (values) => more(!values.bank || !values.credentials, [field("Bank", "bank", values.bank, REQUIRED), credentials(values.credentials)]);
+  return asking({ deed, namespace, volume: volumeID, bank }, { title, subject: `Namespace ${namespace}`, ...looks }, (values) => {
+    const { fields = [], skipsForm } = form(values);
+    return { fields: [name(), ...fields, place(values)], skipsForm };
+  });
+}
+
+function ofObject(deed, verb, isGrave) {
+  return ({ namespace, what, name }) => {
+    const noun = what === "point" ? "backup" : what;
+    return asking({ deed, namespace, what, name }, { title: `${verb} this ${noun}?`, subject: `Namespace ${namespace}`, button: `${verb} ${noun}`, isGrave });
+  };
+}
+
+export const DEEDS = {
+  restore,
+  retry: ofObject("retry", "Retry"),
+  cancel: ofObject("cancel", "Cancel", true),
+  delete: ofObject("delete", "Delete", true),
+
+  backup: (row) => ofVolume("backup", row, { verb: "Back up", button: "Start backup" },
+    (values) => ({ skipsForm: row.volumeID && values.bank && values.credentials })),
+
+  protect: (row) => ofVolume("protect", row, { verb: "Protect", button: "Create policy" }, (values) => ({
+    fields: [
+      field("Name of the policy", "name", values.name, { maxlength: 63, placeholder: "after the volume" }),
+      el("div.fields",
+        field("Schedule, as for cron", "schedule", values.schedule, REQUIRED),
+        field("Time zone", "timeZone", Intl.DateTimeFormat().resolvedOptions().timeZone, REQUIRED)),
+      el("div.fields.counts",
+        field("Keep daily", "keepDaily", values.keepDaily, COUNT),
+        field("Keep weekly", "keepWeekly", values.keepWeekly, COUNT),
+        field("Keep monthly", "keepMonthly", values.keepMonthly, COUNT)),
+      checkbox("Make the first backup now", "atOnce", true),
+    ],
+  })),
+
+  rollback(row) {
+    const { namespace, bank, site, backupID } = row;
+    const looks = {
+      title: `Roll back claim ${row.claim}`,
+      subject: ofBackup(row),
+      button: "Roll back and restart",
+      waiting: "The operator checks the backups, the claims and the cloud …",
+      isGrave: true,
+    };
+    return asking({ deed: "rollback", namespace, bank, site, backupID }, looks, (values) => ({
+      fields: [
+        field("Other claims that go back to the same run", "others", values.others, { maxlength: 2000, placeholder: "none" }),
+        more(!values.credentials, credentials(values.credentials)),
+      ],
+    }));
+  },
+};

@@ -1,0 +1,158 @@
+// How each list of ui/lists.py looks, and which buttons its rows have.
+
+import { history, inWords, legend, strip } from "./nights.js";
+import { age, date, due, el, joined, number, prose, size, whatToDo } from "./parts.js";
+
+export const address = (place) => `#${new URLSearchParams(place)}`;
+export const link = (place, ...contents) => el("a", { href: address(place), "data-key": address(place) }, contents);
+
+const badge = (severity, text) => el(`span.badge.${severity}`, text);
+const lines = (first, second) => [el("div", first), second && el("small", second)];
+const when = (unixTime) => lines(age(unixTime), unixTime && date(unixTime));
+const claim = (row) => row.claim && `claim ${row.claim}`;
+const health = (fault, good) => (fault ? badge("bad", fault) : badge("good", good));
+const named = (row) => row.volume || row.volumeID;
+const volumeLink = (row, key) => el("a", {
+  href: address({ view: "volume", namespace: row.namespace, id: row.volumeID }),
+  "data-key": joined(row.namespace, row.volumeID, key),
+}, el("b", named(row)));
+
+/** The plan of the restore has all of them in full. */
+const newer = ([first, ...more]) => first && el("small.newer", first, more.length > 0 && ` (and ${more.length} more)`);
+
+/** It opens this deed of deeds.js. `subject` must not change with time, or the button would be replaced under a click. */
+function button(text, deed, subject, about) {
+  const data = JSON.stringify(subject);
+  return el("button", text, { "aria-label": `${text} ${about}`, "data-deed": deed, "data-subject": data, "data-key": deed + data });
+}
+
+const buttons = (...all) => all.flat().some(Boolean) && el("div.buttons", all);
+
+function backupButton(text, deed, backup) {
+  const { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault } = backup;
+  const subject = { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault };
+  return button(text, deed, subject, `${named(backup)} as of ${date(time)}`);
+}
+
+const objectButton = (text, { namespace, what, name }) => button(text, text.toLowerCase(), { namespace, what, name }, `${what} ${name}`);
+const mayBeRetried = (run) => run.what !== "check" && ["Failed", "Canceled"].includes(run.phase);
+
+function volumeButtons(row) {
+  const subject = { namespace: row.namespace, volume: row.volume, volumeID: row.volumeID };
+  return buttons(
+    row.own && !row.policy && button("Protect", "protect", subject, named(row)),
+    row.own && button("Back up", "backup", subject, named(row)),
+    row.newest && backupButton("Restore", "restore", row.newest));
+}
+
+/** Returns a function that shows rows. `columns` has a function for each heading. */
+function table(columns) {
+  const cells = (row) => Object.entries(columns).map(([label, cell]) => el("td", { "data-label": label }, cell(row)));
+  return (rows) => el("table",
+    el("thead", el("tr", Object.keys(columns).map((label) => el("th", { scope: "col" }, label)))),
+    el("tbody", rows.map((row) => el("tr", cells(row)))));
+}
+
+function progress(run) {
+  if (!run.running) return el("small", run.message);
+  return [
+    el("progress", { max: 100, value: run.percent ?? 0, "aria-label": `Progress of ${run.name}` }),
+    lines(run.progress?.replaceAll("  ", " · "), run.message),
+  ];
+}
+
+const runs = table({
+  Run: (row) => lines([`${row.what} `, el("b", row.volume)], `${row.namespace}/${row.name}`),
+  Phase: (row) => badge({ Completed: "good", Failed: "bad" }[row.phase] ?? "neutral", row.phase),
+  Progress: progress,
+  Time: (row) => lines(age(row.time), row.running ? "created" : "ended"),
+  Action: (row) => row.phase !== "Deleting" && buttons(
+    mayBeRetried(row) && objectButton("Retry", row),
+    objectButton(row.running && row.what !== "check" ? "Cancel" : "Delete", row)),
+});
+
+function problem(group) {
+  const more = group.count - group.objects.length;
+  return el("article",
+    el("h3", badge("bad", group.reason), " ", prose(group.meaning)),
+    el("ul", group.objects.map((each) => el("li",
+      el("div",
+        el("small", joined(`${each.what} ${each.namespace}/${each.name}`, each.volume, each.time && age(each.time))),
+        each.message),
+      mayBeRetried(each) && buttons(objectButton("Retry", each))))),
+    more > 0 && el("p", link({ view: "problems", search: group.reason }, `and ${number(more)} more`)),
+    whatToDo(group));
+}
+
+const whereItIs = (row) => joined(claim(row), row.namespace, row.site, row.volumeID.slice(0, 8));
+const backedUpBy = (row) => joined(`${number(row.backups)} backup${row.backups === 1 ? "" : "s"}`, row.policy && `policy ${row.policy}`);
+
+/** The head of the view of one volume. */
+export function volume(row) {
+  return el("section", { id: "volume" },
+    el("header",
+      el("div", el("h2", named(row), " ", badge(row.severity, row.state)),
+        el("small", joined(claim(row), `namespace ${row.namespace}`, row.volumeID, backedUpBy(row))), newer(row.warnings)),
+      volumeButtons(row)),
+    el("div.card", history(row.nights)),
+    legend("Stored is what the backups of a night added to the bank."));
+}
+
+/** `early` shows the rows while only a part of the objects is read. That would give wrong verdicts, such as "No backup". */
+export const LISTS = {
+  problems: { title: "Problems", empty: "No problem is reported.", show: (rows) => rows.map(problem), early: null },
+  running: { title: "Running", empty: "Nothing is running.", show: runs },
+  activity: { title: "Activity", empty: "There are no backups, restores or checks.", show: runs },
+  volumes: {
+    title: "Volumes",
+    empty: "No volume is known yet. Choose Back up or Protect beside a bank in the overview.",
+    show: table({
+      Volume: (row) => [lines(volumeLink(row), whereItIs(row)), newer(row.warnings)],
+      State: (row) => lines(badge(row.severity, row.state), backedUpBy(row)),
+      "Newest backup": (row) => row.newest && [when(row.newest.time), row.warnings.length > 0 && badge("warning", "Not the newest")],
+      Nights: (row) => strip(row.nights),
+      Action: volumeButtons,
+    }),
+    early: table({ Volume: (row) => lines(volumeLink(row), whereItIs(row)), State: () => el("span.muted", "Not known yet") }),
+    legend: () => legend("Nights, from the top: made, consistent, checked, drilled."),
+  },
+  backups: {
+    title: "Backups",
+    empty: "There are no backups yet.",
+    show: table({
+      Volume: (row) => lines(volumeLink(row, joined(row.bank, row.backupID)), joined(claim(row), row.namespace, row.backupID)),
+      State: (row) => lines(health(row.fault, "Ready"), inWords(row.proofs)),
+      Snapshot: (row) => when(row.time),
+      Bank: (row) => lines(joined(row.bank, row.site),
+        joined(row.sizeGiB && size(row.sizeGiB * 2 ** 30), row.storedBytes !== null && `${size(row.storedBytes)} stored`)),
+      Action: (row) => buttons(
+        !row.fault && row.claim.startsWith(`${row.namespace}/`) && backupButton("Roll back", "rollback", row),
+        backupButton("Restore", "restore", row),
+        row.own && objectButton("Delete", { ...row, what: row.name ? "backup" : "point", name: row.name || row.point })),
+    }),
+  },
+  policies: {
+    title: "Policies",
+    empty: "There is no policy. Choose Protect beside a volume.",
+    show: table({
+      Policy: (row) => lines(el("b", row.name), joined(row.namespace, `bank ${row.bank}`)),
+      State: (row) => lines(badge(row.severity, row.state), `${number(row.covered)} of ${number(row.selected)} volumes backed up`),
+      "Next run": (row) => (row.nextRun ? lines(due(row.nextRun), date(row.nextRun)) : "–"),
+      Schedule: (row) => lines(el("code", row.schedule), row.timeZone),
+      Action: (row) => buttons(objectButton("Delete", { ...row, what: "policy" })),
+    }),
+  },
+  banks: {
+    title: "Banks",
+    empty: "There is no bank. `cinderbank init` creates one.",
+    show: table({
+      Bank: (row) => lines(el("b", row.name), joined(row.namespace, row.site)),
+      State: (row) => health(row.fault, "Ready"),
+      Backups: (row) => lines(number(row.backups), row.stored),
+      "Copies in": (row) => lines(row.copyTo ?? "–", row.uncopied && `${number(row.uncopied)} not copied yet`),
+      Action: ({ namespace, name, readOnly }) => !readOnly && buttons(
+        button("Protect…", "protect", { namespace, bank: name }, `a volume with bank ${name}`),
+        button("Back up…", "backup", { namespace, bank: name }, `a volume into bank ${name}`)),
+    }),
+  },
+};

@@ -1,0 +1,172 @@
+"""What the page does to protect a volume: one backup now, or a policy."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Annotated
+
+from pydantic import Field
+
+from cinderbank.api.view import BackupBank, VolumeBackup, VolumeBackupPolicy, stored
+from cinderbank.api.volume_backup import ShortName, VolumeBackupSpec
+from cinderbank.api.volume_backup_policy import Keep, VolumeBackupPolicySpec
+from cinderbank.bank.layout import is_uuid
+from cinderbank.client.cluster import Cluster, credentials_named, credentials_of, credentials_text, new, title
+from cinderbank.client.creation import create_once, with_name
+from cinderbank.client.policy_specs import NIGHTLY, next_runs, policy_body, policy_spec, selector_of
+from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.ui.lists import Lists, Volume
+from cinderbank.ui.plans import Deed, Plan, Right, done
+
+
+class _OfVolume(Deed):
+    volume: Annotated[str, Field(max_length=255)] = ""
+    """The id of a volume of the lists, or a name or id that the user has typed."""
+    bank: str = ""
+    credentials: str = ""
+
+    def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
+        """The volume may be in another project than the default one. The object that knows it has the right one."""
+        bank, credentials = self.bank, ""
+        with suppress(InvalidSpec, Forbidden):  # the user has to fill them in
+            known_by = self.known(lists).known_by
+            if raw := known_by and cluster.get(*known_by):
+                is_policy = raw["kind"] == VOLUME_BACKUP_POLICY
+                spec = VolumeBackupPolicy(raw).spec.template.spec if is_policy else VolumeBackup(raw).spec
+                return {"bank": spec.bank_ref.name, "credentials": credentials_of(raw)}
+            found = cluster.bank(bank)
+            bank = BackupBank(found).metadata.name
+            credentials = credentials_text(cluster.credentials(found))
+        return {"bank": bank, "credentials": credentials}
+
+    @property
+    def volume_id(self) -> str:
+        """Empty if the user has typed a name."""
+        return self.volume.lower() if is_uuid(self.volume.lower()) else ""
+
+    def known(self, lists: Lists) -> Volume:
+        return lists.volumes.get((self.namespace, self.volume_id)) or Volume()
+
+    def label(self, lists: Lists) -> str:
+        return self.known(lists).name or self.volume
+
+    def checked_lines(self, cluster: Cluster, lists: Lists) -> dict[str, object]:
+        """Raises InvalidSpec unless the form names a volume, and a bank that takes backups."""
+        if not self.volume:
+            raise InvalidSpec("request.volume is empty; give the name or the id of a Cinder volume")
+        if (bank := cluster.get(BACKUP_BANK, self.bank)) is None:
+            raise InvalidSpec(
+                f"namespace {self.namespace} has no BackupBank {self.bank!r}; the overview lists its banks"
+            )
+        if BackupBank(bank).spec.access_mode == "ReadOnly":
+            raise InvalidSpec(f"{title(bank)} is read-only; choose another bank")
+        volume = list(dict.fromkeys((self.label(lists), self.volume)))
+        return {
+            "Volume": volume,
+            "Bank": self.bank,
+            "Credentials": credentials_text(credentials_named(self.credentials)),
+        }
+
+    def doubts(self, lists: Lists) -> Iterator[str]:
+        if not self.known(lists).known_by:
+            yield "The page does not read the cloud, so only the operator can tell whether this volume exists."
+
+
+class BackUp(_OfVolume):
+    def rights(self) -> Sequence[Right]:
+        return [("create", VOLUME_BACKUP)]
+
+    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
+        lines, policies = self.checked_lines(cluster, lists), self.known(lists).policies
+        # Without the hooks of its policy, the newest backup of a database would be worse than those before it.
+        policy = VolumeBackupPolicy(cluster.get(VOLUME_BACKUP_POLICY, policies[0].name) if policies else None)
+        spec = {
+            **stored(policy.spec.template.spec),
+            "source": {"volumeID": self.volume_id} if self.volume_id else {"volumeName": self.volume},
+            "bankRef": {"name": self.bank},
+            "cloudCredentialsRef": credentials_named(self.credentials),
+        }
+        hooks = VolumeBackupSpec.read(spec, "spec").hooks or ()
+        lines |= {"Settings of policy": policy.metadata.name, "Hooks that run": [each.name for each in hooks]}
+        body = with_name(new(VOLUME_BACKUP, self.label(lists), spec))
+
+        def start() -> Raw:
+            return done(f"Created {title(create_once(cluster, body))}.", "activity", body["metadata"]["name"])
+
+        warnings = [*self.doubts(lists)]
+        if any(phase == "running" for _, phase in self.known(lists).attempts):
+            warnings.append("Another backup of this volume has not ended yet.")
+        return Plan(lines, "The volume may stay in use. The backup is kept until you delete it.", start, warnings)
+
+
+class Protect(_OfVolume):
+    name: ShortName | None = None
+    schedule: str = NIGHTLY
+    time_zone: str = "Etc/UTC"
+    keep_daily: Keep = None
+    keep_weekly: Keep = None
+    keep_monthly: Keep = None
+    at_once: bool = False
+    """True if the first run begins now."""
+
+    def rights(self) -> Sequence[Right]:
+        return [("create", VOLUME_BACKUP_POLICY)]
+
+    def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
+        rules = {"schedule": NIGHTLY, "keepDaily": 7, "keepWeekly": 4, "keepMonthly": 6}
+        return super().suggestions(cluster, lists) | rules | {"name": self.volume and self._name(lists)}
+
+    def _name(self, lists: Lists) -> str:
+        return self.name or re.sub("[^a-z0-9]+", "-", self.label(lists).lower())[:30].strip("-") or "nightly"
+
+    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
+        lines, name, selector = self.checked_lines(cluster, lists), self._name(lists), self._selector(lists)
+        counts = {"Daily": self.keep_daily, "Weekly": self.keep_weekly, "Monthly": self.keep_monthly}
+        retention = {f"keep{period}": count for period, count in counts.items() if count is not None}
+        credentials = credentials_named(self.credentials)
+        spec = policy_spec(selector, self.schedule, self.time_zone, retention, self.bank, credentials)
+        spec |= {"trigger": "first"} if self.at_once else {}
+        runs = [f"{each:%a %d %b %Y, %H:%M %Z}" for each in next_runs(spec, datetime.now(UTC))]
+        taken = InvalidSpec(f"namespace {self.namespace} has a policy {name!r} already; choose another name")
+        if cluster.get(VOLUME_BACKUP_POLICY, name):
+            raise taken
+
+        def start() -> Raw:
+            made = create_once(cluster, policy_body(name, spec))
+            if VolumeBackupPolicySpec.read(made["spec"], "spec") != VolumeBackupPolicySpec.read(spec, "spec"):
+                raise taken
+            return done(f"Created {title(made)}.", "policies")
+
+        kept = ", ".join(f"{count} {period.lower()}" for period, count in counts.items() if count)
+        named = self.known(lists).cinder_name or self.volume
+        lines = {"Policy": name, **lines} | {
+            "Selects": f"each volume named {named}" if "volumeNames" in selector else "the volume with this id",
+            "Next runs": ["now"] * self.at_once + runs,
+            "Keeps": kept or "all backups",
+        }
+        effect = "The policy makes backups on this schedule." + " It deletes those that it does not keep." * bool(kept)
+        return Plan(lines, effect, start, [*self.doubts(lists), *self._warnings(lists)])
+
+    def _selector(self, lists: Lists) -> Raw:
+        """A name also selects the restored volume that takes it over. So the id is used only if the name could mean
+        another volume, or is not known exactly."""
+        name = self.known(lists).cinder_name
+        namesakes = sum(
+            key[0] == self.namespace and name in (it.name, it.cinder_name) for key, it in lists.volumes.items()
+        )
+        is_clear = name and namesakes == 1 and not is_uuid(name.lower())
+        return selector_of([name if is_clear else self.volume], are_patterns=False)
+
+    def _warnings(self, lists: Lists) -> Iterator[str]:
+        volume = self.known(lists)
+        if volume.policies:
+            yield f"Policy {volume.policies[0].name} selects this volume already."
+        if any(each["claim"] for each in volume.backups):
+            yield (
+                "A rollback gives the claim another volume, which this policy would not select. A policy that selects"
+                " claims by their labels follows them (docs/policies.md)."
+            )

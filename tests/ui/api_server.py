@@ -1,0 +1,31 @@
+"""A real API server without an operator, which its user may fill and stop."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.rig import kubernetes
+from tests.rig.rig import Rig
+from tests.stage.namespace import Namespace
+from tests.stage.site import install
+
+ETCD, API_SERVER = "cluster-a.etcd", "cluster-a.kube-apiserver"
+
+
+@contextmanager
+def api_server(folder: Path) -> Iterator[Rig]:
+    """Cluster a of a rig of its own, with our kinds and roles."""
+    rig = Rig.make(folder)
+    kubernetes.before_start(rig)
+    try:
+        for name in (ETCD, API_SERVER):
+            rig.supervisor.start(name)
+            rig.wait_ready(name)
+        cluster = kubernetes.cluster(rig, "a")
+        install(Namespace(cluster.kubectl, cluster.kubeconfig, "cinderbank-system"))
+        yield rig
+    finally:
+        for name in (API_SERVER, ETCD):
+            rig.supervisor.kill(name)

@@ -1,0 +1,272 @@
+"""The deeds of the page with the real operator, on the fakes of tests/life: `python -m tests.ui.life`.
+
+The scenes follow each other on one site. The last line has the result of each as JSON.
+"""
+
+import json
+import random
+import tempfile
+import traceback
+from pathlib import Path
+
+import pytest
+
+from tests.life.clock import MINUTE, ProcessClock
+
+clock = ProcessClock(1)
+
+from cinderbank.client.cluster import Cluster  # noqa: E402
+from cinderbank.errors import Forbidden, InvalidSpec, Unavailable  # noqa: E402
+from cinderbank.facts import JobFailed  # noqa: E402
+from cinderbank.kube.client import connect_as_user  # noqa: E402
+from cinderbank.kube.paths import object_path  # noqa: E402
+from cinderbank.ui.deeds import Deeds  # noqa: E402
+from cinderbank.ui.lists import lists_of  # noqa: E402
+from cinderbank.ui.mirror import item_of  # noqa: E402
+from tests.life.cluster import copied  # noqa: E402
+from tests.life.memo import remember_results  # noqa: E402
+from tests.life.site import Site  # noqa: E402
+from tests.life.team import Team  # noqa: E402
+
+KINDS = ("BackupBank", "VolumeBackup", "VolumeRestore", "BankCheck", "VolumeBackupPolicy", "RecoveryPoint")
+SCENES = []
+
+
+def scene(function):
+    SCENES.append(function)
+    return function
+
+
+class Page:
+    """The claims had the data `first` and `second` in two runs of their policy, and have `live` now."""
+
+    def __init__(self, folder):
+        self.site = Site(clock, random.Random(1), folder)
+        self.team, self.kube = Team(self.site, random.Random(1)), self.site.kube
+        self.site.cloud.quotas[""]["volumes"] = 100
+        self.lacks, self.loses_answer = None, False
+        self._answer, self.kube.answer = self.kube.answer, self.answer
+        self.deeds = Deeds(Cluster(*connect_as_user(None, None)), self.lists)
+        for text in ("first", "second", "live"):
+            for disk in self.team.of("db"):
+                self.team.volume_of(disk).content = text
+            if text != "live":
+                self.change("VolumeBackupPolicy", "db", trigger=text, retention={"keepLast": 9})
+                self.site.run(11 * MINUTE)
+
+    def answer(self, verb, path, query, body):
+        if path.endswith("/selfsubjectaccessreviews"):
+            return json.dumps({"status": {"allowed": body["spec"]["resourceAttributes"]["verb"] != self.lacks}})
+        answer = self._answer(verb, path, query, body)
+        if verb != "GET" and self.loses_answer:
+            self.loses_answer = False
+            raise ConnectionResetError
+        return answer
+
+    def change(self, kind, name, **spec):
+        self.kube.merge_patch(object_path(kind, "team", name), {"spec": spec})
+
+    def lists(self):
+        return lists_of(map(item_of, copied(self.site.all(*KINDS))), clock.now().timestamp())
+
+    def rows(self, name, /, **wanted):
+        return [row for row in self.lists().rows[name] if (wanted | {"namespace": "team"}).items() <= row.items()]
+
+    def specs(self):
+        return {(it["kind"], it["metadata"]["name"]): it["spec"] for it in self.site.all(*KINDS[:-1])}
+
+    def plan(self, deed, **request):
+        request |= {"deed": deed, "namespace": "team"}
+        return self.deeds.propose(self.deeds.offer(request)["values"] | request)
+
+    def do(self, deed, right, **request):
+        """Takes the deed through each guard. The answer to its first write is lost. Returns the plan and the result."""
+        before, self.lacks = self.specs(), right
+        whole = request | {"deed": deed, "namespace": "team"}
+        assert f"You may not {right} " in self.deeds.offer(whole)["refusal"]
+        with pytest.raises(Forbidden):
+            self.deeds.propose(whole)
+        self.lacks = None
+        plan = self.plan(deed, **request)
+        assert "problem" not in plan, plan
+        with pytest.raises(InvalidSpec, match="show the plan first"):
+            self.deeds.confirm(whole | {"plan": plan["plan"][::-1]})
+        assert self.specs() == before
+        self.loses_answer = True
+        with pytest.raises(Unavailable):
+            self.deeds.confirm(plan)
+        result, writes = self.deeds.confirm(plan), len(self.kube.writes)
+        assert (self.deeds.confirm(plan), len(self.kube.writes)) == (result, writes)
+        self.new = sorted(self.specs().keys() - before.keys())
+        return plan, result
+
+    def contents(self):
+        return [self.team.volume_of(each).content for each in self.team.of("db")]
+
+    def fail_jobs(self, fails):
+        for jobs in self.site.jobs.values():
+            jobs.failure_of = lambda request: JobFailed("DataCorrupt", "no", False) if fails else None
+
+    def backup_of_claim(self, claim, position):
+        row = self.rows("backups", claim=f"team/{claim}", policy="db")[position]
+        return {each: row[each] for each in ("bank", "site", "backupID")}
+
+
+@scene
+def a_backup_has_the_hooks_of_its_policy(page):
+    [volume] = page.rows("volumes", claim="team/wal")
+    plan, result = page.do("backup", "create", volume=volume["volumeID"])
+    assert plan["lines"]["Hooks that run"] and page.new == [("VolumeBackup", result["search"])]
+    page.site.run(1)
+    assert "has not ended" in page.plan("backup", volume=volume["volumeID"])["warnings"][0]
+    page.site.run(3 * MINUTE)
+    [row] = page.rows("backups", name=result["search"])
+    assert (row["volumeID"], row["fault"], row["consistent"]) == (volume["volumeID"], "", True)
+
+
+@scene
+def a_backup_is_canceled_and_retried(page):
+    name = page.deeds.confirm(page.plan("backup", volume="files"))["search"]
+    with pytest.raises(InvalidSpec, match="only a Failed or Canceled"):
+        page.plan("retry", what="backup", name=name)
+    page.do("cancel", "patch", what="backup", name=name)
+    page.site.run(MINUTE)
+    assert page.rows("activity", name=name, phase="Canceled")
+    with pytest.raises(InvalidSpec, match="has ended"):
+        page.plan("cancel", what="backup", name=name)
+    again = page.do("retry", "create", what="backup", name=name)[1]["search"]
+    assert page.new == [("VolumeBackup", again)]
+    late = page.plan("cancel", what="backup", name=again)
+    page.site.run(11 * MINUTE)
+    with pytest.raises(InvalidSpec, match="has ended"):
+        page.deeds.confirm(late)
+    assert page.rows("backups", name=again, volume="files", fault="")
+
+
+@scene
+def a_deletion_takes_the_data_and_spares_what_has_changed(page):
+    files, [row] = page.team.disks["files"], page.rows("backups", volume="files", bank="main")
+    plan = page.plan("delete", what="backup", name=row["name"])
+    assert "from the bank for ever" in plan["effect"] and "only usable backup" in plan["warnings"][0], plan
+    page.change("VolumeBackup", row["name"], hold=True)
+    with pytest.raises(InvalidSpec, match="is held"):
+        page.deeds.confirm(plan)
+    page.change("VolumeBackup", row["name"], hold=False)
+    assert row["point"] and page.team.stored(files)
+    page.do("delete", "patch", what="backup", name=row["name"])
+    page.site.run(MINUTE)
+    assert not page.team.stored(files) and not page.rows("backups", volume="files", bank="main")
+
+    name = page.deeds.confirm(page.plan("backup", volume="files"))["search"]
+    while_it_runs = page.plan("delete", what="backup", name=name)
+    page.site.run(11 * MINUTE)
+    with pytest.raises(InvalidSpec, match="has changed since this plan"):
+        page.deeds.confirm(while_it_runs)
+
+    page.kube.drop(object_path("VolumeBackup", "team", name))
+    [row] = page.rows("backups", volume="files", bank="main", name="")
+    page.do("delete", "create", what="point", name=row["point"])
+    page.site.run(MINUTE)
+    assert not page.team.stored(files) and not page.rows("backups", volume="files", bank="main")
+
+
+@scene
+def a_policy_protects_the_volume_of_that_name_and_no_other(page):
+    cloud = page.site.cloud
+    ids = [cloud.add_volume(cloud.new_id("volume"), name=name, size_gib=1).id for name in ("logs*", "logs-2")]
+    page.deeds.confirm(page.plan("backup", volume=ids[0]))
+    page.site.run(3 * MINUTE)
+    for wrong, said in (
+        ({"schedule": "every night"}, "schedule"),
+        ({"timeZone": "Paris"}, "Paris"),
+        ({"keepDaily": 0, "keepWeekly": 0, "keepMonthly": 0}, "all keep rules are 0"),
+        ({"keepDaily": "many"}, "keepDaily"),
+        ({"name": "Logs"}, "lower-case"),
+        ({"name": "db"}, "has a policy 'db' already"),
+    ):
+        with pytest.raises(InvalidSpec, match=said):
+            page.plan("protect", volume=ids[0], **wrong)
+    rival = page.plan("protect", volume=ids[1], name="logs")
+    plan, _ = page.do("protect", "create", volume=ids[0], timeZone="Europe/Paris", atOnce=True)
+    assert plan["lines"]["Next runs"][:2] == ["now", "Tue 05 Jan 2027, 02:00 CET"], plan
+    assert page.new == [("VolumeBackupPolicy", "logs")]
+    with pytest.raises(InvalidSpec, match="already"):
+        page.deeds.confirm(rival)
+    page.site.run(5 * MINUTE)
+    assert [(row["volumeID"], row["state"]) for row in page.rows("volumes", policy="logs")] == [(ids[0], "Protected")]
+    assert page.rows("policies", name="logs", selected=1, covered=1)
+    page.do("delete", "delete", what="policy", name="logs")
+    assert not page.rows("policies", name="logs") and len(page.rows("backups", volumeID=ids[0], bank="main")) == 2
+
+
+@scene
+def a_policy_selects_by_no_name_that_means_another_volume(page):
+    cloud = page.site.cloud
+    twins = [cloud.add_volume(cloud.new_id("volume"), name="twin", size_gib=1).id for _ in range(2)]
+    for each in twins:
+        page.deeds.confirm(page.plan("backup", volume=each))
+    assert page.site.command("backup", "--claim=wal", "--wait").code == 0
+    of_claim = page.team.volume_of(page.team.disks["wal"])
+    for volume_id, selector in ((twins[0], {"volumeIDs": twins[:1]}), (of_claim.id, {"volumeNames": [of_claim.name]})):
+        page.deeds.confirm(page.plan("protect", volume=volume_id, name="one"))
+        assert page.specs()["VolumeBackupPolicy", "one"]["selector"] == selector
+        page.kube.drop(object_path("VolumeBackupPolicy", "team", "one"))
+
+
+@scene
+def claims_that_were_frozen_together_go_back_together(page):
+    first = page.backup_of_claim("data-db-0", -1)
+    alone = page.plan("rollback", **first, others="")
+    assert alone["lines"]["Pods that restart"] == "db-0" and "present data: wal" in alone["warnings"][-1], alone
+    assert page.plan("rollback", **first, others="absent")["problem"]["reason"] == "NoBackupFits"
+    plan, _ = page.do("rollback", "create", **first)
+    assert plan["lines"]["Pods that restart"] == "db-0, wal-0" and len(page.new) == 2
+    with pytest.raises(InvalidSpec, match="another restore is at work"):
+        page.deeds.confirm(alone)
+    page.site.run(10 * MINUTE)
+    assert page.contents() == ["first"] * 2 and page.site.plane.history.count("stop") == 2
+    undone = page.site.command(*plan["lines"]["To go back"].split()[1:], "--yes")
+    assert (undone.code, page.contents()) == (0, ["live"] * 2), undone.text
+
+
+@scene
+def a_failed_rollback_is_retried_as_a_whole(page):
+    page.fail_jobs(True)
+    page.deeds.confirm(page.plan("rollback", **page.backup_of_claim("wal", 0)))
+    page.site.run(10 * MINUTE)
+    page.fail_jobs(False)
+    assert page.contents() == ["live"] * 2
+    failed = page.rows("activity", what="restore", phase="Failed")
+    plan, _ = page.do("retry", "create", what="restore", name=failed[0]["name"])
+    assert plan["lines"]["Pods that restart"] == "db-0, wal-0" and len(page.new) == 2
+    page.site.run(10 * MINUTE)
+    assert page.contents() == ["second"] * 2
+
+
+@scene
+def what_the_page_does_not_offer_is_refused(page):
+    of_no_claim = page.rows("backups", volume="logs*")[0]
+    for deed, request, said in (
+        ("format", {}, "there are: backup, protect"),
+        ("delete", {"what": "bank", "name": "main"}, "request.what"),
+        ("delete", {"what": "backup", "name": "../secrets/bank"}, "request.name"),
+        ("backup", {"volume": "files", "bank": "absent"}, "no BackupBank 'absent'"),
+        ("backup", {}, "request.volume is empty"),
+        ("rollback", of_no_claim, "is not of a claim"),
+    ):
+        with pytest.raises(InvalidSpec, match=said):
+            page.plan(deed, **request)
+
+
+def result_of(function, page):
+    try:
+        function(page)
+    except (Exception, pytest.fail.Exception):
+        return traceback.format_exc()
+    return "ok"
+
+
+remember_results()
+with tempfile.TemporaryDirectory() as folder:
+    prepared = Page(Path(folder))
+    print(json.dumps({each.__name__: result_of(each, prepared) for each in SCENES}))
