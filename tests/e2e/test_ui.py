@@ -228,7 +228,7 @@ def test_a_volume_is_backed_up_protected_and_its_backup_deleted(browser: Browser
     namespace, volume = a.namespace("deeds"), f"ledger-{os.urandom(2).hex()}"
     a.site.furnish(namespace, prefix=namespace.name)
     bucket = Bucket(a.site.stage.environment)
-    browser.screen(900, 800)
+    browser.screen(1060, 880)
     with command(user(a.site.cluster, namespace.name, "cinderbank-view", "cinderbank-edit")) as ui:
         browser.driver.get(ui.link())
         browser.click("Back up…")

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Literal
 
-from cinderbank.api.view import AnyKind
+from cinderbank.api.view import AnyKind, VolumeBackup
 from cinderbank.client import cancellation, deletion, live_claims
 from cinderbank.client.cancellation import TooLate
 from cinderbank.client.cluster import Cluster, kind_named, title
@@ -14,7 +14,7 @@ from cinderbank.client.creation import create_once, with_name
 from cinderbank.client.one_run import some
 from cinderbank.client.repeats import repeats_of
 from cinderbank.client.swaps import ClaimRestore, History
-from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
+from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import ObjectName
 from cinderbank.ui.lists import Lists, Row
@@ -116,9 +116,9 @@ class Delete(_OfObject):
                 present = deletion.deletion_of(cluster, cluster.again(planned.raw))
                 if (present.effect, present.erases) != (planned.effect, planned.erases):
                     raise InvalidSpec(f"{title(raw)} has changed since this plan; show the plan again")
-                deletion.begin(cluster, present)
-                if planned.erases:
-                    _forget_points(cluster, rows)
+                deleted = deletion.begin(cluster, present)
+                if planned.erases and deleted["kind"] == VOLUME_BACKUP:
+                    deletion.forget_points(cluster, VolumeBackup(deleted))
                 return done(f"{title(raw)} is being deleted.")
             return done(f"{title(planned.raw)} was gone already, so nothing was deleted now.")
 
@@ -135,11 +135,3 @@ def _last_backups(lists: Lists, rows: Sequence[Row]) -> Iterator[str]:
         usable = [each for each in lists.volumes[row["namespace"], row["volumeID"]].backups if not each["fault"]]
         if usable == [row]:
             yield "This is the only usable backup of the volume that the page knows."
-
-
-def _forget_points(cluster: Cluster, rows: Sequence[Row]) -> None:
-    """Until the next sync of the catalogue, its RecoveryPoint would show a deleted backup as Ready."""
-    for row in rows:
-        with suppress(CinderbankError):
-            if point := cluster.get(RECOVERY_POINT, row["point"]):
-                cluster.api.delete(cluster.path(point), point["metadata"]["uid"])

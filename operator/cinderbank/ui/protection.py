@@ -148,7 +148,7 @@ class Protect(_OfVolume):
             "Next runs": ["now"] * self.at_once + runs,
             "Keeps": kept or "all backups",
         }
-        effect = "The policy makes backups on this schedule." + " It deletes those that it does not keep." * bool(kept)
+        effect = "The policy makes backups, and keeps these." + " It deletes the others." * bool(kept)
         return Plan(lines, effect, start, [*self.doubts(lists), *self._warnings(lists)])
 
     def _selector(self, lists: Lists) -> Raw:
