@@ -1,4 +1,4 @@
-"""Creates the users, projects, endpoints, application credentials and volume types of a new site.
+"""Creates the users, projects, endpoints, application credentials, volume types and quotas of a new site.
 
 Each step skips what exists already, so an interrupted `up` can be repeated.
 """
@@ -25,6 +25,9 @@ PROJECTS: dict[str, tuple[str, ...]] = {"a": ("alpha", "gamma"), "b": ("beta",)}
 # Cloud in clouds.yaml -> site and project.
 CLOUDS = {"a": ("a", "alpha"), "a-gamma": ("a", "gamma"), "b": ("b", "beta")}
 ENCRYPTION = {"provider": "luks", "cipher": "aes-xts-plain64", "key_size": 256, "control_location": "front-end"}
+SHARED_QUOTA = {"volumes": 100, "snapshots": 100}
+"""Of each site's first project. Three contract tests at once, the nodes and the benchmarks work there, and need more
+than Cinder's ten. All other projects have the defaults."""
 
 
 def bootstrap(site: Site) -> None:
@@ -67,6 +70,12 @@ def volume_types(site: Site) -> None:
         if name == "luks":
             encryption = {"encryption": ENCRYPTION}
             site.admin.call("POST", f"{url}/{made['id']}/encryption", encryption)
+
+
+def quota(site: Site) -> None:
+    """Raises the quota of the site's first project, as an administrator would."""
+    project_id = site.projects[PROJECTS[site.letter][0]]["project_id"]
+    site.admin.call("PUT", f"{site.volume_url}/os-quota-sets/{project_id}", {"quota_set": SHARED_QUOTA})
 
 
 def cloud_names() -> list[str]:

@@ -254,6 +254,7 @@ def _start(site: Site) -> None:
         seed.identity(site)
         rig.wait_ready(f"{site.name}.cinder-api")
         seed.volume_types(site)
+        seed.quota(site)
         site.seeded.touch()
         rig.say(f"{site.name}: users, projects and types ({time.monotonic() - began:.1f} s)")
     for name in names:
