@@ -63,6 +63,7 @@ ALONE = {
         "-s", "tests/e2e/test_claim_life.py", "tests/e2e/test_policy_claims.py", "tests/e2e/test_devices.py"
     ),
     "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
+    "old-cloud": pytest("-s", "tests/e2e/test_old_cloud.py"),
     # The last one: it leaves volumes that Cinder cannot delete.
     "contents": pytest("tests/e2e/test_image_content.py"),
 }
@@ -96,6 +97,8 @@ def main(chosen: list[str]) -> int:
         return name, not has_passed, time.monotonic() - started
 
     names = [name for name in PARTS if name in chosen or not chosen]
+    if NEEDS_RIG & set(names):
+        run("-m", "tests.rig", "preflight", "nightly")  # only tells: `up` refuses what cannot work
     starts_rig = bool(NEEDS_RIG & set(names)) and run("-m", "tests.rig", "status", "--quiet") != 0
     rows = [run_part(name) for name in names if name in WITHOUT_RIG]
     if sharing := [name for name in names if name in SIDE_BY_SIDE]:

@@ -1,16 +1,19 @@
-"""Installs missing Debian packages, without starting their services."""
+"""Installs missing Debian packages, without starting their services. Or only unpacks them."""
 
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
+import tempfile
 import threading
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from tests.rig.commands import run
 from tests.rig.locks import exclusive
 from tests.rig.part import Part
 
@@ -25,7 +28,8 @@ CEPH = ("ceph-mon", "ceph-mgr", "ceph-osd", "ceph-common", "radosgw", "python3-r
 # one stays. The second line tells ours, also one that a killed `up` has left behind.
 POLICY_FILE = Path("/usr/sbin/policy-rc.d")
 POLICY = "#!/bin/sh\n# made by cinderbank's test rig while it installs packages\nexit 101\n"
-
+# Lock::Timeout: another apt on this machine is waited for instead of failing at once.
+OPTIONS = ("-qq", "-o", "DPkg::Lock::Timeout=300", "-o", "APT::Update::Error-Mode=any")
 
 _turn = threading.Lock()
 
@@ -73,6 +77,23 @@ def ensure(rig: Rig, packages: Iterable[str]) -> None:
                 POLICY_FILE.unlink(missing_ok=True)
 
 
+def unpack(rig: Rig, packages: Iterable[str], is_wanted: Callable[[str], bool], folder: Path) -> None:
+    """Unpacks the packages into `folder`, with the wanted ones of those that they depend on, installed here or not.
+
+    Nothing is installed, and no script of a package runs.
+    """
+    with _turn, exclusive(rig.cache / "apt.lock", "Debian packages", rig.say) as lock:
+        _update(rig.log("apt"), lock)
+    on_an_empty_machine = ("-o", f"Dir::State::status={os.devnull}", "-o", "Dir::Cache::pkgcache=")
+    plan = run("apt-get", *on_an_empty_machine, "--simulate", "--no-install-recommends", "install", *packages)
+    names = filter(is_wanted, re.findall(r"^Inst (\S+)", plan, re.MULTILINE))
+    folder.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=folder) as downloads:
+        run("apt-get", "-qq", "download", *names, cwd=Path(downloads), timeout_seconds=1200)
+        for archive in sorted(Path(downloads).iterdir()):
+            run("dpkg-deb", "--extract", archive, folder)
+
+
 def _policy_is_ours() -> bool:
     return POLICY_FILE.exists() and POLICY_FILE.read_text(errors="replace") == POLICY
 
@@ -83,11 +104,13 @@ def _install(rig: Rig, packages: list[str], lock: int) -> None:
     log.parent.mkdir(parents=True, exist_ok=True)
     # Ends what a killed installation has begun; nothing at all on a sound machine.
     _logged(log, lock, ["dpkg", "--configure", "-a"], timeout_seconds=600)
-    # Lock::Timeout: another apt on this machine is waited for instead of failing at once.
-    options = ("-qq", "-o", "DPkg::Lock::Timeout=300", "-o", "APT::Update::Error-Mode=any")
-    _logged(log, lock, ["apt-get", *options, "update"], timeout_seconds=300)
+    _update(log, lock)
     install = ["install", "--yes", "--no-install-recommends", *packages]
-    _logged(log, lock, ["apt-get", *options, *install], timeout_seconds=1200)
+    _logged(log, lock, ["apt-get", *OPTIONS, *install], timeout_seconds=1200)
+
+
+def _update(log: Path, lock: int) -> None:
+    _logged(log, lock, ["apt-get", *OPTIONS, "update"], timeout_seconds=300)
 
 
 def _forbid_starts() -> bool:

@@ -42,7 +42,7 @@ def _parser() -> argparse.ArgumentParser:
         "--only",
         action="append",
         default=[],
-        help="openstack, kubernetes, s3, peers, csi, barbican, node, nova, devices, a part",
+        help="openstack, kubernetes, s3, peers, csi, barbican, node, nova, devices, zed, a part",
     )
     commands.add_parser("down", help="end the rig and remove its state")
     status = commands.add_parser("status", help="what runs, with process, ports and log")
@@ -55,7 +55,7 @@ def _parser() -> argparse.ArgumentParser:
         commands.add_parser(name, help=text).add_argument("name")
     commands.add_parser("env", help="write .rig/env again and print where it is")
     check = commands.add_parser("preflight", help="say what a command would do to this machine")
-    check.add_argument("purpose", nargs="?", default="up", choices=("bench", "demo", "test", "up"))
+    check.add_argument("purpose", nargs="?", default="up", choices=("bench", "demo", "nightly", "test", "up"))
     return parser
 
 

@@ -70,6 +70,11 @@ NAMES = (
     "site-b.nova",
     "site-b.placement",
     "neutron",
+    "site-z.keystone",
+    "site-z.glance",
+    "site-z.cinder",
+    "site-z.barbican",
+    "site-z.nova",
 )
 
 # Below 32768, where Linux hands out ports to outgoing connections.

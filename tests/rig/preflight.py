@@ -20,7 +20,11 @@ NEEDED_MEMORY_GIB = 6
 MINIMUM_PYTHON = (3, 11)
 CANNOT = 2
 # Optional parts that a command brings up by itself.
-OPTIONAL = {"bench": ("cinder-backup", "nova", "csi", "devices"), "test": ("barbican", "csi", "helm", "promtool")}
+OPTIONAL = {
+    "bench": ("cinder-backup", "nova", "csi", "devices"),
+    "nightly": ("barbican", "csi", "helm", "promtool", "nova", "devices", "zed"),
+    "test": ("barbican", "csi", "helm", "promtool"),
+}
 
 # Problem, way out.
 Problem = tuple[str, str]

@@ -85,18 +85,21 @@ class Rig:
             self.say(f"{name} is ready ({seconds:.1f} s)")
 
     def site(self, letter: str) -> Site:
-        """OpenStack site "a" or "b"."""
+        """OpenStack site "a" or "b"; or "z", which runs only with the part `zed`."""
         return self._sites[letter]
 
     @property
     def sites(self) -> list[Site]:
-        return list(self._sites.values())
+        """Those that every rig has."""
+        return [self._sites[letter] for letter in SITES]
 
     @cached_property
     def _sites(self) -> dict[str, Site]:
         from tests.rig.openstack.site import Site
+        from tests.rig.openstack.zed import ZedSite
 
-        return {letter: Site(self, letter) for letter in SITES}
+        every = [*(Site(self, letter) for letter in SITES), ZedSite(self)]
+        return {site.letter: site for site in every}
 
     def backend(self, letter: str) -> str:
         """What holds a site's volumes, `rbd` or `nfs`: chosen at the first `up`, then kept."""

@@ -17,6 +17,7 @@ import yaml
 
 GIB = 1 << 30
 MIB = 1 << 20
+BINARY = {"Content-Type": "application/octet-stream"}
 
 
 @dataclass(frozen=True)
@@ -65,7 +66,6 @@ class Cloud:
 
     def make_volume(self, name: str, content: Content, volume_type: str | None = None) -> str:
         """Create a volume with this content through a Glance image. Returns its id."""
-        cinder, glance = self.connection.block_storage, self.connection.image
         with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
             raw, qcow2 = Path(folder, "raw"), Path(folder, "qcow2")
             content.write(raw)
@@ -77,12 +77,15 @@ class Cloud:
                 subprocess.run(convert, check=True)
                 raw.unlink()
                 image = self.make_image(f"content-of-{name}", qcow2, "qcow2")
+        return self.make_volume_of(image, name, content.size_gib, volume_type)
+
+    def make_volume_of(self, image: str, name: str, size_gib: int, volume_type: str | None = None) -> str:
+        """Create a volume from the image, and delete the image. Returns the volume's id."""
         more = {"volume_type": volume_type} if volume_type else {}
-        volume = cinder.create_volume(
-            size=content.size_gib, image_id=image, name=name, metadata={"owner": "stage"}, **more
-        )
+        cinder = self.connection.block_storage
+        volume = cinder.create_volume(size=size_gib, image_id=image, name=name, metadata={"owner": "stage"}, **more)
         self._until_available(volume.id, name)
-        glance.delete_image(image)
+        self.connection.image.delete_image(image)
         return str(volume.id)
 
     def make_blank_volume(
@@ -103,14 +106,26 @@ class Cloud:
 
         until(is_available, 600, f"volume {name}")
 
+    def import_image(self, name: str, path: Path, disk_format: str, properties: Mapping[str, str]) -> str:
+        """Like `make_image`, but through Glance's import, which leaves properties of its own on the image."""
+        glance = self.connection.image
+        body = {"name": name, "disk_format": disk_format, "container_format": "bare", **properties}
+        image = glance.post("/images", json=body).json()["id"]
+        with open(path, "rb") as data:
+            answer = glance.put(f"/images/{image}/stage", data=data, headers=BINARY)
+        assert answer.status_code == 204, answer.text
+        answer = glance.post(f"/images/{image}/import", json={"method": {"name": "glance-direct"}})
+        assert answer.status_code == 202, answer.text
+        until(lambda: glance.get_image(image).status == "active", 240, f"image {name}")
+        return str(image)
+
     def make_image(self, name: str, path: Path, disk_format: str) -> str:
         """Upload the file as an image. Returns its id."""
         glance = self.connection.image
         body = {"name": name, "disk_format": disk_format, "container_format": "bare"}
         image = glance.post("/images", json=body).json()["id"]
-        kind = {"Content-Type": "application/octet-stream"}
         with open(path, "rb") as data:
-            answer = glance.put(f"/images/{image}/file", data=data, headers=kind)
+            answer = glance.put(f"/images/{image}/file", data=data, headers=BINARY)
         assert answer.status_code == 204, answer.text
         until(lambda: glance.get_image(image).status == "active", 240, f"image {name}")
         return str(image)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
@@ -12,7 +12,7 @@ from typing import Any
 from cinderbank.kube.client import KubeApi, connect
 from tests.rig.kubernetes import cluster
 from tests.rig.openstack.seed import write_clouds
-from tests.rig.rig import Rig
+from tests.rig.rig import SITES, Rig
 from tests.stage.cloud import Cloud, Content, until
 from tests.stage.namespace import GROUP, Namespace, Object, Refused, secret
 from tests.stage.operator_process import ROOT, OperatorProcess
@@ -25,8 +25,8 @@ PERSISTENT_VOLUMES = ROOT / "deploy/persistent-volumes.yaml"
 class Stage:
     """The running rig, with the settings from .rig/env."""
 
-    def __init__(self, rig: Rig, own_project: str | None = None) -> None:
-        """`own_project`: the name of a project at both sites that nobody else works in."""
+    def __init__(self, rig: Rig, own_project: str | None = None, letters: Sequence[str] = SITES) -> None:
+        """`own_project`: the name of a project that nobody else works in, at the sites with these `letters`."""
         self.rig = rig
         self.own_project = own_project
         self.environment = {
@@ -34,7 +34,7 @@ class Stage:
         }
         if own_project is not None:
             path = rig.state / f"clouds-{own_project}.yaml"
-            write_clouds(rig.sites, path, own_project)
+            write_clouds([*map(rig.site, letters)], path, own_project)
             self.environment["OS_CLIENT_CONFIG_FILE"] = str(path)
         if "OS_CLIENT_CONFIG_FILE" in self.environment:  # not in a rig without OpenStack
             os.environ["OS_CLIENT_CONFIG_FILE"] = self.environment["OS_CLIENT_CONFIG_FILE"]
@@ -48,7 +48,7 @@ class Stage:
 
 
 class Site:
-    """Site "a" or "b"."""
+    """Site "a" or "b"; or "z", which has only a cloud."""
 
     def __init__(self, stage: Stage, letter: str) -> None:
         self.stage = stage

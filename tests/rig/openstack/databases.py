@@ -1,4 +1,4 @@
-"""Starts MariaDB and RabbitMQ, which both sites share."""
+"""Starts MariaDB and RabbitMQ, which all sites share."""
 
 from __future__ import annotations
 
@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 RABBITMQ_USER = "rig"
 RABBITMQ_PASSWORD = "rig"
 LOOPBACK = "127.0.0.1"
+VHOSTS = ("a", "b", "z")
+"""One for each site."""
 
 
 def services(rig: Rig) -> list[Service]:
@@ -156,8 +158,8 @@ def _write_rabbitmq_settings(rig: Rig) -> None:
     everything = {"configure": ".*", "write": ".*", "read": ".*"}
     definitions = {
         "users": [user],
-        "vhosts": [{"name": site} for site in ("a", "b")],
-        "permissions": [{"user": RABBITMQ_USER, "vhost": s, **everything} for s in ("a", "b")],
+        "vhosts": [{"name": site} for site in VHOSTS],
+        "permissions": [{"user": RABBITMQ_USER, "vhost": s, **everything} for s in VHOSTS],
     }
     (folder / "definitions.json").write_text(json.dumps(definitions))
 

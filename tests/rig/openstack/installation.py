@@ -145,9 +145,9 @@ class Extra:
         return LOCK_FILE.with_name(f"{self.name.replace('-', '_')}.lock")
 
 
-def link_ceph_modules(rig: Rig) -> None:
+def link_ceph_modules(venv: Path) -> None:
     """Makes Debian's rbd and rados importable. The whole folder would shadow the pinned packages."""
-    site_packages = next((folder(rig) / "lib").glob("python3*/site-packages"))
+    site_packages = next((venv / "lib").glob("python3*/site-packages"))
     for name in ("rados", "rbd"):
         module = f"{name}.cpython-311-x86_64-linux-gnu.so"
         link = site_packages / module

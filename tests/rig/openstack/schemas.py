@@ -5,16 +5,17 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from tests.rig.commands import run
 from tests.rig.locks import exclusive
-from tests.rig.openstack import databases, installation
+from tests.rig.openstack import databases
 
 if TYPE_CHECKING:
+    from tests.rig.openstack.site import Site
     from tests.rig.rig import Rig
 
 # Service -> the command that makes its tables; the settings file follows --config-file.
@@ -27,13 +28,13 @@ SYNC: dict[str, tuple[str, tuple[str, ...]]] = {
 _turn = threading.Lock()
 
 
-def load(rig: Rig, site: str, settings: Callable[[str], Path]) -> None:
-    """Makes the site's three databases. `settings` gives the settings file of a service."""
+def load(site: Site) -> None:
+    """Makes the site's three databases."""
     commands = {
-        service: (str(installation.program(rig, program)), "--config-file", str(settings(service)), *words)
+        service: (str(site.venv / "bin" / program), "--config-file", str(site.settings(service)), *words)
         for service, (program, words) in SYNC.items()
     }
-    create(rig, site, installation.folder(rig).name, commands, {"PYTHONWARNINGS": "ignore"})
+    create(site.rig, site.letter, site.venv.name, commands, {"PYTHONWARNINGS": "ignore"})
 
 
 def create(

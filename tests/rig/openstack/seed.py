@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from tests.rig.commands import run
-from tests.rig.openstack import installation
 from tests.rig.openstack.rest import Cloud
 from tests.rig.openstack.services import service_environment
 
@@ -21,9 +20,9 @@ if TYPE_CHECKING:
 CREDENTIALS = "credentials.json"
 CREDENTIAL_NAME = "cinderbank"
 # Different names at the two sites; the second project of site a sees nothing of the first.
-PROJECTS: dict[str, tuple[str, ...]] = {"a": ("alpha", "gamma"), "b": ("beta",)}
+PROJECTS: dict[str, tuple[str, ...]] = {"a": ("alpha", "gamma"), "b": ("beta",), "z": ("zeta",)}
 # Cloud in clouds.yaml -> site and project.
-CLOUDS = {"a": ("a", "alpha"), "a-gamma": ("a", "gamma"), "b": ("b", "beta")}
+CLOUDS = {"a": ("a", "alpha"), "a-gamma": ("a", "gamma"), "b": ("b", "beta"), "z": ("z", "zeta")}
 ENCRYPTION = {"provider": "luks", "cipher": "aes-xts-plain64", "key_size": 256, "control_location": "front-end"}
 SHARED_QUOTA = {"volumes": 100, "snapshots": 100}
 """Of each site's first project. Three contract tests at once, the nodes and the benchmarks work there, and need more
@@ -37,7 +36,7 @@ def bootstrap(site: Site) -> None:
     interfaces = ("public", "internal", "admin")
     urls = [word for i in interfaces for word in (f"--bootstrap-{i}-url", site.auth_url)]
     run(
-        installation.program(site.rig, "keystone-manage"),
+        site.venv / "bin" / "keystone-manage",
         "--config-file", site.settings("keystone"),
         "bootstrap", "--bootstrap-password", ADMIN_PASSWORD,
         "--bootstrap-region-id", site.region, *urls,
@@ -78,20 +77,22 @@ def quota(site: Site) -> None:
     site.admin.call("PUT", f"{site.volume_url}/os-quota-sets/{project_id}", {"quota_set": SHARED_QUOTA})
 
 
-def cloud_names() -> list[str]:
-    return [*CLOUDS, "a-admin", "b-admin"]
+def cloud_names(sites: list[Site]) -> list[str]:
+    letters = [site.letter for site in sites]
+    return [name for name, (letter, _) in CLOUDS.items() if letter in letters] + [f"{each}-admin" for each in letters]
 
 
 def write_clouds(sites: list[Site], path: Path, own_project: str | None = None) -> None:
     """clouds.yaml, written as JSON: every YAML reader takes it, and we need no library.
 
-    With `own_project` the clouds `a` and `b` are projects of that name, made if they are not there, for
+    With `own_project` the clouds that are named like a site are projects of that name, made if they are not there, for
     who works beside others and must not see what is theirs.
     """
     by_letter = {site.letter: site for site in sites}
     clouds: dict[str, Any] = {}
     for name, (letter, project) in CLOUDS.items():
-        site = by_letter[letter]
+        if (site := by_letter.get(letter)) is None:
+            continue
         if own_project is not None and name == letter:
             credential = _project(site, own_project)
         else:
@@ -143,7 +144,7 @@ def _catalogue(site: Site) -> None:
     there = {(each["service_id"], each["interface"]) for each in endpoints}
     for name, kind, url in (
         ("glance", "image", site.image_url),
-        ("cinder", "block-storage", site.volume_url),
+        ("cinder", *site.volume_service),
         # Nobody listens there until `up --only barbican`.
         ("barbican", "key-manager", site.key_manager_url),
         # The Cinder CSI driver does not start without one. Nobody listens there until `up --only nova`.

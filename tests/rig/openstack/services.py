@@ -6,7 +6,6 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tests.rig.openstack import installation
 from tests.rig.service import Service
 
 if TYPE_CHECKING:
@@ -29,7 +28,7 @@ def site_services(site: Site) -> list[Service]:
 
 
 def service_environment(site: Site) -> dict[str, str]:
-    programs = installation.folder(site.rig) / "bin"
+    programs = site.venv / "bin"
     return {
         "PATH": f"{programs}:{os.environ.get('PATH', '/usr/sbin:/usr/bin:/sbin:/bin')}",
         "PYTHONPATH": str(DRIVERS),
@@ -48,13 +47,13 @@ def web_service(site: Site, kind: str, probe: str, good: tuple[int, ...], thread
     name = f"{site.name}.{kind}"
     return Service(
         name=name,
-        argv=(str(installation.folder(site.rig) / "bin" / "gunicorn"),),
+        argv=(str(site.venv / "bin" / "gunicorn"),),
         cwd=site.folder,
         log=site.rig.log(name),
         env={
             **service_environment(site),
             "GUNICORN_CMD_ARGS": f"--config {DRIVERS / 'gunicorn_settings.py'}",
-            "RIG_APPLICATION": f"{kind}.wsgi.api:application",
+            "RIG_APPLICATION": site.application(kind),
             "RIG_BIND": f"127.0.0.1:{site.port(kind)}",
             "RIG_THREADS": str(threads),
             f"OS_{kind.upper()}_CONFIG_DIR": str(site.folder / "etc"),
@@ -77,7 +76,7 @@ def _cinder(site: Site, binary: str) -> Service:
     return Service(
         name=name,
         argv=(
-            str(installation.folder(site.rig) / "bin" / binary),
+            str(site.venv / "bin" / binary),
             "--config-file",
             str(site.settings("cinder")),
             "--log-file",

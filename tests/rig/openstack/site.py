@@ -48,6 +48,20 @@ class Site:
         self.admin = Cloud(self.auth_url, "admin", ADMIN_PASSWORD, "admin")
 
     @property
+    def venv(self) -> Path:
+        """The Python environment with the programs of this site's release."""
+        return installation.folder(self.rig)
+
+    @property
+    def volume_service(self) -> tuple[str, str]:
+        """Type and URL of Cinder in the catalogue."""
+        return "block-storage", self.volume_url
+
+    def application(self, service: str) -> str:
+        """The WSGI application of a service, as gunicorn takes it."""
+        return f"{service}.wsgi.api:application"
+
+    @property
     def seeded(self) -> Path:
         """A file that is there when the site has its users, projects and volume types."""
         return self.folder / "seeded"
@@ -177,7 +191,7 @@ class Site:
             template, target, appended=appended,
             SITE=self.letter, REGION=self.region, STATE=self.folder,
             CONF=self.folder / "etc", LOG_FOLDER=rig.state / "log",
-            VENV=installation.folder(rig), AUTH_URL=self.auth_url,
+            VENV=self.venv, AUTH_URL=self.auth_url,
             GLANCE_PORT=self.port("glance"), CINDER_PORT=self.port("cinder"),
             KEY_MANAGER_URL=self.key_manager_url, BARBICAN_KEY=BARBICAN_KEY,
             BACKEND=",".join(dict.fromkeys(self._backends)), DEFAULT_TYPE=self.backend,
@@ -229,18 +243,18 @@ def _as_settings(options: Options) -> str:
 # The part of the rig that a site is.
 
 
-def _before_start(site: Site) -> None:
+def before_start(site: Site) -> None:
     if site.backend == "rbd":
-        installation.link_ceph_modules(site.rig)
+        installation.link_ceph_modules(site.venv)
     site.render_settings()
     site.make_keys()
     loaded = site.folder / "tables.loaded"
     if not loaded.exists():
-        schemas.load(site.rig, site.letter, site.settings)
+        schemas.load(site)
         loaded.touch()
 
 
-def _start(site: Site) -> None:
+def start(site: Site) -> None:
     """Starts all five at once. Cinder becomes ready only when its user is there, so seed between."""
     rig = site.rig
     names = [service.name for service in site_services(site)]
@@ -266,7 +280,7 @@ def _environment(rig: Rig) -> Environment:
         return {}  # a rig without OpenStack, by `up --only`
     path = rig.state / "clouds.yaml"
     seed.write_clouds(rig.sites, path)
-    return {"OS_CLIENT_CONFIG_FILE": (str(path), "clouds: " + ", ".join(seed.cloud_names()))}
+    return {"OS_CLIENT_CONFIG_FILE": (str(path), "clouds: " + ", ".join(seed.cloud_names(rig.sites)))}
 
 
 def part(letter: str) -> Part:
@@ -274,7 +288,7 @@ def part(letter: str) -> Part:
         f"site-{letter}",
         needs=("namespace", "openstack-packages", "databases", "ceph"),
         services=lambda rig: site_services(rig.site(letter)),
-        before_start=lambda rig: _before_start(rig.site(letter)),
-        start=lambda rig: _start(rig.site(letter)),
+        before_start=lambda rig: before_start(rig.site(letter)),
+        start=lambda rig: start(rig.site(letter)),
         environment=_environment if letter == "a" else lambda _rig: {},
     )

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
+from tests.rig.ports import FIRST_PORT, Ports
+from tests.rig.rig import Rig
 from tests.rig.up import GROUPS, UpFailed, chosen, parts
 
 
@@ -15,6 +19,13 @@ def test_what_is_optional_comes_only_when_it_is_named() -> None:
     assert "cinder-backup" not in names()
     assert names("peers") == {"cinder-backup"}
     assert names("cinder-backup", "s3") == {"cinder-backup", *GROUPS["s3"]}
+
+
+def test_the_old_site_is_no_site_of_a_usual_rig(tmp_path: Path) -> None:
+    rig = Rig(tmp_path, Ports(FIRST_PORT), parts())
+    assert "zed" not in names()
+    assert [site.letter for site in rig.sites] == ["a", "b"]
+    assert rig.site("z").venv != rig.site("a").venv
 
 
 def test_every_part_that_a_part_needs_is_there() -> None:
