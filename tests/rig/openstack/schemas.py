@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import threading
 import time
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING
 from tests.rig.commands import run
 from tests.rig.locks import exclusive
 from tests.rig.openstack import databases
+from tests.rig.openstack.template import TEMPLATES
 
 if TYPE_CHECKING:
     from tests.rig.openstack.site import Site
@@ -34,7 +36,9 @@ def load(site: Site) -> None:
         service: (str(site.venv / "bin" / program), "--config-file", str(site.settings(service)), *words)
         for service, (program, words) in SYNC.items()
     }
-    create(site.rig, site.letter, site.venv.name, commands, {"PYTHONWARNINGS": "ignore"})
+    # Cinder writes the default quotas of its settings into its tables.
+    settings = hashlib.sha256((TEMPLATES / "cinder.conf").read_bytes()).hexdigest()[:8]
+    create(site.rig, site.letter, f"{site.venv.name}-{settings}", commands, {"PYTHONWARNINGS": "ignore"})
 
 
 def create(
