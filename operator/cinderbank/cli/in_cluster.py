@@ -22,12 +22,13 @@ from cinderbank.cli.look import catalogue_state, named_objects, next_step, run_o
 from cinderbank.cli.progress import Progress, report
 from cinderbank.client import points
 from cinderbank.client.advice import has_delivered, has_failed, is_reserved, is_stalled
+from cinderbank.client.cancellation import TooLate, cancel, too_late
 from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.creation import create_once as create_once
 from cinderbank.client.plan import Planned, plan, volumes_in, with_lost
 from cinderbank.client.policy_specs import selecting
 from cinderbank.client.runs_apart import with_runs_apart
-from cinderbank.client.swaps import ClaimRestore
-from cinderbank.errors import Conflict, Forbidden, InvalidSpec
+from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.facts import BackupSelector, VolumeFacts, Warned
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
@@ -142,17 +143,16 @@ class InCluster:
     def cancel(self, names: Sequence[str]) -> int:
         code = OK
         for raw in named_runs(self.cluster, names):
+            is_dry = vars(self._arguments).get("dry_run")
+            why = too_late(raw) if is_dry else cancel(self.cluster, raw)
             if outcome := run_of(raw).status.outcome:
                 say(f"{title(raw)} is already {outcome.phase}")
-            elif raw["kind"] == VOLUME_RESTORE and ClaimRestore(raw).is_committed:
+            elif why is TooLate.SWAPPING:
                 undo = command(self._arguments, "restore", "--undo", title(raw))
                 say(f"{title(raw)} cannot be canceled any more, as its swap has begun. Afterwards {undo} goes back.")
                 code = FAILED
-            elif vars(self._arguments).get("dry_run"):
-                say(f"{title(raw)} would be canceled")
             else:
-                self.cluster.api.merge_patch(self.cluster.path(raw), {"spec": {"cancel": True}})
-                say(f"{title(raw)} is being canceled")
+                say(f"{title(raw)} {'would be' if is_dry else 'is being'} canceled")
         return code
 
 
@@ -197,16 +197,6 @@ def _show_only(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
         print(yaml.safe_dump_all(bodies, sort_keys=False), end="")
     say("Nothing was created.")
     return OK
-
-
-def create_once(cluster: Cluster, body: Raw) -> Raw:
-    """Creates an object whose name follows from its purpose, or returns the one that has this name already."""
-    try:
-        return cluster.create(body)
-    except Conflict:
-        if (found := cluster.get(body["kind"], body["metadata"]["name"])) is None:  # a ResourceQuota can cause it, too
-            raise
-        return found
 
 
 def _states(
