@@ -72,7 +72,8 @@ def test_the_newest_before_a_moment_with_all_that_it_was(told: Told, b: Running)
     assert (volume.name, volume.description, volume.volume_type) == ("books", DESCRIPTION, own)
     old = told.first["source"]
     assert old["imageMetadata"].items() >= IMAGE_METADATA.items()
-    assert all("too long for it (license)" in each["outcome"]["message"] for each in (told.first, back))
+    for status in (told.first, back):
+        assert "too long for it (license)" in status["outcome"]["message"], status
     assert volume.is_bootable and old["bootable"]
     assert volume.volume_image_metadata == old["imageMetadata"]
     assert volume.metadata["owner"] == "stage"
