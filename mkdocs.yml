@@ -99,3 +99,4 @@ nav:
     - adr/0034-patches.md
     - adr/0035-auto-takes-the-faster-transport.md
     - adr/0036-requests-in-flight.md
+    - adr/0037-the-users-own-credentials.md

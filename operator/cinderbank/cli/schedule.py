@@ -8,8 +8,7 @@ import re
 import sys
 from collections.abc import Iterator
 from contextlib import redirect_stdout, suppress
-from datetime import UTC, datetime, timedelta
-from itertools import pairwise
+from datetime import UTC, datetime
 
 import yaml
 
@@ -22,11 +21,19 @@ from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, comm
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, Option, duration, names, options, pairs, text, typed_by
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.in_cluster import InCluster
-from cinderbank.cli.keep_options import KEEP, UTC_NAME, retention_of, zone_of
+from cinderbank.cli.keep_options import KEEP, retention_of, zone_of
 from cinderbank.cli.names import Named, resolved
 from cinderbank.client.cluster import credentials_named, new, title
 from cinderbank.client.one_run import some
-from cinderbank.client.policy_specs import NIGHTLY, next_runs, pattern_of, policy_body, policy_spec, selector_of
+from cinderbank.client.policy_specs import (
+    NIGHTLY,
+    next_runs,
+    pattern_of,
+    policy_body,
+    policy_spec,
+    selector_of,
+    usual_rpo,
+)
 from cinderbank.client.specs import merged, with_fields
 from cinderbank.client.times import time_of_day
 from cinderbank.durations import duration_text
@@ -35,8 +42,6 @@ from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.policy.selection import POLICY_LABEL, select
 
 WIDTH = 15
-RPO_MARGIN = timedelta(hours=2)
-"""For a backup to complete, and for the day on which the clocks go back."""
 _NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", given)), "name: use a-z, 0-9 and -")
 
 
@@ -170,20 +175,13 @@ def _with_options(spec: Raw, arguments: argparse.Namespace) -> Raw:
     return with_fields(VOLUME_BACKUP_POLICY, changed, arguments.set)
 
 
-def _usual_rpo(spec: Raw) -> str | None:
-    """None if the runs are too far apart for any."""
-    runs = next_runs(spec | {"timeZone": UTC_NAME}, datetime.now(UTC), 200)
-    longest = max(later - earlier for earlier, later in pairwise(runs)) + RPO_MARGIN
-    return duration_text(longest, "h m") if longest <= timedelta(days=30) else None
-
-
 def _new(selector: Raw, backend: InCluster | None, arguments: argparse.Namespace) -> Raw:
     if not selector:
         raise InvalidSpec(f"there is no policy {arguments.name}; name what a new one backs up, or give --all")
     bank = backend.bank_name if backend else arguments.bank or "main"
     credentials = backend.credentials if backend else arguments.credentials or credentials_named("openstack")
     spec = policy_spec(selector, _cron(arguments) or NIGHTLY, zone_of(arguments), {}, bank, credentials)
-    return _with_options(merged(spec, {"rpo": _usual_rpo(spec)}), arguments)
+    return _with_options(merged(spec, {"rpo": usual_rpo(spec)}), arguments)
 
 
 def _changed(old: Raw, selector: Raw, backend: InCluster, arguments: argparse.Namespace) -> Raw:
@@ -197,8 +195,8 @@ def _changed(old: Raw, selector: Raw, backend: InCluster, arguments: argparse.Na
     template = {"bankRef": arguments.bank and {"name": backend.bank_name}, "cloudCredentialsRef": arguments.credentials}
     spec = merged(spec, {"template": {"spec": {field: it for field, it in template.items() if it}}})
     with suppress(InvalidSpec):  # the old schedule may be wrong; a wrong new one is reported later
-        if (cron := _cron(arguments)) and before.get("rpo") == _usual_rpo(before):  # the user has not chosen it
-            spec = merged(spec, {"rpo": _usual_rpo(spec | {"schedule": cron})})
+        if (cron := _cron(arguments)) and before.get("rpo") == usual_rpo(before):  # the user has not chosen it
+            spec = merged(spec, {"rpo": usual_rpo(spec | {"schedule": cron})})
     if arguments.exclude:
         spec = merged(spec, {"selector": {"exclude": None}})
     return _with_options(spec, arguments)

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 from glob import escape
-from itertools import islice
+from itertools import islice, pairwise
 
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
 from cinderbank.bank.layout import is_uuid
+from cinderbank.durations import duration_text
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
 from cinderbank.model import API_VERSION, parse_duration
 from cinderbank.policy.selection import POLICY_LABEL, REPEAT_LABEL, RUN_LABEL, VOLUME_LABEL, Pattern
 
 NIGHTLY = "0 2 * * *"
+RPO_MARGIN = timedelta(hours=2)
+"""For a backup to complete, and for the day on which the clocks go back."""
 
 
 def selector_of(volumes: Sequence[str], *, are_patterns: bool = True) -> Raw:
@@ -48,6 +51,13 @@ def next_runs(spec: Raw, now: datetime, count: int = 3) -> list[datetime]:
         parse_duration(read.rpo, "spec.rpo")
     timetable = read.to_rules("").timetable
     return [each.astimezone(timetable.zone) for each in islice(timetable.times_after(now), count)]
+
+
+def usual_rpo(spec: Raw) -> str | None:
+    """A little more than the longest time between two runs. None if the runs are too far apart for any."""
+    runs = next_runs(spec | {"timeZone": "Etc/UTC"}, datetime.now(UTC), 200)
+    longest = max(later - earlier for earlier, later in pairwise(runs)) + RPO_MARGIN
+    return duration_text(longest, "h m") if longest <= timedelta(days=30) else None
 
 
 def pattern_of(asked: VolumePattern | None) -> Pattern:
