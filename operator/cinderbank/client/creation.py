@@ -10,9 +10,9 @@ from cinderbank.kube.objects import Raw
 
 
 def with_name(body: Raw) -> Raw:
-    """Returns the object with a random name in place of its generateName, if it has one."""
+    """Returns the object with a random name from its generateName, if it has one. That stays for the name of a repeat."""
     metadata = dict(body["metadata"])
-    if prefix := metadata.pop("generateName", ""):
+    if prefix := metadata.get("generateName"):
         metadata["name"] = prefix + secrets.token_hex(4)
     return {**body, "metadata": metadata}
 
