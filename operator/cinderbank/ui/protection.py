@@ -6,18 +6,20 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
+from itertools import islice
 from typing import Annotated
 
 from pydantic import Field
 
-from cinderbank.api.view import BackupBank, VolumeBackup, VolumeBackupPolicy, stored
+from cinderbank.api.view import EPOCH, BackupBank, VolumeBackup, VolumeBackupPolicy, stored
 from cinderbank.api.volume_backup import ShortName, VolumeBackupSpec
 from cinderbank.api.volume_backup_policy import Keep, VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
 from cinderbank.client.cluster import Cluster, credentials_named, credentials_of, credentials_text, new, title
 from cinderbank.client.creation import create_once, with_name
-from cinderbank.client.policy_specs import NIGHTLY, next_runs, policy_body, policy_spec, selector_of
+from cinderbank.client.policy_specs import NIGHTLY, next_runs, policy_body, policy_spec, selector_of, usual_rpo
 from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.kube.client import LIST_CHUNK
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.ui.lists import Lists, Volume
 from cinderbank.ui.plans import Deed, Plan, Right, done
@@ -65,15 +67,26 @@ class _OfVolume(Deed):
         if BackupBank(bank).spec.access_mode == "ReadOnly":
             raise InvalidSpec(f"{title(bank)} is read-only; choose another bank")
         volume = list(dict.fromkeys((self.label(lists), self.volume)))
-        return {
-            "Volume": volume,
-            "Bank": self.bank,
-            "Credentials": credentials_text(credentials_named(self.credentials)),
-        }
+        credentials = credentials_text(credentials_named(self.credentials))
+        return {"Volume": volume, "Bank": self.bank, "Cloud": _cloud(cluster, credentials), "Credentials": credentials}
 
     def doubts(self, lists: Lists) -> Iterator[str]:
         if not self.known(lists).known_by:
             yield "The page does not read the cloud, so only the operator can tell whether this volume exists."
+
+
+def _cloud(cluster: Cluster, credentials: str) -> str:
+    """Cloud, project and region of the newest of some backups with these credentials. The page reads no Secret."""
+    with suppress(Forbidden):
+        some = (
+            VolumeBackup(raw)
+            for raw in islice(cluster.all(VOLUME_BACKUP), LIST_CHUNK)
+            if credentials_of(raw) == credentials
+        )
+        told = [(each.metadata.creation_timestamp or EPOCH, each.status.cloud) for each in some if each.status.cloud]
+        if told:
+            return f"{max(told)[1]}, as of an earlier backup"
+    return "not known before the first backup"
 
 
 class BackUp(_OfVolume):
@@ -129,6 +142,7 @@ class Protect(_OfVolume):
         retention = {f"keep{period}": count for period, count in counts.items() if count is not None}
         credentials = credentials_named(self.credentials)
         spec = policy_spec(selector, self.schedule, self.time_zone, retention, self.bank, credentials)
+        spec |= {"rpo": rpo} if (rpo := usual_rpo(spec)) else {}
         spec |= {"trigger": "first"} if self.at_once else {}
         runs = [f"{each:%a %d %b %Y, %H:%M %Z}" for each in next_runs(spec, datetime.now(UTC))]
         taken = InvalidSpec(f"namespace {self.namespace} has a policy {name!r} already; choose another name")
@@ -147,6 +161,7 @@ class Protect(_OfVolume):
             "Selects": f"each volume named {named}" if "volumeNames" in selector else "the volume with this id",
             "Next runs": ["now"] * self.at_once + runs,
             "Keeps": kept or "all backups",
+            "Too old after": rpo,
         }
         effect = "The policy makes backups, and keeps these." + " It deletes the others." * bool(kept)
         return Plan(lines, effect, start, [*self.doubts(lists), *self._warnings(lists)])

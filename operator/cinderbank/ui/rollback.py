@@ -118,6 +118,7 @@ class RollBack(Deed):
 def _lines(plans: Sequence[Planned], volumes: Mapping[str, str]) -> dict[str, object]:
     return {
         "Claims": [f"{each.label}, now on {volumes.get(each.label) or 'no volume'}" for each in plans],
+        "Cloud": plans[0].cloud,
         "Data as of": plans[0].resolved.snapshot_at,
         "To transfer": shown_bytes(sum(each.row["transferBytes"] for each in plans)),
     }

@@ -42,6 +42,7 @@ export function restore(row) {
           "New volume": joined(plan.target, size(plan.sizeBytes)),
           "Type and zone": joined(plan.type, plan.zone),
           Claim: plan.claim,
+          Cloud: plan.cloud,
           Credentials: values.credentials,
           "Data as of": plan.snapshotAt,
           "To transfer": size(plan.transferBytes),
