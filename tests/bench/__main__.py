@@ -15,7 +15,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from tests.bench import backups, far, fleet, growth, jobs, memory, nights, path, peers, policies, report, search
+from tests.bench import backups, far, fleet, growth, jobs, memory, nights, page, path, peers, policies, report, search
 from tests.bench.bench import Bench
 from tests.bench.ground import ground
 from tests.bench.measurement import PartResult
@@ -37,6 +37,7 @@ RUN: dict[str, Callable[[Bench, Any], None]] = {
     "backups": backups.run,
     "jobs": jobs.run,
     "search": search.run,
+    "page": page.run,
 }
 
 

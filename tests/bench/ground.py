@@ -27,6 +27,7 @@ GROUPS = {
     "policies": ("kubernetes",),
     "backups": (),
     "search": (),
+    "page": (),
     "jobs": ("kubernetes",),
 }
 # Only `peers` measures there, and two cores are few. The nodes of `fleet` need both sites.

@@ -23,6 +23,14 @@ ALL_REFUSED, READY, AFTER_START = (
 """Part `backups`, with two teams."""
 AS_PROCESSES, AS_JOBS = "as processes", "as Kubernetes Jobs"
 """Part `jobs`."""
+FIRST_ROWS, ALL_READ = "from the start of the command to the first rows", "from the start until all objects are read"
+RELOAD, OTHER_LIST, SEARCH, CHANGE = (
+    "load the page again",
+    "another list",
+    "a search",
+    "a change in the cluster appears",
+)
+"""Part `page`."""
 
 OWN = "cinderbank"
 OWN_GLANCE = "cinderbank, Glance"

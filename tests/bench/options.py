@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.bench.names import WORKLOADS
 
-PARTS = ("nights", "far", "fleet", "peers", "path", "growth", "memory", "policies", "backups", "jobs", "search")
+PARTS = ("nights", "far", "fleet", "peers", "path", "growth", "memory", "policies", "backups", "jobs", "search", "page")
 """In the order in which they run."""
 
 ONLY = (*WORKLOADS, "own", "encrypted", "rclone", "restic", "first")

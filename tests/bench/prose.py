@@ -138,6 +138,16 @@ A bank in memory with 3,000 volumes. `further claims` follows `one claim`; the o
 
 When a GET takes 30 ms and a LIST 150 ms, one name is found in {seconds} s.
 """,
+    "page": """
+## The web page
+
+`cinderbank ui` with a real API server, and with Chromium, which runs already. Each volume has 20 VolumeBackups of 6.5 KiB and
+two RecoveryPoints. The first rows have the names of volumes; their states need all objects.
+
+{seconds}
+
+Until all are read, the command takes {cpu} CPU seconds and {peak_mib} MiB.
+""",
 }
 
 HOW = """

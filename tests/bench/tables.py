@@ -220,6 +220,16 @@ def _search(rows: Rows) -> Blanks:
     }
 
 
+def _page(rows: Rows) -> Blanks:
+    case = rows[-1].case
+    lines = [(each, _number(_median(rows, each, names.OWN, case))) for each in dict.fromkeys(it.action for it in rows)]
+    return {
+        "seconds": table((f"{case} backups", "s"), lines),
+        "cpu": _number(_median(rows, names.ALL_READ, names.OWN, case, "mover_cpu_seconds")),
+        "peak_mib": _number(_median(rows, names.ALL_READ, names.OWN, case, "peak_mib"), 0),
+    }
+
+
 OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "nights": _nights,
     "fleet": _fleet,
@@ -232,4 +242,5 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "backups": _backups,
     "jobs": _jobs,
     "search": _search,
+    "page": _page,
 }
