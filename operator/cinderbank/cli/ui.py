@@ -17,7 +17,7 @@ from cinderbank.ui.server import Server
     *CLUSTER[1:],
 )
 def ui(arguments: argparse.Namespace) -> int:
-    """Serve a web page on localhost that shows volumes, backups and problems, and starts restores.
+    """Serve a web page on localhost that shows volumes, backups and problems, and acts on them.
 
     The page has the rights of your kubeconfig. It shows all namespaces if you may list them.
     """
