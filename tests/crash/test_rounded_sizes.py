@@ -35,11 +35,12 @@ def stored_bytes(site):
 
 
 @pytest.mark.parametrize("array", ARRAYS)
-@pytest.mark.parametrize("transport", [Transport.AUTO, Transport.RAW, Transport.VDI, Transport.DEVICE])
+@pytest.mark.parametrize("transport", [Transport.AUTO, Transport.RAW, Transport.DEVICE])
 def test_a_backup_has_the_whole_disk(array, transport):
     site = run(on(array, BackupSimulation(transport=transport)))
     assert stored_bytes(site) == ARRAYS[array][1]
-    assert site.steps.count("StartTransfer") == 1 and "FallBack" not in site.steps
+    assert site.steps.count("StartTransfer") == 1
+    assert ("FallBack" in site.steps) == ((array, transport) == ("PowerMax", Transport.AUTO))
     assert site.stored.record.memory.source.size_gib == 1
 
 
@@ -57,7 +58,7 @@ def test_a_raw_image_shows_the_size_if_glance_does_not_look_into_others():
     assert stored_bytes(run(site)) == CYLINDERS and site.stored.record.memory.transport is Transport.RAW
 
 
-@pytest.mark.parametrize("inner_bytes", [GIB - MIB, GIB + MOST_EXTRA_BYTES + MIB, 8 * GIB])
+@pytest.mark.parametrize("inner_bytes", [GIB - MIB, GIB + MIB, GIB + MOST_EXTRA_BYTES + MIB, 8 * GIB])
 def test_a_disk_that_cinder_has_unpacked_does_not_pass_for_a_rounded_one(inner_bytes):
     site = BackupSimulation(transport=Transport.VDI)
     site.cloud.volumes["source"].content = f"qcow2 of {inner_bytes // MIB} MiB: data"

@@ -12,6 +12,7 @@ from cinderbank.facts import GIB, BankFacts, Condition, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs.claim import ClaimedVolume, from_tags, is_object_name
 from cinderbank.runs.failure import concluded
+from cinderbank.runs.properties import LEFT_OUT_TAG
 from cinderbank.runs.record import Outcome, Phase, known
 from cinderbank.runs.steps import Step, TickContext, Wait
 
@@ -21,6 +22,7 @@ SEARCH_SECONDS = 2.0
 KEPT_TAGS = (
     lineage.UNBOUND_TAG, lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG, lineage.SERVER_ID_TAG,
     lineage.SERVER_NAME_TAG, lineage.SERVER_DEVICE_TAG, lineage.SERVER_BOOT_TAG, SET_TAG, TOGETHER_TAG, CONSISTENT_TAG,
+    LEFT_OUT_TAG,
 )  # fmt: skip
 
 

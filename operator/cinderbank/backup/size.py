@@ -3,7 +3,7 @@
 | what shows it | when |
 |---|---|
 | the temporary volume | its back end rounds to whole GiB and tells Cinder, as Dell PowerFlex does |
-| the image | the disk is a little larger, or has the header of its encryption |
+| a raw image | the disk is a little larger, or has the header of its encryption |
 | the manifest | the same for a device, whose size only the job sees |
 """
 
@@ -17,6 +17,7 @@ from cinderbank.facts import GIB, ImageFacts
 from cinderbank.runs import intents
 from cinderbank.runs.disk_size import disk_in, in_cinder_bytes, is_disk_of
 from cinderbank.runs.rules import USELESS_VOLUME, first_usable
+from cinderbank.runs.transport import CONVERTED
 
 
 def with_disk_size(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
@@ -30,8 +31,9 @@ def with_disk_size(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
 
 
 def with_image_size(memory: BackupMemory, images: Sequence[ImageFacts]) -> BackupMemory:
-    """Memory with the size of the disk in the first image that can be of the volume."""
-    return _with_first(memory, map(disk_in, images))
+    """Memory with the size of the first raw image that can be of the volume. A larger disk in a converted image may be
+    one that Cinder has unpacked, so the upload is repeated as raw."""
+    return _with_first(memory, (disk_in(each) for each in images if each.disk_format not in CONVERTED))
 
 
 def _with_first(memory: BackupMemory, sizes_bytes: Iterable[int | None]) -> BackupMemory:

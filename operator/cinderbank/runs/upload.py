@@ -180,7 +180,10 @@ def not_readable(o: Observed, upload: Upload) -> FallBack | None:
 
 def _unconverted(o: Observed, upload: Upload, error: CinderbankError) -> FallBack:
     """The converted image is wrong or unreadable: use a raw one next, or fail."""
-    reason, what = "ContentIsImage", "Cinder unpacked a disk image that it found in the volume"
+    reason, what = (
+        "ContentIsImage",
+        "Cinder unpacked a disk image that it found in the volume, or the back end rounds sizes up",
+    )
     if error.reason == "ImageUnsupported":
         reason, what = "ConversionFailed", "the image that Cinder created cannot be read"
     if choice := fallback(upload.asked, upload.transport, reason, what):

@@ -31,6 +31,8 @@ class _Check(NamedTuple):
     """For each backup that was in the bank at its start."""
     damaged: frozenset[tuple[str, str]]
     """Sites and ids."""
+    is_cut: bool
+    """True if it has found more damaged backups than it names."""
 
 
 class Proofs:
@@ -65,6 +67,7 @@ class Proofs:
             elif check.backup_id in ("", backup["backupID"]) and 0 < backup["inBankAt"] < check.started_at:
                 # Only a check that reads everything takes back what an earlier one has found.
                 mark = check.mark if check.mark == "good" else mark or check.mark
+                mark = "" if check.is_cut and mark != "bad" else mark
         return mark
 
 
@@ -74,7 +77,12 @@ def _completed(checks: Iterable[Item]) -> Iterator[tuple[str, str, _Check]]:
         check = BankCheck(item.raw)
         damaged = frozenset((it.site, it.backup_id) for it in check.status.damaged or () if it.outcome == "damaged")
         mark = _OF_LEVEL.get(check.spec.level, "") if check.holds("Intact") else ""
-        yield item.namespace, item.bank, _Check(unix_time(check.status.started_time), item.backup_id, mark, damaged)
+        is_cut = bool(check.status.progress and check.status.progress.damaged > len(damaged))
+        yield (
+            item.namespace,
+            item.bank,
+            _Check(unix_time(check.status.started_time), item.backup_id, mark, damaged, is_cut),
+        )
 
 
 def nights_of(
@@ -101,10 +109,12 @@ def _night(backups: Sequence[_Backup], tried: set[str], proofs: Proofs) -> dict[
         made = "partly" if usable else "bad"
     else:
         made = "good" if usable else "running" if tried else ""
-    stored = [each["storedBytes"] for each in backups if each["storedBytes"] is not None]
+    # A copy in another bank has the id of its backup.
+    stored = {each["backupID"]: each["storedBytes"] for each in backups[::-1] if each["storedBytes"] is not None}
+    is_known = stored and len(stored) == len({each["backupID"] for each in backups})
     return {
         "made": made,
         **{name: "bad" if any(each[name] == "bad" for each in marks) else best[name] for name in PROOFS},
-        "backups": usable,
-        "storedBytes": sum(stored) if stored and len(stored) == len(backups) else None,
+        "backups": len({each["backupID"] for each in backups if not each["fault"]}),
+        "storedBytes": sum(stored.values()) if is_known else None,
     }

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Literal
 
-from cinderbank.api.view import AnyKind, VolumeBackup
+from cinderbank.api.view import AnyKind, VolumeBackup, VolumeRestore
 from cinderbank.client import cancellation, deletion, live_claims
 from cinderbank.client.cancellation import TooLate
 from cinderbank.client.cluster import Cluster, kind_named, title
@@ -54,12 +54,18 @@ class Retry(_OfObject):
         bodies = list(map(with_name, repeats.bodies))
         names = [each["metadata"]["name"] for each in bodies]
         lines = _about(raw) | {"Ended as": AnyKind(raw).condition("Ready").reason}
+        if self.kind == VOLUME_RESTORE:
+            status = VolumeRestore(raw).status
+            lines |= {"Data as of": status.snapshot_taken_at, "Cloud": status.cloud}
         if repeats.claims:
             History(cluster.all(VOLUME_RESTORE)).require_free(repeats.claims, None)
             pods = live_claims.users_of(cluster, repeats.claims)
             lines["Pods that restart"] = some([each.name for each in pods]) or "none"
 
         def start() -> Raw:
+            if repeats.claims:
+                present = History(cluster.all(VOLUME_RESTORE))
+                present.require_free(repeats.claims, present.swap_of(names[0]))
             created = [title(create_once(cluster, each)) for each in bodies]
             return done(f"Created {some(created)}.", "activity", names[0] if len(names) == 1 else "")
 
@@ -132,6 +138,6 @@ class Delete(_OfObject):
 
 def _last_backups(lists: Lists, rows: Sequence[Row]) -> Iterator[str]:
     for row in rows:
-        usable = [each for each in lists.volumes[row["namespace"], row["volumeID"]].backups if not each["fault"]]
-        if usable == [row]:
+        counted = lists.volumes[row["namespace"], row["volumeID"]].counted
+        if {each["backupID"] for each in counted if not each["fault"]} == {row["backupID"]}:  # its copies go with it
             yield "This is the only usable backup of the volume that the page knows."

@@ -56,6 +56,12 @@ CASES = {
     "the check could not judge all": ("good - - -", PLAIN, UNJUDGED),
     "the check found other damage": ("good - - -", PLAIN, check(2, damaged=[OTHER])),
     "the check found damage": ("good - bad -", PLAIN, check(3), check(2, damaged=[PLAIN]), check(1, "Existence")),
+    "the check names only some damage": (
+        "good - - -",
+        PLAIN,
+        check(3),
+        with_status(check(2, damaged=[OTHER]), progress={"damaged": 30}),
+    ),
     "a full check has cleared it": ("good - good -", PLAIN, check(2, damaged=[PLAIN]), check(1)),
     "the drill found a difference": ("good - - bad", PLAIN, drill(PLAIN, is_equal=False), drill(PLAIN)),
     "the drill could not run": ("good - - -", PLAIN, with_status(drill(PLAIN), phase="Failed", conditions=[])),
@@ -77,3 +83,10 @@ def test_each_night_has_the_bytes_that_its_backups_have_stored() -> None:
     objects = made("db", 1, 2), made("db", 23, 3), made("db", 30, 1), of_the_bank, made("db", 73, 9), backup("db", 74)
     found = nights(*objects, made("db", -5, 1), made("db", 99, 1), count=4)
     assert [(each["backups"], each["storedBytes"]) for each in found] == [(2, None), (0, None), (1, 7), (2, 5 << 20)]
+
+
+def test_a_copy_in_another_bank_is_the_same_backup() -> None:
+    own = with_status(point("db", 5), storedBytes=7)
+    copy = own | {"metadata": own["metadata"] | {"name": "copy"}, "spec": own["spec"] | {"bankRef": {"name": "copy"}}}
+    [night] = nights(own, copy)
+    assert (night["backups"], night["storedBytes"]) == (1, 7)

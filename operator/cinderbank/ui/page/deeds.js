@@ -42,7 +42,7 @@ function ofObject(deed, verb, isGrave) {
 
 export const DEEDS = {
   restore,
-  retry: ofObject("retry", "Retry"),
+  retry: (row) => ofObject("retry", "Retry", row.what === "restore")(row), // it may swap the volumes of live claims
   cancel: ofObject("cancel", "Cancel", true),
   delete: ofObject("delete", "Delete", true),
 
