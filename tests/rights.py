@@ -36,6 +36,7 @@ class Right(NamedTuple):
 MAY_BE_UNUSED = {
     Right("", "pods/exec", "create"),  # the audit log shows an exec over WebSocket as a get
     Right("storage.k8s.io", "volumeattachments", "get"),  # asked only while a Pod waits for its volume
+    Right("events.k8s.io", "events", "list"),  # only for a Pod that is slow to start; the nightly part `waits` has one
 }
 
 

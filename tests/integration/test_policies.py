@@ -244,7 +244,7 @@ def test_the_sample_is_taken(namespace: Namespace) -> None:
         ({"selector": {"volumeIDs": ["db"]}}, "UUID"),
         ({"selector": {"persistentVolumeClaims": {"matchLabels": {}}}}, "at least one label"),
         ({"schedule": ""}, "schedule"),
-        ({"rpo": "1d"}, "duration"),
+        ({"rpo": "31d"}, "duration"),
         ({"retention": {"minGood": 0}}, "minGood"),
         ({"maxVolumes": 0}, "maxVolumes"),
         ({"template": {**TEMPLATE, "metadata": {"labels": {"argocd.argoproj.io/instance": "x"}}}}, "GitOps"),
