@@ -1,7 +1,7 @@
 """Runs the long tests: `make nightly [PARTS="model fuzz"]`.
 
 Each line of output begins with its part. If a part fails, the later ones still run.
-A table at the end shows all results, and the exit code is 1.
+A table at the end shows all results, followed by the tests that failed, and the exit code is 1.
 """
 
 from __future__ import annotations
@@ -86,6 +86,8 @@ def main(chosen: list[str]) -> int:
         "CINDERBANK_RING_REQUIRED": "1",
     }
 
+    failures: list[str] = []
+
     def run(*arguments: str) -> int:
         return subprocess.run([sys.executable, *arguments], cwd=ROOT, env=environment, check=False).returncode
 
@@ -93,7 +95,7 @@ def main(chosen: list[str]) -> int:
         started = time.monotonic()
         own = {"CINDERBANK_NIGHTLY_PART": name} if name in SIDE_BY_SIDE else {}
         code = run("-m", "tests.rig", "up") if name in ALONE else 0
-        has_passed = not code and rings.run(name, [sys.executable, *PARTS[name]], environment | own)
+        has_passed = not code and rings.run(name, [sys.executable, *PARTS[name]], failures, environment | own)
         return name, not has_passed, time.monotonic() - started
 
     names = [name for name in PARTS if name in chosen or not chosen]
@@ -111,6 +113,7 @@ def main(chosen: list[str]) -> int:
     print("\npart            result    seconds")
     for name, code, seconds in rows:
         print(f"{name:<15} {'FAILED' if code else 'passed':<8} {seconds:8.0f}")
+    print("", *failures, sep="\n")
     return int(any(code for _, code, _ in rows))
 
 

@@ -1,13 +1,14 @@
 """Runs the checks and the rings (test groups), and prints how long each took.
 
 `python3 tests/rings.py [RING ...]`; `make test` calls it. Rings that compute run beside rings that wait, so each line of
-output begins with its ring. If a ring fails, the others still run, and a table at the end shows all results. The rig is
-stopped at the end if it was not up before.
+output begins with its ring. If a ring fails, the others still run, and a table at the end shows all results, followed by
+the tests that failed. The rig is stopped at the end if it was not up before.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -72,15 +73,26 @@ def environment() -> dict[str, str]:
     return {**os.environ, "PYTHONPATH": f"{ROOT / 'operator'}{os.pathsep}{ROOT}"}
 
 
-def run(name: str, command: list[str], variables: dict[str, str] | None = None) -> bool:
-    """Returns true if it passed."""
+FAILURE = re.compile(r"(FAILED|ERROR) tests/|E  +\w*(Error|Failed|assert )|tests/\S+:\d+: \w+$")
+"""Lines of pytest: which test failed, why, and where."""
+FAILURE_LINES, FAILURE_CHARACTERS = 12, 240
+
+
+def run(name: str, command: list[str], failures: list[str], variables: dict[str, str] | None = None) -> bool:
+    """Returns true if it passed. Otherwise it adds what names the cause to `failures`."""
+    found = []
     print(f"{name:<11} $ {' '.join(command)}\n", end="", flush=True)
     with subprocess.Popen(
         command, cwd=ROOT, env=variables or environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT
     ) as child:
         assert child.stdout is not None
         for line in child.stdout:
-            print(f"{name:<11} | {line.decode(errors='replace').rstrip()}\n", end="", flush=True)
+            text = line.decode(errors="replace").rstrip()
+            print(f"{name:<11} | {text}\n", end="", flush=True)
+            if FAILURE.match(text):
+                found.append(f"{name:<11} | {text[:FAILURE_CHARACTERS]}")
+    if child.returncode:
+        failures += found[-FAILURE_LINES:]
     return child.returncode == 0
 
 
@@ -113,13 +125,14 @@ def main(chosen: list[str]) -> int:
         names = [*names, "rig"]
     starts_rig = "rig" in names and subprocess.run([*RIG, "status", "--quiet"], cwd=ROOT, check=False).returncode != 0
     results: dict[str, Future[tuple[bool, float]]] = {}
+    failures: list[str] = []
     ended = threading.Event()
 
     def run_ring(name: str) -> tuple[bool, float]:
         earlier = {each: results[each].result()[0] for each in RINGS[name].after if each in names}
         started = time.monotonic()
         passed = earlier.get("rig", True) and all(
-            not ended.is_set() and run(name, each) for each in RINGS[name].commands
+            not ended.is_set() and run(name, each, failures) for each in RINGS[name].commands
         )
         return passed, time.monotonic() - started
 
@@ -135,16 +148,17 @@ def main(chosen: list[str]) -> int:
             ended.set()  # after Ctrl-C no further ring starts
     if starts_rig and results["rig"].result()[0]:
         started = time.monotonic()
-        rows.append(("rig down", run("rig", [*RIG, "down"]), time.monotonic() - started))
-    return report(rows, time.monotonic() - began)
+        rows.append(("rig down", run("rig", [*RIG, "down"], failures), time.monotonic() - started))
+    return report(rows, failures, time.monotonic() - began)
 
 
-def report(rows: list[tuple[str, bool, float]], seconds_in_all: float) -> int:
+def report(rows: list[tuple[str, bool, float]], failures: list[str], seconds_in_all: float) -> int:
     print("\nring            result    seconds")
     for name, passed, seconds in rows:
         print(f"{name:<15} {'passed' if passed else 'FAILED':<8} {seconds:8.1f}")
     failed = sum(not passed for _, passed, _ in rows)
-    print(f"{'in all':<24} {seconds_in_all:8.1f}\n\nrings: {len(rows) - failed} passed, {failed} failed")
+    print(f"{'in all':<24} {seconds_in_all:8.1f}", "", *failures, sep="\n")
+    print(f"rings: {len(rows) - failed} passed, {failed} failed")
     return 1 if failed else 0
 
 
