@@ -27,7 +27,7 @@ from pydantic.fields import FieldInfo
 from cinderbank.api.backup_bank import BackupBankSpec, BackupBankStatus
 from cinderbank.api.bank_check import BankCheckSpec, BankCheckStatus
 from cinderbank.api.recovery_point import RecoveryPointSpec, RecoveryPointStatus
-from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
+from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeBackupPolicyStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.model import ApiModel, Condition, Conditions, Time
@@ -154,6 +154,13 @@ class RecoveryPoint(Object[RecoveryPointSpec, RecoveryPointStatus]):
 
 class VolumeBackup(Object[VolumeBackupSpec, VolumeBackupStatus]):
     spec_model, status_model = VolumeBackupSpec, VolumeBackupStatus
+
+    @property
+    def volume_name(self) -> str:
+        """Also before the operator has looked at the volume. Empty if it is not known."""
+        if self.status.source:
+            return self.status.source.name
+        return self.spec.source.volume_name or self.metadata.annotations.get(VOLUME_NAME_ANNOTATION, "")
 
 
 class VolumeBackupPolicy(Object[VolumeBackupPolicySpec, VolumeBackupPolicyStatus]):

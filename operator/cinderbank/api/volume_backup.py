@@ -18,6 +18,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, SnapshotId, VolumeId
 from cinderbank.model import (
     AGE,
+    GROUP,
     MESSAGE,
     REASON,
     UUID_FORM,
@@ -44,6 +45,9 @@ from cinderbank.model import (
     rule,
 )
 from cinderbank.runs import record
+
+VOLUME_NAME_ANNOTATION = f"{GROUP}/volume-name"
+"""On a backup that names its volume by id: what people call the volume, until the status says it. It selects nothing."""
 
 ShortName = Annotated[
     str,

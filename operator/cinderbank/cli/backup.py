@@ -78,8 +78,11 @@ def backup(arguments: argparse.Namespace) -> int:
         if named.project:
             say(f"Cloud: {named.project.whereabouts}")
         backend.prepare(VOLUME_BACKUP)
-        titles = {label: (arguments.all and named.volumes[label].name) or label for label in specs}
-        return backend.start([Order(spec, new(VOLUME_BACKUP, titles[label], spec)) for label, spec in specs.items()])
+        orders = []
+        for label, spec in specs.items():
+            name = named.volumes[label].name if label in named.volumes else ""
+            orders.append(Order(spec, new(VOLUME_BACKUP, (arguments.all and name) or label, spec, name)))
+        return backend.start(orders)
 
 
 def _named(backend: Backend, arguments: argparse.Namespace) -> Named:

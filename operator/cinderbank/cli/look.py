@@ -60,7 +60,7 @@ def names_of(raw: Raw) -> set[str]:
     match found:
         case VolumeBackup():
             source, of_claim = found.spec.source, found.spec.source.persistent_volume_claim
-            names += [source.volume_name, source.volume_id, of_claim.name if of_claim else None]
+            names += [found.volume_name, source.volume_name, source.volume_id, of_claim.name if of_claim else None]
         case VolumeRestore():
             names += [found.spec.target.name, ClaimRestore(raw).claim]
         case RecoveryPoint():

@@ -14,6 +14,7 @@ from urllib.parse import unquote
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import AnyKind, BackupBank, Run, VolumeBackup, VolumeBackupPolicy, stored, typed
+from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.client import KubeApi
@@ -84,10 +85,13 @@ def is_over(raw: Raw) -> bool:
     return isinstance(found, Run) and found.status.completed_at is not None
 
 
-def new(kind: str, label: str, spec: Mapping[str, Any]) -> Raw:
+def new(kind: str, label: str, spec: Mapping[str, Any], volume_name: str = "") -> Raw:
     """Returns an object to create. Its name is `label`, which may be any text, with a suffix from the API server."""
     name = re.sub("[^a-z0-9]+", "-", label.lower())[:50].strip("-") or WORDS[kind]
-    return {"apiVersion": API_VERSION, "kind": kind, "metadata": {"generateName": f"{name}-"}, "spec": dict(spec)}
+    metadata: Raw = {"generateName": f"{name}-"}
+    if volume_name and at(spec, "source.volumeID"):
+        metadata["annotations"] = {VOLUME_NAME_ANNOTATION: volume_name}
+    return {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": dict(spec)}
 
 
 @dataclass(frozen=True)

@@ -41,7 +41,9 @@ def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str
             found.notes.append(
                 f"{title(raw)} is repeated as a single volume. To have its server or set, back up all volumes again."
             )
-        found.bodies.append(new(raw["kind"], run.metadata.generate_name or run.metadata.name, spec))
+        is_same_volume = raw["kind"] == VOLUME_BACKUP and spec.get("source") == raw["spec"].get("source")
+        volume_name = VolumeBackup(raw).volume_name if is_same_volume else ""
+        found.bodies.append(new(raw["kind"], run.metadata.generate_name or run.metadata.name, spec, volume_name))
     if swapping:
         again = repeated(History(cluster.all(VOLUME_RESTORE)), swapping, fields)
         found.claims = [ClaimRestore(each).claim for each in again]

@@ -363,7 +363,7 @@ class PolicyReconciler:
         everything = [*(each.id for each in selection.volumes), *selection.unseen]
         units = units_of(everything, selection.servers, has_hooks=has_hooks)
         sets = sets_of(tick.key.name, memory.run.at, divided, frozenset(plan.left_out), units)
-        missing = frozenset(plan.create)
+        missing, names = frozenset(plan.create), {each.id: each.name for each in selection.volumes}
         for volume_id in (each for each in sets if each in missing):
             if made == BATCH:
                 break
@@ -372,8 +372,9 @@ class PolicyReconciler:
                     if child.volume_id == volume_id and child.state is ChildState.WORKING:
                         self.objects.cancel_child(tick.key, child)
                 server = self._server_of(tick, selection, volume_id, memory.run)
+                name = names.get(volume_id, "")
                 self.objects.create_child(
-                    tick.key, tick.spec, volume_id, memory.run, server, sets[volume_id], chosen[volume_id]
+                    tick.key, tick.spec, volume_id, memory.run, server, sets[volume_id], chosen[volume_id], name
                 )
                 made += 1
             except (InvalidSpec, Forbidden) as error:

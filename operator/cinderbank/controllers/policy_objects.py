@@ -12,7 +12,7 @@ from functools import cache
 from typing import Any, Generic, TypeVar
 
 from cinderbank.api.deprecated import GROUP_TAG, owes_copies
-from cinderbank.api.volume_backup import BackupSet
+from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, BackupSet
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.backup.server import Server
 from cinderbank.bank.bank import StoredBank
@@ -357,6 +357,7 @@ class PolicyObjects:
         server: Server | None = None,
         in_set: BackupSet | None = None,
         attempt: Attempt | None = None,
+        volume_name: str = "",
     ) -> None:
         """Creates the VolumeBackup of one volume for a run. Idempotent. Raises InvalidSpec if another object has its
         name (ChildNameTaken) or the API server rejects the template.
@@ -378,7 +379,9 @@ class PolicyObjects:
         if spec.group is not None and len(body["tags"]) < MOST_TAGS:
             body["tags"][GROUP_TAG] = spec.group.group_id
         now = self._context.clock.now()
-        notes = {CREATED_ANNOTATION: run_label(now)} if now - run.at > LATE else None
+        notes = {CREATED_ANNOTATION: run_label(now)} if now - run.at > LATE else {}
+        if volume_name:
+            notes[VOLUME_NAME_ANNOTATION] = volume_name
         self.create(VOLUME_BACKUP, key, name, others, labels, body, notes)
 
     def cancel_child(self, key: Key, child: Child) -> None:

@@ -170,7 +170,7 @@ def _of_run(status: RunStatus) -> _Subject:
 def _of_backup(backup: VolumeBackup) -> _Subject:
     """Its spec and its policy name the volume before its status does."""
     found, wanted, child = _of_run(backup.status), backup.spec.source, child_of(backup.raw)
-    name = found.volume_name or wanted.volume_name or or_empty(wanted.persistent_volume_claim, ClaimSource).name
+    name = found.volume_name or backup.volume_name or or_empty(wanted.persistent_volume_claim, ClaimSource).name
     return found._replace(
         snapshot_at=child.point_at.timestamp() if child else found.snapshot_at,
         volume_id=found.volume_id or (child.volume_id if child else ""),

@@ -105,7 +105,7 @@ class BackUp(_OfVolume):
         }
         hooks = VolumeBackupSpec.read(spec, "spec").hooks or ()
         lines |= {"Settings of policy": policy.metadata.name, "Hooks that run": [each.name for each in hooks]}
-        body = with_name(new(VOLUME_BACKUP, self.label(lists), spec))
+        body = with_name(new(VOLUME_BACKUP, self.label(lists), spec, self.known(lists).name))
 
         def start() -> Raw:
             return done(f"Created {title(create_once(cluster, body))}.", "activity", body["metadata"]["name"])

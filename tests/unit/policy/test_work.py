@@ -252,7 +252,8 @@ def test_what_a_child_is() -> None:
     house.settle()
     child = house.children()[0]
     metadata = child["metadata"]
-    assert not metadata.keys() & {"ownerReferences", "annotations", "finalizers"}
+    assert not metadata.keys() & {"ownerReferences", "finalizers"}
+    assert metadata["annotations"] == {"cinderbank.io/volume-name": volume(1).name}
     assert metadata["labels"].items() >= labels_of("nightly", volume_id(1), START).items()
     assert metadata["labels"]["team"] == "db"
     assert not any("argo" in key or "flux" in key for key in metadata["labels"])
