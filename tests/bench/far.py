@@ -21,7 +21,7 @@ from tests.bench.shell import measured
 
 MIB = 1 << 20
 LINE = Line(round_trip_seconds=0.080, window_bytes=MIB)
-FIRST_BACKUP_ROUNDS = 6
+FIRST_BACKUP_ROUNDS = 10
 """Even, as the second of a pair may be much faster than the first."""
 
 
@@ -42,17 +42,18 @@ def run(bench: Bench, _stage: object) -> None:
                 _turn(bench, tool, disk)
                 _remove(near, tool)
         if bench.options.wants("first"):
-            _first_backups(bench, near, disk)
+            _first_backups(bench, disk)
 
 
-def _first_backups(bench: Bench, near: LocalStore, disk: Path) -> None:
-    """What patches cost a first backup. Without the relay, which would hide it; by turns, as the difference is small."""
+def _first_backups(bench: Bench, disk: Path) -> None:
+    """What patches cost a first backup. Without the relay, which would hide it; by turns, as the difference is small;
+    and into memory, as the time of a disk's writes varies by more than that difference."""
     both = (names.OWN, names.OWN_WITHOUT_PATCHES)
     for turn in range(FIRST_BACKUP_ROUNDS):
         for name in reversed(both) if turn % 2 else both:
-            tool = Own(near, disk, near, name)
-            _measure(bench, tool, disk, Measurement(names.FULL, name, names.NEAR, turn), tool.backup())
-            _remove(near, tool)
+            with local_store(in_memory=True) as near:
+                tool = Own(near, disk, near, name)
+                _measure(bench, tool, disk, Measurement(names.FULL, name, names.NEAR, turn), tool.backup())
 
 
 def _write_noise(disk: Path, size_mib: int) -> None:

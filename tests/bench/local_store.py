@@ -54,12 +54,12 @@ class LocalStore:
 
 
 @contextmanager
-def local_store() -> Iterator[LocalStore]:
+def local_store(*, in_memory: bool = False) -> Iterator[LocalStore]:
     """An empty store with one bucket."""
     minio = conda.install(conda.MINIO, cache()) / "minio"
     with socket.create_server((LOOPBACK, 0)) as probe:
         port = probe.getsockname()[1]
-    with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="cinderbank-bench-") as folder:
+    with tempfile.TemporaryDirectory(dir="/dev/shm" if in_memory else "/var/tmp", prefix="cinderbank-bench-") as folder:
         settings = {
             "MINIO_ROOT_USER": ROOT_KEYS.access_key,
             "MINIO_ROOT_PASSWORD": ROOT_KEYS.secret_key,

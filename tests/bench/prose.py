@@ -82,8 +82,8 @@ defaults, and always encrypts.
 
 ![MB/s at 80 ms](benchmarks/far.svg)
 
-A full check takes {check} s, and an export {export} s. None took more than {peak_mib} MiB. Without the relay, a first backup takes
-{with_patches} s, and {without_patches} s with `patches: false`.
+A full check takes {check} s, and an export {export} s. None took more than {peak_mib} MiB. Without the relay and into a store in memory,
+a first backup takes {with_patches} s, and {without_patches} s with `patches: false` (medians of turns).
 """,
     "path": """
 ## The data path alone
