@@ -32,6 +32,7 @@ from cinderbank.bank.patching import BLOCK_BYTES
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import Body, Listed, body_bytes
 from cinderbank.facts import MIB, Device
+from cinderbank.jobs import heap
 from cinderbank.ports.jobs import CopyTransfer, RestoreTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.body import RawBody
@@ -96,6 +97,7 @@ def noise(size_bytes: int) -> bytes:
 
 
 def main() -> None:
+    heap.watch()
     os.chdir(sys.argv[1])
     geometry, device = Geometry(SIZE_BYTES, int(sys.argv[2]) * MIB), Device(VOLUME, "", SIZE_BYTES, path="device")
     stores, meter = (FarFiles("one"), FarFiles("other")), ProgressMeter(SIZE_BYTES, lambda progress: None)

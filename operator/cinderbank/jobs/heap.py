@@ -1,0 +1,43 @@
+"""Keeps the heap of a job from growing by the gaps between its chunks.
+
+The plain, compressed and encrypted forms of a chunk differ in size, so glibc's malloc often cannot put one where
+another was. With many chunks in flight the heap then grows for as long as the job runs.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import mmap
+import sys
+import threading
+import time
+from pathlib import Path
+
+LARGE_BYTES = 290 << 20
+"""Only a job with a distant store or with many packs gets there. Below it, reusing the heap saves CPU."""
+MAPPED_FROM_BYTES = 1 << 20
+LOOK_SECONDS = 0.25
+_M_MMAP_THRESHOLD = -3
+
+
+def watch() -> None:
+    """Calls `shrink_if_large` until the process ends. Does nothing without glibc."""
+    if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "gnu_get_libc_version"):
+        threading.Thread(target=_watch, args=(libc,), name="heap", daemon=True).start()
+
+
+def _watch(libc: ctypes.CDLL) -> None:
+    while True:
+        time.sleep(LOOK_SECONDS)
+        shrink_if_large(libc)
+
+
+def shrink_if_large(libc: ctypes.CDLL) -> None:
+    """Returns the gaps to the kernel. From then on, a chunk that fits no gap gets pages of its own, which go with it."""
+    if resident_bytes() > LARGE_BYTES:
+        libc.malloc_trim(0)
+        libc.mallopt(_M_MMAP_THRESHOLD, MAPPED_FROM_BYTES)
+
+
+def resident_bytes() -> int:
+    return int(Path("/proc/self/statm").read_text().split()[1]) * mmap.PAGESIZE
