@@ -141,7 +141,10 @@ def test_a_schedule_and_deletions(here: Person, volume_id: str) -> None:
     here.runs("delete", policy, f"backup/{name}", "--keep-data", "--yes")
     assert len(in_bank()) == 2
 
-    until(lambda: len(here.items("get", "points")) == 2, 120, "the catalogue")
+    def names_of_points() -> list[str | None]:
+        return [each.get("status", {}).get("volumeName") for each in here.items("get", "points")]
+
+    until(lambda: names_of_points() == [NAME, NAME], 120, "the catalogue")
     assert here.runs("delete", NAME, "--all", "--yes").count(" deleted\n") == 2
     assert in_bank() == here.items("get", "backups") == []
 

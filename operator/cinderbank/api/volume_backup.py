@@ -47,7 +47,7 @@ from cinderbank.model import (
 from cinderbank.runs import record
 
 VOLUME_NAME_ANNOTATION = f"{GROUP}/volume-name"
-"""On a backup that names its volume by id: what people call the volume, until the status says it. It selects nothing."""
+"""On a backup that names its volume by id: what people call the volume, until the status says it. Only clients read it."""
 
 ShortName = Annotated[
     str,
