@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: edde22b786ee9a40
+    cinderbank.io/schema-hash: 1893780449a04107
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -216,6 +216,36 @@ spec:
                     - Auto
                     - Path
                     - Virtual
+                  serverSideEncryption:
+                    description: 'Asks the store to encrypt each object that is written. Unset: as the
+                      bucket is configured.'
+                    type: object
+                    required:
+                    - algorithm
+                    properties:
+                      algorithm:
+                        description: AES256 for keys of the store, aws:kms or aws:kms:dsse for a key in
+                          its key management.
+                        type: string
+                        enum:
+                        - AES256
+                        - aws:kms
+                        - aws:kms:dsse
+                      keyID:
+                        description: 'Id, alias or ARN of that key. Unset: the default key of the store.'
+                        type: string
+                        maxLength: 2048
+                        minLength: 1
+                    x-kubernetes-validations:
+                    - message: keyID needs the algorithm aws:kms or aws:kms:dsse
+                      rule: '!has(self.keyID) || self.algorithm != ''AES256'''
+                  storageClass:
+                    description: Storage class of new chunks, for example STANDARD_IA. It must be one
+                      that is read at once, not an archive. Other objects are small and keep the default
+                      class.
+                    type: string
+                    maxLength: 64
+                    minLength: 1
                 x-kubernetes-validations:
                 - fieldPath: .bucket
                   message: 'bucket cannot be changed; create a new BackupBank instead: backups are not
@@ -531,6 +561,34 @@ spec:
                     enum:
                     - Refused
                     - Allowed
+              lock:
+                description: 'Locks each new backup and copy in this bank, so that not even these S3 keys
+                  can destroy it. Can be changed; existing locks stay. Unset: nothing is locked.'
+                type: object
+                required:
+                - mode
+                - days
+                properties:
+                  mode:
+                    description: 'Compliance: nobody can end a lock, not even the owner of the store.
+                      Governance: whoever has the right s3:BypassGovernanceRetention can.'
+                    type: string
+                    enum:
+                    - Compliance
+                    - Governance
+                  days:
+                    description: Each backup can be restored for at least this many days after it was
+                      made. Its objects are locked, and paid for, up to 11 days longer.
+                    type: integer
+                    format: int64
+                    maximum: 3650
+                    minimum: 1
+              at:
+                description: Opens a bucket with versions as it was at this time, for example 2026-03-01T04:00:00Z,
+                  to restore after its objects were deleted or overwritten. `cinderbank bank history`
+                  finds the time. The bank is then ReadOnly, whatever accessMode says.
+                type: string
+                format: date-time
             x-kubernetes-validations:
             - fieldPath: .site
               message: site cannot be changed; create a new BackupBank instead
@@ -539,6 +597,12 @@ spec:
               message: encryption can be added and its keys changed, but not removed; create a new BackupBank
                 with another prefix for unencrypted backups
               rule: '!has(oldSelf.encryption) || has(self.encryption)'
+            - fieldPath: .at
+              message: at can be changed, but not added or removed; create another BackupBank for the
+                same bucket
+              rule: has(oldSelf.at) == has(self.at)
+            - message: a BackupBank with at only restores; `cinderbank bank copy --at` copies
+              rule: '!has(self.at) || !has(self.copyTo)'
           status:
             description: What the operator found in the bank; written by the operator only.
             type: object

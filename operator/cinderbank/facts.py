@@ -243,6 +243,8 @@ class BankFacts:
     unreadable: CinderbankError | None = None
     """Why it cannot be determined whether this operator wrote a sealed backup: a key is missing, or its format is
     newer."""
+    locked_until: datetime | None = None
+    """What the seal claims for all objects of the backup."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,6 +12,8 @@ from pydantic import Field
 from cinderbank.api.bank_check import SAMPLE_RULE, CheckLevel
 from cinderbank.bank.health import OtherWriters
 from cinderbank.bank.keyring import Opening
+from cinderbank.bank.locks import MOST_DAYS
+from cinderbank.bank.versions import LockMode
 from cinderbank.errors import CinderbankError, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupCount, Condition, StoreCapabilities, VolumeId
 from cinderbank.model import (
@@ -302,6 +304,19 @@ FolderName = Annotated[
 _NEW_BANK = "create a new BackupBank instead: backups are not moved"
 
 
+class ServerSideEncryption(ApiModel):
+    """Encryption by the store, for a bucket whose policy demands it. It does not replace spec.encryption."""
+
+    rules = (
+        rule("!has(self.keyID) || self.algorithm != 'AES256'", "keyID needs the algorithm aws:kms or aws:kms:dsse"),
+    )
+
+    algorithm: Annotated[Literal["AES256", "aws:kms", "aws:kms:dsse"], Field(json_schema_extra={"type": "string"})]
+    """AES256 for keys of the store, aws:kms or aws:kms:dsse for a key in its key management."""
+    key_id: Annotated[str, Field(min_length=1, max_length=2048)] | None = None
+    """Id, alias or ARN of that key. Unset: the default key of the store."""
+
+
 class S3(ApiModel):
     """A bucket of an S3 store."""
 
@@ -347,6 +362,11 @@ class S3(ApiModel):
     addressing: Addressing = Addressing.AUTO
     """Position of the bucket in URLs: Path (https://store/bucket/key), Virtual (https://bucket.store/key), or Auto,
     which is right for most stores."""
+    server_side_encryption: ServerSideEncryption | None = None
+    """Asks the store to encrypt each object that is written. Unset: as the bucket is configured."""
+    storage_class: Annotated[str, Field(min_length=1, max_length=64)] | None = None
+    """Storage class of new chunks, for example STANDARD_IA. It must be one that is read at once, not an archive. Other
+    objects are small and keep the default class."""
 
 
 class PlainBackups(StrEnum):
@@ -364,6 +384,17 @@ class Encryption(ApiModel):
     plain_backups: PlainBackups = PlainBackups.REFUSED
     """Whether unencrypted backups may be restored. Set Readable for a bank that was first used without a key. Anyone
     who can write to the bucket could then replace an encrypted backup by an unencrypted one."""
+
+
+class ObjectLock(ApiModel):
+    """Object lock for every object that a backup needs. The bucket must have object lock enabled."""
+
+    mode: LockMode
+    """Compliance: nobody can end a lock, not even the owner of the store. Governance: whoever has the right
+    s3:BypassGovernanceRetention can."""
+    days: Annotated[int, Field(ge=1, le=MOST_DAYS)]
+    """Each backup can be restored for at least this many days after it was made. Its objects are locked, and paid for, up
+    to 11 days longer."""
 
 
 class Validation(ApiModel):
@@ -443,6 +474,15 @@ class BackupBankSpec(ApiModel):
             " with another prefix for unencrypted backups",
             field="encryption",
         ),
+        rule(
+            "has(oldSelf.at) == has(self.at)",
+            "at can be changed, but not added or removed; create another BackupBank for the same bucket",
+            field="at",
+        ),
+        rule(
+            "!has(self.at) || !has(self.copyTo)",
+            "a BackupBank with at only restores; `cinderbank bank copy --at` copies",
+        ),
     )
 
     s3: S3
@@ -474,6 +514,18 @@ class BackupBankSpec(ApiModel):
     copy_to: CopyTo | None = None
     """Another BackupBank, which gets a copy of every backup of spec.site. It must have the same site and accessMode
     ReadWrite. A copy is deleted 7 days after its backup was deleted. Can be changed; existing copies stay."""
+    lock: ObjectLock | None = None
+    """Locks each new backup and copy in this bank, so that not even these S3 keys can destroy it. Can be changed; existing
+    locks stay. Unset: nothing is locked."""
+    at: Time | None = None
+    """Opens a bucket with versions as it was at this time, for example 2026-03-01T04:00:00Z, to restore after its objects
+    were deleted or overwritten. `cinderbank bank history` finds the time. The bank is then ReadOnly, whatever accessMode
+    says."""
+
+
+def is_read_only(spec: BackupBankSpec) -> bool:
+    """Also for a view of a spec."""
+    return spec.access_mode == AccessMode.READ_ONLY or spec.at is not None
 
 
 _NEWEST = ".status.{}.newestSnapshotTime"

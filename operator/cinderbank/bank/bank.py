@@ -29,13 +29,16 @@ from cinderbank.bank.chunk import is_envelope
 from cinderbank.bank.commit import Beats, choose_base, previous_backup
 from cinderbank.bank.crypto import KeyEncryptionKey, WrappedKey, key_missing, list_keys
 from cinderbank.bank.keyring import BackupKeys, Keyring
+from cinderbank.bank.locks import Lock, keys_store, require_locking
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES
 from cinderbank.bank.marks import BankHeader, BaseRef, Intent
+from cinderbank.bank.past import AsOf
 from cinderbank.bank.reader import BackupReader, find_chunks
 from cinderbank.bank.recall import Recall
 from cinderbank.bank.selection import Search, read_point
 from cinderbank.bank.state import observe, site_of
 from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, TimedStore, is_empty
+from cinderbank.bank.versions import SEE_THE_PAST, versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunksFound, PointKey, Selection, VolumeId
 from cinderbank.ports.bank import BackupDescription, Choice, Described, Newest, Unreadable
@@ -85,7 +88,7 @@ def find_header(store: ObjectStore, *, mends: bool = False) -> BankHeader | None
 def _not_ours(store: ObjectStore, error: CinderbankError) -> InvalidSpec:
     return InvalidSpec(
         f"{store.where()} is not a bank that this cinderbank can use: {error.message}; "
-        "use an empty prefix, or a newer cinderbank",
+        f"use an empty prefix, or a newer cinderbank. {SEE_THE_PAST}",
         reason="BankFormatUnknown",
     )
 
@@ -94,7 +97,7 @@ def _header_lost(store: ObjectStore, how: str) -> InvalidSpec:
     return InvalidSpec(
         f"there is a bank at {store.where()}, but both copies of its bank.json are {how}. No backup is lost by"
         " that: `cinderbank bank repair --run` rebuilds the file from the other objects. If the bank is being"
-        " copied to this place, wait until the copy is complete",
+        f" copied to this place, wait until the copy is complete. {SEE_THE_PAST}",
         reason="BankHeaderLost",
     )
 
@@ -122,7 +125,7 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
         found = find_header(store, mends=True)
         if found is not None:
             return found
-        why = f"{where} holds no bank; correct endpoint, bucket and prefix"
+        why = f"{where} holds no bank; correct endpoint, bucket and prefix. {SEE_THE_PAST}"
         raise InvalidSpec(why, reason="BankNotFound")
     except InvalidSpec as error:
         if error.reason != "BankHeaderLost":
@@ -193,8 +196,15 @@ class StoredBank:
     newest_data_key: str | None = None
     patches: bool | None = None
     """Whether new backups store patches. None: as bank.json says."""
+    lock: Lock | None = None
+    at: datetime | None = None
+    """Opens the bank as it was then, read-only: `store` becomes that view."""
 
     def __post_init__(self) -> None:
+        if self.at is not None:
+            self.store, self.read_only = AsOf(versioned(self.store), self.at, self.now()), True
+            self.newest_data_key = None  # it may be younger
+        self._can_lock = False
         self._heartbeats = Beats(self.store)
         self._header: BankHeader | None = None
         self._keys: Keyring | None = None
@@ -213,7 +223,8 @@ class StoredBank:
         where, expected = self.store.where(), self.expected_bank_id
         if found is None and expected is None and self.read_only:
             raise InvalidSpec(
-                f"{where} holds no bank, and none is created with ReadOnly; correct endpoint, bucket and prefix",
+                f"{where} holds no bank, and none is created with ReadOnly; correct endpoint, bucket and prefix."
+                f" {SEE_THE_PAST}",
                 reason="BankFormatUnknown",
             )
         if found is None and expected is None:
@@ -223,7 +234,7 @@ class StoredBank:
             way_out = "restore the bank there" if found is None else "create a new BackupBank for this bank"
             raise InvalidSpec(
                 f"{where} holds {there}, but {expected} was there before; correct endpoint, bucket and prefix,"
-                f" or {way_out}",
+                f" or {way_out}. {SEE_THE_PAST}",
                 reason="BankIdMismatch",
             )
         self._header = found
@@ -234,15 +245,18 @@ class StoredBank:
         """The keys that decrypt backups; None when no key was configured. Opens the bank."""
         bank_id = self.open().bank_id
         if self._keys is None and self.keks:
-            self._keys = Keyring(
-                self.store,
-                bank_id,
-                self.keks,
-                accepts_plain=self.accepts_plain,
-                newest_data_key=self.newest_data_key,
-                now_seconds=lambda: self.now().timestamp(),
-            )
+            self._keys = self.keyring_of(self.keks, bank_id)
         return self._keys
+
+    def keyring_of(self, keks: Sequence[KeyEncryptionKey], bank_id: str) -> Keyring:
+        return Keyring(
+            keys_store(self.store, None if self.read_only else self.lock, self.now),
+            bank_id,
+            keks,
+            accepts_plain=self.accepts_plain,
+            newest_data_key=self.newest_data_key,
+            now_seconds=lambda: self.now().timestamp(),
+        )
 
     @property
     def has_patches(self) -> bool:
@@ -282,10 +296,8 @@ class StoredBank:
         """Raise Forbidden (BankReadOnly) when the bank may not be written. Also raises what `open` raises."""
         self.open()
         if self.read_only:
-            raise Forbidden(
-                f"the bank at {self.store.where()} is ReadOnly here; use its ReadWrite BackupBank",
-                reason="BankReadOnly",
-            )
+            way_out = "use its ReadWrite BackupBank" if self.at is None else "with `at` nothing can be changed"
+            raise Forbidden(f"the bank at {self.store.where()} is ReadOnly here; {way_out}", reason="BankReadOnly")
 
     # The methods of ports.Bank, in its order; their docstrings are there.
 
@@ -306,7 +318,10 @@ class StoredBank:
 
     def open_session(self, site: str, backup_id: BackupId, volume_id: VolumeId, *, incremental: bool = True) -> None:
         self._writable(site)
-        # Checked here and not in the transfer, so that a missing key is reported before any work is done.
+        # Checked here and not in the transfer, so that a missing key or lock is reported before any work is done.
+        if self.lock is not None and not self._can_lock:
+            require_locking(self.store, self.site, self.lock, self.now())
+            self._can_lock = True
         self.writing_keys()
 
         def choose() -> tuple[BaseRef, ...]:
@@ -316,7 +331,7 @@ class StoredBank:
 
     def seal(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
         self._writable(site)
-        return commit.seal(self.store, layout.SealKey(site, backup_id, volume_id), self.keys)
+        return commit.seal(self.store, layout.SealKey(site, backup_id, volume_id), self.keys, self.lock, self.now)
 
     def discard(self, site: str, backup_id: BackupId) -> bool:
         self._writable(site)
@@ -511,15 +526,17 @@ class StoredCatalog:
     def look(self, key: PointKey) -> Described | Unreadable | None:
         """Return the description of a backup; None when its seal is VOID or it was deleted in the meantime."""
         self._bank.open()
+        store = self._bank.store
         try:
-            manifest = state.open_manifest(self._bank.store, key, self._bank.keys, state.MAX_CATALOG_MANIFEST_BYTES)
+            keys = self._bank.keys
+            if (sealed := state.read_seal(store, *key)) is None or not sealed.is_ok:
+                return None
+            manifest = state.sealed_manifest(store, sealed, keys, state.MAX_CATALOG_MANIFEST_BYTES)
         except CinderbankError as error:
             if state.is_of_store(error):
                 raise
             return Unreadable(error.reason, error.message)
-        if manifest is None:
-            return None
-        return Described(manifest.description, manifest.hash_key is not None)
+        return Described(manifest.description, manifest.hash_key is not None, sealed.seal.locked_until)
 
     def damaged(self, among: Set[PointKey]) -> frozenset[PointKey]:
         found: set[PointKey] = set()

@@ -55,6 +55,7 @@ class CatalogEntry:
     size_bytes: int | None = None
     stored_bytes: int | None = None
     problem: str | None = None
+    locked_until: datetime | None = None
 
 
 def begun_at(backup_id: str) -> datetime:
@@ -165,7 +166,8 @@ def entry(store: ObjectStore, key: layout.SealKey) -> CatalogEntry | None:
         return CatalogEntry(*key, begun, problem=error.message)
     if sealed is None or not sealed.is_ok:
         return None
-    return CatalogEntry(*key, begun, sealed.seal.size_bytes, sealed.seal.stored_bytes)
+    seal = sealed.seal
+    return CatalogEntry(*key, begun, seal.size_bytes, seal.stored_bytes, locked_until=seal.locked_until)
 
 
 def oldest_first(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[CatalogEntry]:

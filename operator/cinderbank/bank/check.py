@@ -30,9 +30,10 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import Filter
 from cinderbank.bank.chunk import may_be_chunk
 from cinderbank.bank.flight import Flight
-from cinderbank.bank.index import GROUP_CHUNKS, Entry, StoredObject
+from cinderbank.bank.index import GROUP_CHUNKS, Entry, ObjectSet, StoredObject
 from cinderbank.bank.layout import AttemptRef
 from cinderbank.bank.listing import ChunkListing
+from cinderbank.bank.lock_check import LockCheck
 from cinderbank.bank.pace import MOST_CHUNKS
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.repair import CopiesCompared, Flaw, Kind, Repair
@@ -43,6 +44,8 @@ from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.jobs import CheckProgress
 
 log = logging.getLogger(__name__)
+
+LOCK_SAMPLE_PERCENT = 1.0
 
 
 class Level(StrEnum):
@@ -86,10 +89,16 @@ class Plan:
         """Return True when this chunk is to be read."""
         if self.level is not Level.SAMPLE:
             return self.level is Level.FULL
+        return self._is_among(ref, index, self.sample_percent)
+
+    def has_lock_checked(self, ref: AttemptRef, index: int) -> bool:
+        return self.is_sampled(ref, index) or self._is_among(ref, index, LOCK_SAMPLE_PERCENT)
+
+    def _is_among(self, ref: AttemptRef, index: int, percent: float) -> bool:
         # Chunks are hashed onto a ring. Each seed selects an arc of it, and the next seed the arc after that.
         name = f"{ref.site}/{ref.backup_id}/{ref.attempt}/{index}"
         place = int.from_bytes(blake2b(name.encode(), digest_size=8).digest(), "little")
-        arc = ceil(self.sample_percent / 100.0 * 2**64)
+        arc = ceil(percent / 100.0 * 2**64)
         return (place - self.seed * arc) % 2**64 < arc
 
 
@@ -135,26 +144,6 @@ INDEX_AHEAD_BYTES = 2 << 20
 """The index of such a backup is read ahead too, up to this size."""
 
 
-class _Bits:
-    """A set of objects: one bit each, in pages, because an increment has few chunks of many sessions."""
-
-    _PAGE_BITS = 4096
-
-    def __init__(self) -> None:
-        self._pages: dict[tuple[AttemptRef, int], int] = {}
-
-    def has(self, ref: AttemptRef, number: int) -> bool:
-        page, bit = divmod(number, self._PAGE_BITS)
-        return bool(self._pages.get((ref, page), 0) >> bit & 1)
-
-    def add(self, ref: AttemptRef, number: int) -> bool:
-        """Returns True if it is new."""
-        page, bit = divmod(number, self._PAGE_BITS)
-        before = self._pages.get((ref, page), 0)
-        self._pages[ref, page] = before | 1 << bit
-        return not before >> bit & 1
-
-
 class SharedChunks:
     """The results for the objects of one volume's backups, so that each is checked once."""
 
@@ -165,13 +154,13 @@ class SharedChunks:
         self.withheld = Damage()
         """Chunks that are in an archive, or whose data key none of our keys opens."""
         self.why_withheld: dict[AttemptRef, str] = {}
-        self.chosen = _Bits()
+        self.chosen = ObjectSet()
         """Full objects that this check must read."""
-        self.intact = _Bits()
+        self.intact = ObjectSet()
         """Chunks that were right, by the attempt of their last object. So all that further patches leave of them is right."""
-        self.put_together = _Bits()
+        self.put_together = ObjectSet()
         """Chunks that were read, by the attempt of their last object."""
-        self._seen = _Bits()
+        self._seen = ObjectSet()
 
     def is_new(self, ref: AttemptRef, index: int) -> bool:
         """Return True the first time for each object."""
@@ -386,6 +375,8 @@ class Checker:
         self._reported_at = self.bank.now()
         self._backups_total = 0
         self._doubted: list[BackupId] = []
+        of_chunks = None if self.plan.level is Level.MANIFEST else self.plan.has_lock_checked
+        self._locks = LockCheck(self._store, self.bank.now(), of_chunks)
         self.ledger = Ledger()
         self.tally = CheckProgress()
         self.reports_kept: list[str] = []
@@ -462,10 +453,8 @@ class Checker:
             if not flaw.is_loss:
                 single += 1
                 continue
-            self.tally.flaws += flaw.kind is not Kind.UNCHECKED
-            self.tally.flaws_unchecked += flaw.kind is Kind.UNCHECKED
             self.ledger.is_blind = self.ledger.is_blind or flaw.kind is not Kind.COPY
-            self.on_flaw(flaw)
+            self._tell_flaw(flaw)
         if single:
             log.warning("%d objects of the first release have no second copy yet; maintenance writes them", single)
 
@@ -482,6 +471,8 @@ class Checker:
                 with Flight.of_workers(workers) if workers else opened.flight(NEAR_CHUNKS) as flight:
                     backup = BackupCheck(self, flight, shared, opened, key in newest)
                     verdict, damage = backup.check(key), backup.damage
+                if verdict.outcome is Outcome.OK and (flaw := self._locks.of_backup(key, opened)):
+                    self._tell_flaw(flaw)
             except SourceGone:
                 continue
             except (DataWithheld, Unsupported, InvalidSpec) as error:
@@ -505,6 +496,11 @@ class Checker:
         if is_due and not self.bank.read_only:
             self.ledger.write(self._put_report)
             self._reported_at = self.bank.now()
+
+    def _tell_flaw(self, flaw: Flaw) -> None:
+        self.tally.flaws += flaw.kind is not Kind.UNCHECKED
+        self.tally.flaws_unchecked += flaw.kind is Kind.UNCHECKED
+        self.on_flaw(flaw)
 
     def _tell(self, verdict: Verdict) -> None:
         self.tally.backups += 1

@@ -26,6 +26,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from functools import partial
 from itertools import groupby
 
@@ -35,12 +36,14 @@ from cinderbank.bank.inventory import read_rolls
 from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.listing import ChunkListing
+from cinderbank.bank.locks import Lock, lock_whole, under
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
-from cinderbank.bank.marks import SEAL_OK, BaseRef, Intent, Seal, to_json
+from cinderbank.bank.marks import SEAL_OK, BaseRef, Intent, LockClaim, Seal, to_json
 from cinderbank.bank.patching import merged_layers, patches_kept
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.scrub import Damage, known_damage
 from cinderbank.bank.store import ObjectStore
+from cinderbank.bank.versions import keeps_versions, versioned
 from cinderbank.bank.writer import StoredChunk
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, VolumeId
@@ -74,7 +77,13 @@ def open_session(
         raise _broken(backup_id, f"its intent is not of volume {volume_id}")
 
 
-def seal(store: ObjectStore, key: SealKey, keys: Keyring | None = None) -> str:
+def seal(
+    store: ObjectStore,
+    key: SealKey,
+    keys: Keyring | None = None,
+    lock: Lock | None = None,
+    now: Callable[[], datetime] = lambda: datetime.now(UTC),
+) -> str:
     """Commit a backup (W5 to W7) and return the digest of its manifest. Idempotent. Raises SourceGone (SessionBroken),
     DataCorrupt (ManifestNotEncrypted when the manifest is plain although `keys` would have encrypted it), InvalidSpec
     (BankKeyMissing, BankKeyWrong) when `keys` do not decrypt the manifest."""
@@ -87,21 +96,36 @@ def seal(store: ObjectStore, key: SealKey, keys: Keyring | None = None) -> str:
     name, seal_name = layout.manifest(*key), layout.seal(*key)
     if problem := state.why_not_ours(name, keys, encrypted=manifest.hash_key is not None):
         raise DataCorrupt(problem, reason="ManifestNotEncrypted")
-    wanted = seal_of(manifest, digest)
     if there is None:
         _require_pins(store, key, manifest.intent_id)
+        claim = claim_of(store, manifest, keys, lock, now)
         body = _manifest_body(key, name, digest, store.get(name, MAX_MANIFEST_BYTES))
-        store.put(layout.second(name), body)
+        under(store, claim, now()).put(layout.second(name), body)
         # It may return False for our own first attempt, whose response was lost: the read below decides.
-        store.put(seal_name, wanted.dump(), if_absent=True)
-    _prove(store, key, wanted)
-    store.put(layout.second(seal_name), wanted.dump())
+        under(store, claim, now()).put(seal_name, seal_of(manifest, digest, claim).dump(), if_absent=True)
+    claim = _prove(store, key, digest).lock
+    under(store, claim if lock else None, now()).put(layout.second(seal_name), seal_of(manifest, digest, claim).dump())
     state.delete_intent(store, *key.session)
     return digest
 
 
-def seal_of(manifest: Manifest, digest: str) -> Seal:
-    """Return the seal of this manifest. Its bytes are always the same, whoever writes it."""
+def claim_of(
+    store: ObjectStore, manifest: Manifest, keys: Keyring | None, lock: Lock | None, now: Callable[[], datetime]
+) -> LockClaim | None:
+    """Return what the seal of this backup may claim. Mostly its transfer has locked all. If that was too long ago, or
+    before the bank had `lock`, this locks each object now."""
+    if lock is None:
+        return None
+    if manifest.lock is not None and manifest.lock.retention.covers(lock.least(now())):
+        return manifest.lock
+    about = manifest.description
+    retention, reader = lock.of_backup(about.volume_id, now()), BackupReader(store, about.site, manifest, keys)
+    shared = lock_whole(versioned(store), manifest, reader.entries(), retention)
+    return LockClaim(retention, now(), shared)
+
+
+def seal_of(manifest: Manifest, digest: str, claim: LockClaim | None = None) -> Seal:
+    """Return the seal of this manifest. For one claim its bytes are always the same, whoever writes it."""
     about = manifest.description
     return Seal(
         SEAL_OK,
@@ -112,6 +136,7 @@ def seal_of(manifest: Manifest, digest: str) -> Seal:
         about.reused_bytes,
         about.base_id,
         encrypted=manifest.hash_key is not None,
+        lock=claim,
     )
 
 
@@ -143,14 +168,13 @@ def _manifest_body(key: SealKey, name: str, digest: str, body: bytes | None) -> 
     return body
 
 
-def _prove(store: ObjectStore, key: SealKey, wanted: Seal) -> None:
-    """Check that seal and manifest are stored, and that there is no tombstone (W6)."""
+def _prove(store: ObjectStore, key: SealKey, digest: str) -> Seal:
+    """Check that seal and manifest are stored, and that there is no tombstone (W6). Returns the stored seal."""
     found = state.read_seal(store, *key)
     if found is None:
         raise _broken(key.backup_id, "its seal is gone")
     if not found.is_ok:
         raise _broken(key.backup_id, "a collection has ended it")
-    digest = wanted.manifest_digest
     if found.seal.manifest_digest != digest:
         raise DataCorrupt(f"{layout.seal(*key)}: seals manifest {found.seal.manifest_digest}, not {digest}")
     name = layout.manifest(*key)
@@ -159,6 +183,7 @@ def _prove(store: ObjectStore, key: SealKey, wanted: Seal) -> None:
         raise _broken(key.backup_id, "its manifest is gone")
     if state.has_tomb(store, *key.session):
         raise _broken(key.backup_id, "it was deleted in the meantime")
+    return found.seal
 
 
 def _broken(backup_id: BackupId, why: str) -> SourceGone:
@@ -253,6 +278,10 @@ class Base:
     def backup_id(self) -> BackupId:
         return self._reader.manifest.description.backup_id
 
+    @property
+    def manifest(self) -> Manifest:
+        return self._reader.manifest
+
     def lent(self) -> Iterator[StoredChunk | None]:
         """Yield, for chunk 0, 1, ..., the stored chunk that can be reused if its bytes are the same; None for holes,
         for lost chunks, and where the length of the chunk has changed."""
@@ -297,6 +326,8 @@ class Base:
 
 BEAT_NAME = "cinderbank-beat"
 BEAT_SECONDS = 60.0
+VERSIONED_BEAT_SECONDS = 3600.0
+"""In a bucket with versions, where each heartbeat stays. A session counts as dead only after a day."""
 
 
 class Beats:
@@ -315,8 +346,9 @@ class Beats:
         none is written, and no error is raised: running work must be able to finish there.
         """
         key, now = layout.heartbeat(site, session), self._monotonic_seconds()
+        pause_seconds = VERSIONED_BEAT_SECONDS if keeps_versions(self._store) else BEAT_SECONDS
         with self._lock:
-            young = {k: at for k, at in self._last.items() if now - at < BEAT_SECONDS}
+            young = {k: at for k, at in self._last.items() if now - at < pause_seconds}
             if key in young:
                 return
         with suppress(StoreFull):

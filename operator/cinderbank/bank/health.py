@@ -23,6 +23,7 @@ from itertools import islice
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES, HEADER_BYTES, max_object_bytes
+from cinderbank.bank.locks import require_locking
 from cinderbank.bank.marks import to_json
 from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, delete_or_raise, deleted_at_the_end, touch
 from cinderbank.errors import Forbidden, StoreFull, Unsupported
@@ -34,6 +35,7 @@ MOST_WRITERS = 1000
 SILENT_AFTER = timedelta(hours=24)
 """An operator without a marker for this time has stopped."""
 KEPT = timedelta(days=30)
+SPARED_FOR, ANSWERED_AFTER = timedelta(hours=12), timedelta(hours=1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,8 +48,11 @@ class OtherWriters:
     """Operators that wrote theirs within a day: a successor of ours, a predecessor, or one running in parallel."""
 
 
-def sign(store: ObjectStore, site: str, writer: str) -> OtherWriters:
+def sign(store: ObjectStore, site: str, writer: str, spares_at: datetime | None = None) -> OtherWriters:
     """Write our marker, and return the other operators. Sends three or four requests. Idempotent.
+
+    `spares_at` is the present time, for a bucket with versions, where each marker stays. It is then written only twice a
+    day, or once an hour in reply to another operator.
 
     Raises Unavailable when the store does not say when an object was put, and what the store raises.
     """
@@ -58,7 +63,11 @@ def sign(store: ObjectStore, site: str, writer: str) -> OtherWriters:
         if layout.is_uuid(token) and row.last_modified is not None:
             found[token] = row.last_modified
     before = found.pop(writer, None)
-    now = touch(store, ours, to_json({}, WRITER_NAME))
+    is_answer = before is not None and any(at > before for at in found.values())
+    if before and spares_at and abs(spares_at - before) < (ANSWERED_AFTER if is_answer else SPARED_FOR):
+        now = spares_at
+    else:
+        now = touch(store, ours, to_json({}, WRITER_NAME))
     delete_or_raise(store, [layout.writer(site, w) for w, at in found.items() if now - at > KEPT])
     return OtherWriters(
         beside_us=tuple(sorted(w for w, at in found.items() if before is not None and at > before)),
@@ -86,7 +95,8 @@ def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHe
     of full size written and read.
 
     Leaves no object behind. Raises what `read` raises; Forbidden (BankNotWritable) when the credentials may read but
-    not write; StoreFull; Unsupported (BankObjectTooLarge). Faults of the store itself are in `problems`.
+    not write; StoreFull; Unsupported (BankObjectTooLarge, BankCannotLock). Faults of the store itself are in
+    `problems`.
     """
     _list(bank)
     bank.store.get(layout.BANK, MAX_CONTROL_BYTES)
@@ -96,6 +106,8 @@ def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHe
         found = None if bank.read_only else probe(bank.store, bank.site)
         if found is not None and found.fit:
             _move_chunk(bank.store, bank.site, max_object_bytes(chunk_bytes))
+            if bank.lock is not None:
+                require_locking(bank.store, bank.site, bank.lock, bank.now(), tries=True)
         return _health(bank, found)
 
 

@@ -163,6 +163,26 @@ class StoredObject(NamedTuple):
         return layout.chunk(*self.ref, self.number)
 
 
+class ObjectSet:
+    """A set of objects: one bit each, in pages, because an increment has few chunks of many sessions."""
+
+    _PAGE_BITS = 4096
+
+    def __init__(self) -> None:
+        self._pages: dict[tuple[AttemptRef, int], int] = {}
+
+    def has(self, ref: AttemptRef, number: int) -> bool:
+        page, bit = divmod(number, self._PAGE_BITS)
+        return bool(self._pages.get((ref, page), 0) >> bit & 1)
+
+    def add(self, ref: AttemptRef, number: int) -> bool:
+        """Returns True if it is new."""
+        page, bit = divmod(number, self._PAGE_BITS)
+        before = self._pages.get((ref, page), 0)
+        self._pages[ref, page] = before | 1 << bit
+        return not before >> bit & 1
+
+
 class Named(NamedTuple):
     """A StoredObject as an entry names it: `session` is a position in the manifest."""
 

@@ -282,6 +282,12 @@ _session_object = _groups(rf"({_ATTEMPT})/({_NUMBER})")
 _backup_object = _groups(rf"sites/({_SITE})/backups/({_UUID})/({_ULID})/(?:manifest|index/({_ATTEMPT})/({_NUMBER}))")
 _own_object = _matcher(rf"manifest|(?:index/)?[0-9a-f]{{4}}/{_NUMBER}")
 
+is_chunk = _matcher(rf"sites/{_SITE}/chunks/{_ULID}/{_ATTEMPT}/{_NUMBER}")
+"""True for a chunk, a pack, and block hashes."""
+is_shared = _matcher(rf"bank\.json|keys/(?:{_DATA_KEY}/{_KEK}|retired/{_KEK}|spent/{_DATA_KEY})")
+"""True for the first copy of an object that belongs to all backups."""
+is_probe = _matcher(rf"sites/{_SITE}/probes/{_UUID}")
+parse_chunk_session: Callable[[str], tuple[str, BackupId] | None] = _groups(rf"sites/({_SITE})/chunks/({_ULID})/.*")
 parse_site_prefix: Callable[[str], str | None] = _only(rf"sites/({_SITE})/")
 parse_tomb: Callable[[str], BackupId | None] = _only(rf"sites/{_SITE}/tombs/({_ULID})")
 parse_intent: Callable[[str], str | None] = _only(rf"sites/{_SITE}/(?:intents|beats)/({_ULID}|{_UUID})")

@@ -18,7 +18,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.chunk import Envelope, EnvelopeKeys, is_envelope
 from cinderbank.bank.index import Entry, Geometry, Named, StoredObject
 from cinderbank.bank.layout import AttemptRef, SessionRef
-from cinderbank.bank.marks import PATCHES, VOLUME_ENCRYPTION, Fields, to_json
+from cinderbank.bank.marks import PATCHES, VOLUME_ENCRYPTION, Fields, LockClaim, to_json
 from cinderbank.errors import BrokenInvariant, DataCorrupt
 from cinderbank.facts import VolumeEncryption
 from cinderbank.ports.bank import BackupDescription
@@ -121,6 +121,7 @@ class Manifest:
     """Set if and only if `description.encryption` is; only in an encrypted manifest."""
     intent_id: str | None = None
     """The id of the intent that protected the borrowed chunks; None when nothing was borrowed."""
+    lock: LockClaim | None = None
 
     def owner(self, entry: Entry) -> AttemptRef:
         """Return the attempt that stored the chunk of this entry."""
@@ -169,6 +170,8 @@ def dump(manifest: Manifest) -> bytes:
             "parts": [{"attempt": p.attempt, "hash": p.hash} for p in manifest.parts],
         },
     }
+    if manifest.lock is not None:
+        fields["lock"] = manifest.lock.to_fields()
     required = []
     if manifest.geometry.block_bytes:
         content["block_bytes"] = manifest.geometry.block_bytes
@@ -235,6 +238,7 @@ def _parse(body: bytes, where: str) -> Manifest:
         hash_key=hash_key,
         escrow=escrow,
         intent_id=document.optional("intent_id", document.uuid),
+        lock=LockClaim.of(document),
     )
 
 

@@ -7,7 +7,7 @@ that a changed byte is found without any other object.
 
 An unknown major version or an unknown required feature is refused; unknown optional features and fields are ignored.
 
-Seals and tombstones contain no time and nothing random, so that writing one again writes the same bytes: a retry can
+Seals and tombstones contain nothing random, and no time of their own, so that writing one again writes the same bytes: a retry can
 compare them and recognise its own first attempt.
 """
 
@@ -18,12 +18,14 @@ import json
 import re
 import uuid
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any, NoReturn, TypeVar
 
 from cinderbank.bank import layout
+from cinderbank.bank.versions import LockMode, Retention
 from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import BackupId, VolumeId
 
@@ -303,6 +305,30 @@ SEAL_VOID = "VOID"
 
 
 @dataclass(frozen=True, slots=True)
+class LockClaim:
+    """Says that objects of a backup were locked. In a manifest: all that it needs but the seal. In a seal: all."""
+
+    retention: Retention
+    since: datetime
+    """When the last of them was locked, by the clock of the writer."""
+    shared: str = ""
+    """A hash of the versions of bank.json and keys/ that were locked."""
+
+    def to_fields(self) -> dict[str, str]:
+        until, since = (each.astimezone(UTC).isoformat() for each in (self.retention.until, self.since))
+        return {"mode": self.retention.mode.value, "until": until, "since": since, "shared": self.shared}
+
+    @classmethod
+    def of(cls, document: Fields) -> LockClaim | None:
+        """Parse the field `lock`. One that is not understood claims nothing, and must not make a backup unreadable."""
+        with suppress(DataCorrupt, ValueError):
+            lock = document.object("lock")
+            retention = Retention(LockMode(lock.text("mode")), lock.moment("until"))
+            return cls(retention, lock.moment("since"), lock.text("shared", 64))
+        return None
+
+
+@dataclass(frozen=True, slots=True)
 class Seal:
     """The seal commits a backup. It contains the sizes, so that listing backups needs no manifests."""
 
@@ -314,7 +340,12 @@ class Seal:
     reused_bytes: int = 0
     base_id: BackupId | None = None
     encrypted: bool = False
+    lock: LockClaim | None = None
     NAME = "cinderbank-seal"
+
+    @property
+    def locked_until(self) -> datetime | None:
+        return self.lock.retention.until if self.lock else None
 
     def dump(self) -> bytes:
         fields = {
@@ -325,6 +356,7 @@ class Seal:
             "zero_bytes": self.zero_bytes,
             "reused_bytes": self.reused_bytes,
             "base_id": self.base_id,
+            **({"lock": self.lock.to_fields()} if self.lock else {}),
         }
         return to_json(fields, self.NAME, *([ENCRYPTION] if self.encrypted else []))
 
@@ -345,6 +377,7 @@ class Seal:
             document.optional("reused_bytes", document.integer) or 0,
             document.optional("base_id", document.backup_id),
             ENCRYPTION in document.required,
+            LockClaim.of(document),
         )
 
 

@@ -19,6 +19,7 @@ from cinderbank.bank.index import ContentSummary, Entry, StoredObject, allocatio
 from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.listing import OPEN_LISTINGS, ChunkListing
 from cinderbank.bank.manifest import Manifest
+from cinderbank.bank.marks import LockClaim
 from cinderbank.bank.pace import most_chunks
 from cinderbank.bank.packs import Pack, PackCache
 from cinderbank.bank.patch import Below, Patch, decode_pack, patched
@@ -93,6 +94,8 @@ class BackupReader:
         self._site = site
         self._read_ahead: dict[int, tuple[Buffer, str]] = {}
         self.manifest = manifest
+        self.lock: LockClaim | None = None
+        """What its seal claims, if it was opened by its seal."""
         self.geometry = manifest.geometry
         self._packs = PackCache(self.geometry.chunk_bytes)
         self.lines = lines_of(store)
@@ -123,7 +126,9 @@ class BackupReader:
             raise SourceGone(
                 f"the bank at {store.where()} holds no backup {backup_id} of site {site}", reason="BackupNotFound"
             )
-        return cls(store, site, state.sealed_manifest(store, sealed, keys), keys)
+        reader = cls(store, site, state.sealed_manifest(store, sealed, keys), keys)
+        reader.lock = sealed.seal.lock
+        return reader
 
     @property
     def keys(self) -> BackupKeys | None:

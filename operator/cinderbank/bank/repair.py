@@ -27,13 +27,14 @@ import numpy as np
 
 from cinderbank.bank import inventory, layout, state, twice
 from cinderbank.bank.chunk import max_object_bytes, may_be_chunk
-from cinderbank.bank.commit import seal_of
+from cinderbank.bank.commit import claim_of, seal_of
 from cinderbank.bank.first_release import SingleCopies
 from cinderbank.bank.index import ENTRY_BYTES, MAX_PART_ENTRIES, Entry
 from cinderbank.bank.inventory import Inventory, Volume, make_roll, write_roll
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.listing import INSTANT_CLASSES, ChunkListing
+from cinderbank.bank.locks import Lock, under
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
 from cinderbank.bank.marks import MAX_ROLL_BYTES, SEAL_OK, SEAL_VOID, VOID, Cause, Fields, Roll, Seal, Tomb
 from cinderbank.bank.needs import DEAD_AFTER, ENDED_KEPT, WINDOW_PLACES, Judge, LiveChunks, Needs, mark
@@ -69,6 +70,8 @@ class Kind(StrEnum):
     """Both copies of a backup's manifest are lost or damaged."""
     UNKNOWN = "NotKnown"
     """A session has stored objects or a line in a roll, but nothing that says whether it is a backup."""
+    LOCK = "LockMissing"
+    """An object of a backup lacks the lock that the seal claims. Only a check finds that."""
     UNCHECKED = "NotChecked"
     """It can be checked only with a key that is missing here, or by a newer version."""
 
@@ -371,6 +374,8 @@ class Repair:
     _now: datetime
     _: KW_ONLY
     mends: bool
+    lock: Lock | None = None
+    """For the backups that it seals."""
     _known: Inventory = field(default_factory=Inventory, init=False)
     _tombs: dict[SessionRef, Tomb] = field(default_factory=dict, init=False)
 
@@ -584,9 +589,12 @@ class Repair:
         body = twice.read(self._store, name, MAX_MANIFEST_BYTES, parse)
         if body is None:
             return False
-        twice.put(self._store, name, body)
+        # What its manifest claims may not hold any more.
+        claim = claim_of(self._store, replace(manifest, lock=None), self._keys, self.lock, lambda: self._now)
+        store = under(self._store, claim, self._now)
+        twice.put(store, name, body)
         # The second copy first: it takes precedence over a VOID seal.
-        twice.put(self._store, seal, seal_of(manifest, digest).dump())
+        twice.put(store, seal, seal_of(manifest, digest, claim).dump())
         if state.has_tomb(self._store, *key.session):
             twice.delete(self._store, [seal])
             return False

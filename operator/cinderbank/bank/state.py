@@ -18,6 +18,7 @@ from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
 from cinderbank.bank.marks import SEAL_OK, SEAL_VOID, Intent, Seal, Tomb
 from cinderbank.bank.store import MAX_CONTROL_BYTES, DataWithheld, Listed, ObjectStore, delete_or_raise, is_empty
+from cinderbank.bank.versions import SEE_THE_PAST
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, SourceGone, Unavailable, Unsupported
 from cinderbank.facts import BackupId, BankFacts, PointKey, VolumeId
 
@@ -38,7 +39,8 @@ def ways_out(site: str, backup_id: str) -> str:
     """Return the commands that help with a backup that cannot be read, for messages."""
     return (
         f"{REPAIR} repairs it when enough of it is left; `cinderbank bank export {backup_id} FILE --site {site}"
-        f" --salvage` writes what is left, and `cinderbank bank delete {backup_id} --site {site} --yes` deletes it"
+        f" --salvage` writes what is left, and `cinderbank bank delete {backup_id} --site {site} --yes` deletes it."
+        f" {SEE_THE_PAST}"
     )
 
 
@@ -459,6 +461,7 @@ def _observe_sealed(store: ObjectStore, sealed: Sealed, keys: Keyring | None, fa
         zero_bytes=seal.zero_bytes,
         reused_bytes=seal.reused_bytes,
         base_id=seal.base_id,
+        locked_until=seal.locked_until,
     )
 
 

@@ -38,10 +38,12 @@ from cinderbank.bank.index import (
     own_places,
     pack_entry,
     part_holds,
+    read_part,
     unpack_entry,
 )
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.listing import ChunkListing
+from cinderbank.bank.locks import AttemptLocks
 from cinderbank.bank.manifest import MAX_SESSIONS, EscrowedKey, Manifest, PartRef, SourceHash
 from cinderbank.bank.marks import Fields, canonical, to_json
 from cinderbank.bank.store import BATCH_KEYS, Body, Buffer, ObjectStore, body_bytes
@@ -112,6 +114,8 @@ class BackupWriter:
     geometry: Geometry
     keys: EnvelopeKeys | None = None
     _noted: Noted = lambda entry: None
+    locks: AttemptLocks | None = None
+    """With them `_store` MUST be their `writing`."""
 
     def __post_init__(self) -> None:
         self._lock = threading.Lock()
@@ -212,6 +216,10 @@ class BackupWriter:
         envelope = Envelope(self.keys)
         digest = envelope.digest(plain).hex()
         entries, width = self.geometry.part_length(number), self.geometry.entry_bytes
+        if self.locks is not None:
+            with self._lock:
+                sessions = tuple(self._sessions)
+            self.locks.lock_part(read_part(plain, self.geometry, number, len(sessions), "index"), sessions)
         for attempt in self._earlier_parts.get(number, ()):
             ref = PartRef(attempt, digest)
             with suppress(*twice.DAMAGE):  # other entries, or damaged: stored again
@@ -260,6 +268,8 @@ class BackupWriter:
             escrow,
             intent_id if len(self._sessions) > 1 else None,
         )
+        if self.locks is not None:
+            manifest = replace(manifest, lock=self.locks.claim(manifest))
         key = layout.manifest(*self.session, self._volume_id)
         body = manifests.dump(manifest)
         if self.keys is not None:

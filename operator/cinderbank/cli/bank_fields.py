@@ -17,6 +17,8 @@ from cinderbank.saved_text import invisible_in, read_text
 MAX_FILE_BYTES = 64 * 1024
 _NOT_TEXT = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", "concurrentRequests")
 _LIST = "keyFiles"
+_PARTS = ("lock", "serverSideEncryption")
+"""Fields that have fields. In a URL these are lock.days and the like."""
 
 
 def fields_of_file(path: Path) -> Any:
@@ -52,6 +54,10 @@ def _value(loader: Any, name: str, node: yaml.Node) -> Any:
         return None if node.tag.endswith(":null") else [node.value] if name == _LIST else node.value
     if isinstance(node, yaml.SequenceNode) and name == _LIST:
         return [each.value if isinstance(each, yaml.ScalarNode) else None for each in node.value]
+    if isinstance(node, yaml.MappingNode) and name in _PARTS:
+        loader.flatten_mapping(node)
+        inner = ((str(key.value), _value(loader, "", value)) for key, value in node.value)
+        return {key: value for key, value in inner if value is not None}
     return loader.construct_object(node, deep=True)
 
 
@@ -64,6 +70,10 @@ def fields_of_url(url: str) -> dict[str, Any]:
     for name, text in query:
         if name == _LIST:
             found.setdefault(name, []).append(text)
+        elif (
+            (parent := name.partition(".")[0]) in _PARTS and parent != name and isinstance(found.get(parent, {}), dict)
+        ):
+            found.setdefault(parent, {})[name.partition(".")[2]] = text
         elif name in _NOT_TEXT:
             found[name] = int(text[:9]) if text.isdecimal() else {"true": True, "false": False}.get(text.lower(), text)
         else:

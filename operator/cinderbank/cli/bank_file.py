@@ -10,26 +10,45 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
+from typing import Annotated
 
-from pydantic import BaseModel, ConfigDict, Field, PrivateAttr, ValidationError, field_validator
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PrivateAttr, ValidationError, field_validator
 
 from cinderbank.bank import layout, state
 from cinderbank.bank.bank import StoredBank, find_header
-from cinderbank.bank.crypto import kek_of_file
+from cinderbank.bank.crypto import KeyEncryptionKey, kek_of_file
 from cinderbank.bank.flight import Line
+from cinderbank.bank.locks import MOST_DAYS, Lock, require_locking
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.state import Sealed, site_of, with_ways_out
+from cinderbank.bank.versions import SEE_THE_PAST, LockMode
 from cinderbank.cli.answers import camel, clean
 from cinderbank.cli.bank_fields import MAX_FILE_BYTES, fields_of_file, fields_of_url
 from cinderbank.cli.bank_place import BankPlace, ClusterBank, file_or_url
 from cinderbank.cli.consequences import of_new_bank
+from cinderbank.client.times import exact_time
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
 from cinderbank.jobs.job import JobBank
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
 from cinderbank.s3.user_keys import PLACES, key_in_file, usual_keys
+from cinderbank.s3.writing import Writing
+
+
+class _Lock(BaseModel, extra="forbid"):
+    mode: Annotated[LockMode, BeforeValidator(lambda word: word.capitalize() if isinstance(word, str) else word)]
+    days: Annotated[int, Field(ge=1, le=MOST_DAYS)]
+
+
+class _ServerSideEncryption(BaseModel, extra="forbid", alias_generator=camel):
+    algorithm: str
+    key_id: str = ""
+
+
+_PARTS: dict[object, type[BaseModel]] = {("lock",): _Lock, ("serverSideEncryption",): _ServerSideEncryption}
 
 
 class BankFile(BaseModel):
@@ -55,6 +74,10 @@ class BankFile(BaseModel):
     newest_data_key_id: str | None = None
     patches: bool | None = None
     concurrent_requests: int | None = Field(default=None, ge=1, le=1000)
+    lock: _Lock | None = None
+    at: datetime | None = None
+    server_side_encryption: _ServerSideEncryption | None = None
+    storage_class: str = ""
     _folder: Path = PrivateAttr(default=Path())
     _contents: Mapping[str, bytes] = PrivateAttr(default_factory=dict)
     _origin: str = PrivateAttr(default="bank file")
@@ -73,6 +96,14 @@ class BankFile(BaseModel):
             raise ValueError("not the id of a data key, as shown by `key ls`")
         return value
 
+    @field_validator("at", mode="before")
+    @classmethod
+    def _is_time(cls, value: object) -> object:
+        try:
+            return exact_time(value) if isinstance(value, str) else value
+        except InvalidSpec:
+            raise ValueError("not a date with a time, such as 2026-03-01T04:00:00Z") from None
+
     @classmethod
     def read(cls, path: Path | str) -> BankFile:
         """Read a bank file, or an s3:// URL. Raises InvalidSpec, which names the file and the field, but no value: it
@@ -83,10 +114,11 @@ class BankFile(BaseModel):
             found = cls.model_validate(fields_of_file(place) if isinstance(place, Path) else fields_of_url(place))
         except ValidationError as error:
             problem = error.errors(include_url=False, include_input=False)[0]
+            part = _PARTS.get(problem["loc"][:-1], cls)
             known = {
                 "missing": "missing",
                 "model_type": "not a mapping; docs/bank-cli.md has an example",
-                "extra_forbidden": f"unknown; the known fields are {', '.join(map(camel, cls.model_fields))}",
+                "extra_forbidden": f"unknown; the known fields are {', '.join(map(camel, part.model_fields))}",
             }
             why = known.get(problem["type"], problem["msg"].removeprefix("Value error, "))
             where = [str(part)[:80] for part in problem["loc"]]
@@ -152,9 +184,12 @@ class BankFile(BaseModel):
             accepts_plain=self.plain_backups,
             patches=self.patches,
             concurrent_requests=self.concurrent_requests,
+            lock=bank.lock,
+            at=bank.at,
         )
 
     def _access(self) -> tuple[S3Location, S3Credentials]:
+        sse = self.server_side_encryption
         location = S3Location(
             self.endpoint.rstrip("/"),
             self.bucket,
@@ -163,23 +198,29 @@ class BankFile(BaseModel):
             self.addressing.lower(),
             str(self._path(self.ca_file).absolute()) if self.ca_file else None,
             self.insecure_skip_verify,
+            Writing(*((sse.algorithm, sse.key_id) if sse else ("", "")), self.storage_class),
         )
         return location, self._credentials()
 
-    def bank(self, store: S3Store, *, writes: bool) -> StoredBank:
-        """Return the bank, not yet opened. Raises InvalidSpec (BankKeyInvalid)."""
+    def keks(self) -> tuple[KeyEncryptionKey, ...]:
+        """Raises InvalidSpec (BankKeyInvalid)."""
+        return tuple(
+            kek_of_file(self._bytes(name, "keyFiles"), f"{self._origin}: keyFiles: {name}") for name in self.key_files
+        )
+
+    def bank(self, store: S3Store, *, writes: bool, at: datetime | None = None) -> StoredBank:
+        """Return the bank, not yet opened. `at` goes before that of the file. Raises InvalidSpec (BankKeyInvalid)."""
         return StoredBank(
             store,
             self.site,
             read_only=self.read_only or not writes,
             expected_bank_id=self.bank_id,
-            keks=tuple(
-                kek_of_file(self._bytes(name, "keyFiles"), f"{self._origin}: keyFiles: {name}")
-                for name in self.key_files
-            ),
+            keks=self.keks(),
             accepts_plain=self.plain_backups,
             newest_data_key=self.newest_data_key_id,
             patches=self.patches,
+            lock=Lock(self.lock.mode, self.lock.days) if self.lock else None,
+            at=at or self.at,
         )
 
 
@@ -202,22 +243,29 @@ def open_store(path: BankPlace) -> Iterator[tuple[BankFile, S3Store]]:
 
 
 @contextmanager
-def open_bank(path: BankPlace, *, writes: bool = False, creates: bool = False) -> Iterator[StoredBank]:
+def open_bank(
+    path: BankPlace, *, writes: bool = False, creates: bool = False, at: datetime | None = None
+) -> Iterator[StoredBank]:
     """Open the bank of a bank file; its connections are closed at the end.
 
     Creates a bank only with `creates`; without `writes` it is read-only whatever the file says. Raises InvalidSpec and
     what `StoredBank.open` raises.
     """
     with open_store(path) as (file, store):
-        yield opened_bank(file, store, writes=writes, creates=creates)
+        yield opened_bank(file, store, writes=writes, creates=creates, at=at)
 
 
-def opened_bank(file: BankFile, store: S3Store, *, writes: bool, creates: bool) -> StoredBank:
+def opened_bank(
+    file: BankFile, store: S3Store, *, writes: bool, creates: bool, at: datetime | None = None
+) -> StoredBank:
     """As `open_bank`, in a store that is open."""
-    is_new = find_header(store) is None
-    if is_new and not creates:
-        raise InvalidSpec(f"{store.where()} holds no bank; correct endpoint, bucket and prefix", reason="BankNotFound")
-    bank = file.bank(store, writes=writes)
+    bank = file.bank(store, writes=writes, at=at)
+    is_new = find_header(bank.store) is None
+    if is_new and (not creates or bank.at is not None):
+        why = f"{bank.store.where()} holds no bank; correct endpoint, bucket and prefix. {SEE_THE_PAST}"
+        raise InvalidSpec(why, reason="BankNotFound")
+    if is_new and bank.lock is not None and not bank.read_only:
+        require_locking(store, bank.site, bank.lock, bank.now())
     bank.open()
     if is_new:
         print(clean(of_new_bank(store.where(), file.site, is_encrypted=bool(file.key_files))), file=sys.stderr)
@@ -270,6 +318,6 @@ def _only_site(bank: StoredBank, backup_id: BackupId) -> str:
 def _not_found(bank: StoredBank, backup_id: BackupId, of_site: str = "") -> SourceGone:
     return SourceGone(
         f"the bank at {bank.store.where()} holds no backup {backup_id}{of_site}; `cinderbank bank ls` lists them, and"
-        " `cinderbank bank repair` those that have lost their seal",
+        f" `cinderbank bank repair` those that have lost their seal. {SEE_THE_PAST}",
         reason="BackupNotFound",
     )

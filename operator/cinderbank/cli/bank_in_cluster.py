@@ -69,6 +69,10 @@ def bank_file_of(place: ClusterBank) -> Iterator[AsFile]:
             "plainBackups": bool(spec.encryption and spec.encryption.plain_backups is PlainBackups.READABLE),
             "newestDataKeyID": known.newest_data_key_id if known else None,
             "patches": spec.patches,
+            "lock": spec.lock and spec.lock.dump(),
+            "at": spec.at,
+            "serverSideEncryption": s3.server_side_encryption and s3.server_side_encryption.dump(),
+            "storageClass": s3.storage_class or "",
             "concurrentRequests": spec.limits.concurrent_requests,
         }
         yield AsFile(fields, access | keys, title(raw))

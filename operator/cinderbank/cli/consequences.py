@@ -1,10 +1,12 @@
-"""Says what follows from a step that cannot be taken back: a new bank, a new key, the first key of a used bank."""
+"""Says what follows from a step that cannot be taken back: a new bank, a new key, the first key of a used bank, locks."""
 
 from __future__ import annotations
 
 from cinderbank.bank import catalog
 from cinderbank.bank.crypto import list_keys
+from cinderbank.bank.locks import Lock
 from cinderbank.bank.store import ObjectStore
+from cinderbank.bank.versions import LockMode
 
 KEEP_THE_KEY = "Keep a copy of the key in another place: without it nobody can restore the backups that it encrypts."
 
@@ -24,4 +26,18 @@ def of_first_key(store: ObjectStore, way_to_read: str) -> str:
     return (
         f"Warning: the bank has backups, and they stay unencrypted. With a key, a restore refuses them unless you {way_to_read}."
         f" Every site needs the key from now on, and encryption cannot be turned off again. {KEEP_THE_KEY}"
+    )
+
+
+def of_lock(lock: Lock, chunk_size_mib: int) -> str:
+    who = (
+        "Nobody can end or shorten such a lock, not even the owner of the store, and the bucket cannot be deleted meanwhile."
+        if lock.mode is LockMode.COMPLIANCE
+        else "Only keys with s3:BypassGovernanceRetention can end such a lock."
+    )
+    return (
+        f"Each new backup is locked for {lock.days} to {lock.most_days} days in {lock.mode} mode. {who} You pay for its data"
+        " that long, also if it is deleted or was made by mistake. Unchanged data costs one request for each chunk every"
+        f" {lock.generation_days} days: {(1 << 20) // chunk_size_mib:,} for a TiB. Space is freed only by a lifecycle rule,"
+        " which `cinderbank bank policy --lifecycle` prints."
     )

@@ -8,20 +8,27 @@ import os
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
+from datetime import UTC, datetime
 from itertools import chain
 from pathlib import Path
 
 import yaml
 
-from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, AccessMode, BackupBankSpec, PlainBackups
+from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, BackupBankSpec, PlainBackups, is_read_only
 from cinderbank.api.view import BackupBank, view
 from cinderbank.bank.bank import find_header
 from cinderbank.bank.crypto import encoded_kek
 from cinderbank.bank.keyring import read_key_file
+from cinderbank.bank.locks import MOST_DAYS, Lock, require_enabled
+from cinderbank.bank.past import AsOf, shown
+from cinderbank.bank.store import ObjectStore
+from cinderbank.bank.versions import SEE_THE_PAST, LockMode
+from cinderbank.cli.agreement import asked
+from cinderbank.cli.bank.arguments import AT
 from cinderbank.cli.bank_place import is_without_cluster
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, say
-from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, SITE_NAME, Option, options
-from cinderbank.cli.consequences import of_first_key, of_new_bank
+from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, SITE_NAME, Option, number, options
+from cinderbank.cli.consequences import of_first_key, of_lock, of_new_bank
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.client.advice import is_ready, problems
@@ -76,6 +83,14 @@ def _file(name: str, text: str) -> Option:
     _file("--ca-file", "the CA certificates of the S3 store, if it has a private CA"),
     _file("--key-file", "encrypt the backups with this key, from `cinderbank bank key generate`; cannot be undone"),
     Option("--read-only", action="store_true", help="only restore from this bank"),
+    Option(
+        "--lock",
+        type=str.capitalize,
+        choices=[mode.value for mode in LockMode],
+        help="lock each backup in this mode, in a bucket with object lock; needs --lock-days (docs/locks.md)",
+    ),
+    Option("--lock-days", type=number(1, MOST_DAYS), metavar="DAYS", help="for at least so many days"),
+    AT,
     _file("--clouds", "the clouds.yaml; by default where OpenStack's clients look for it"),
     Option(
         "--cloud", metavar="NAME", help="the cloud in that file; by default OS_CLOUD, a sourced openrc, or the only one"
@@ -116,11 +131,15 @@ def init(arguments: argparse.Namespace) -> int:
         _bank_secrets(cluster, arguments, BackupBankSpec.read(spec, "spec"), old),
         _cloud_secret(cluster, arguments, credentials, is_new=old is None),
     )
+    needs_consent = _say_cost_of_lock(BackupBankSpec.read(spec, "spec"), BackupBank(old).spec)
     if vars(arguments).get("dry_run"):
         say(
             f"This would write bank/{name} and the Secrets {', '.join(secrets)} in namespace {cluster.namespace}. Nothing was changed."
         )
         return OK
+    if needs_consent and not asked("Turn on these locks?", arguments):
+        say("Nothing was changed.")
+        return FAILED
     _store(cluster, secrets)
     notes = BackupBank(old).metadata.annotations
     if not (arguments.credentials and CLOUD_ANNOTATION in notes):  # mending another Secret keeps the default
@@ -129,7 +148,7 @@ def init(arguments: argparse.Namespace) -> int:
     print_findings(chain(examine_objects([bank]), examine_cloud(cluster, credentials)), arguments.output)
     if not is_ready(bank):
         return FAILED
-    words = ("get", "points") if spec.get("accessMode") == "ReadOnly" else ("backup", "VOLUME", "--wait")
+    words = ("get", "points") if is_read_only(BackupBank(bank).spec) else ("backup", "VOLUME", "--wait")
     say(f"Next: {command(arguments, *words)}")
     return OK
 
@@ -162,11 +181,19 @@ def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
     }
     given = {f"s3.{each}": vars(arguments)[each] for each in ("endpoint", "bucket", "prefix", "region")}
     given |= {"site": arguments.site, "accessMode": "ReadOnly" if arguments.read_only else None}
+    mode, days, at = (vars(arguments).get(each) for each in ("lock", "lock_days", "at"))
+    given |= {"lock.mode": mode, "lock.days": days and str(days), "at": at and shown(at)}
+    if at:
+        given["accessMode"] = "ReadOnly"
+    if (mode is None) != (days is None) and BackupBank(old).spec.lock is None:
+        raise InvalidSpec("give --lock and --lock-days together, such as --lock Compliance --lock-days 30")
     fields = [(path, value) for path, value in given.items() if value is not None]
     spec = with_fields(
         BACKUP_BANK, merged(merged({}, references), old["spec"] if old else {}), [*fields, *arguments.set]
     )
     bank, wanted = BackupBank(old), _place(view(BackupBankSpec, spec))
+    if bank.status.bank_id and (bank.spec.at is None) != ("at" not in spec):
+        raise InvalidSpec(f"at cannot be added to bank/{name}, nor removed; create another bank with --bank NAME")
     for path, before in _place(bank.spec).items():
         if bank.status.bank_id and before != wanted[path]:
             raise InvalidSpec(
@@ -218,17 +245,32 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
     with secret_files({"ca": authorities or b""}) as folder, _unless_out_of_reach():
         location = location_of(spec, str(folder / "ca") if authorities else None)
         with closing(S3Store(location, access)) as store:
-            _say_what_follows(store, spec)
+            now = datetime.now(UTC)
+            _say_what_follows(AsOf(store, spec.at, now) if spec.at else store, spec)
+            if spec.lock and not is_read_only(spec):
+                with suppress(Forbidden):  # the operator tries a lock
+                    require_enabled(store)
     return found
 
 
-def _say_what_follows(store: S3Store, spec: BackupBankSpec) -> None:
+def _say_cost_of_lock(spec: BackupBankSpec, before: BackupBankSpec) -> bool:
+    """Returns True if it commits to something new that cannot be taken back."""
+    lock, old = spec.lock, before.lock
+    if lock is None or is_read_only(spec) or (old and (old.mode, old.days) == (lock.mode, lock.days)):
+        return False
+    say(of_lock(Lock(lock.mode, lock.days), spec.chunk_size_mib))
+    return lock.mode is LockMode.COMPLIANCE and not (old and old.mode == lock.mode and old.days > lock.days)
+
+
+def _say_what_follows(store: ObjectStore, spec: BackupBankSpec) -> None:
     encryption = spec.encryption
     if find_header(store) is None:
-        if spec.access_mode is not AccessMode.READ_ONLY:
+        if spec.at:
+            raise InvalidSpec(f"{store.where()} holds no bank. {SEE_THE_PAST}", reason="BankNotFound")
+        if not is_read_only(spec):
             say(of_new_bank(store.where(), spec.site, is_encrypted=encryption is not None))
         return
-    is_refusing = encryption and encryption.plain_backups is PlainBackups.REFUSED
+    is_refusing = not spec.at and encryption and encryption.plain_backups is PlainBackups.REFUSED
     if is_refusing and (follows := of_first_key(store, "add `--set encryption.plainBackups=Readable`")):
         say(follows)
 

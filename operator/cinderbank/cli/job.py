@@ -246,4 +246,6 @@ def _open_bank(bank: JobBank, opened: ExitStack, *, limited: bool = False) -> St
         accepts_plain=bank.accepts_plain,
         newest_data_key=bank.newest_data_key,
         patches=bank.patches,
+        lock=bank.lock,
+        at=bank.at,
     )

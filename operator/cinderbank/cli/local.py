@@ -24,6 +24,7 @@ from cinderbank import moved
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.choice import Point
 from cinderbank.bank.health import validate
+from cinderbank.bank.past import shown
 from cinderbank.cli.backend import Catalogue, Finish, Order, Project
 from cinderbank.cli.bank_file import BankFile, opened_bank
 from cinderbank.cli.bank_place import FILE_VARIABLE, file_or_url
@@ -104,12 +105,15 @@ class Local:
         """Opens the cloud, the bank, and the folder with the runs between these two."""
         if self._opened is None:
             connection = self._connection
-            bank = opened_bank(self._file, self._store, writes=True, creates=creates)
+            at = vars(self._arguments).get("at")
+            bank = opened_bank(self._file, self._store, writes=True, creates=creates, at=at)
             access = JobAccess(self._file.for_job(bank), self._cloud)
             site = Site(connection, bank, access, self._stack.enter_context(private_folder()))
             # With other credentials a run would not see its temporary resources, and would take them for deleted.
             project = (connection.session.get_project_id(), connection.block_storage.get_endpoint())
-            name = hashlib.sha256(repr((project, bank.open().bank_id, bank.site)).encode()).hexdigest()[:16]
+            # Runs of the bank as it is cannot continue in the bank as it was.
+            which = (project, bank.open().bank_id, bank.site, *(["past"] if bank.at else []))
+            name = hashlib.sha256(repr(which).encode()).hexdigest()[:16]
             state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state")
             self._opened = site, self._stack.enter_context(closing(RunFolder(state / "cinderbank" / name)))
         return self._opened
@@ -169,7 +173,8 @@ class Local:
             with suppress(StoreFull):  # a full store can be read
                 _require_fit(site.bank)
         elif site.bank.read_only:
-            raise InvalidSpec("the bank file has readOnly: true; remove that to back up", reason="BankReadOnly")
+            has = "`at`" if site.bank.at else "readOnly: true"
+            raise InvalidSpec(f"the bank file has {has}; remove that to back up", reason="BankReadOnly")
         else:
             _require_fit(site.bank)
         _clean_up_earlier(site, folder)
@@ -276,6 +281,7 @@ def _show_work(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
 def _say_what_is_left(runs: Sequence[FileRecords], arguments: argparse.Namespace) -> None:
     if runs:
         options = [f"--{name}={value}" for name in ("bank", "clouds", "cloud") if (value := vars(arguments)[name])]
+        options += [f"--at={shown(at)}"] if (at := vars(arguments).get("at")) else []
         words = shlex.join([*(title(run.raw) for run in runs), *options])
         say("Some work is not finished, and may have temporary resources in the cloud.")
         say(f"To continue: cinderbank wait {words}")

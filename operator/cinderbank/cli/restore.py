@@ -11,6 +11,7 @@ from functools import partial
 from cinderbank.bank.choice import Point, superseded
 from cinderbank.cli.agreement import agreed
 from cinderbank.cli.backend import Backend, Finish, Order
+from cinderbank.cli.bank.arguments import AT
 from cinderbank.cli.claim_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given
 from cinderbank.cli.cluster import cluster_of, print_labeled
 from cinderbank.cli.command import AGREEMENT, SITE_NAME, Option, names, number, options, pairs
@@ -81,6 +82,7 @@ OF_SERVER = (
     Option("--type", help="volume type of the new volumes"),
     Option("--zone", help="availability zone of the new volumes"),
     Option("--size-gib", type=number(1, 1 << 24), metavar="GIB", help="size of the new volumes"),
+    AT,
     *OF_CLAIMS,
     *OF_SERVER,
     AGREEMENT,

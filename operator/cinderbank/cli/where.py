@@ -8,7 +8,9 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
+from cinderbank.bank.past import shown
 from cinderbank.cli.backend import Backend
+from cinderbank.cli.bank.arguments import AT
 from cinderbank.cli.bank_place import FILE_VARIABLE, OF_CLUSTER, is_without_cluster
 from cinderbank.cli.cluster import CREDENTIALS, SET, cluster_of, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration
@@ -41,6 +43,7 @@ CLOUD = (
 )
 LOCAL = (
     Option("--bank", metavar="FILE", help="the bank file or s3:// URL, for work that began without Kubernetes"),
+    AT,
     *CLOUD,
 )
 SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, CREDENTIALS, *CLUSTER, OUTPUT)
@@ -79,5 +82,10 @@ def backend_of(arguments: argparse.Namespace) -> Iterator[Backend]:
 
         with closing(Local(arguments)) as local:
             yield local
+    elif at := vars(arguments).get("at"):
+        raise InvalidSpec(
+            "in a cluster, --at belongs to the BackupBank. Create a second one for the bucket with `cinderbank init --bank"
+            f" before --at {shown(at)} ...`, and give --bank before here (docs/stolen-keys.md). --as-of selects an older backup"
+        )
     else:
         yield InCluster(cluster_of(arguments), arguments)

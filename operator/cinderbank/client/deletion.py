@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
+from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.recovery_point import BACKUP_ID_LABEL, BANK_LABEL
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import (
@@ -88,7 +89,7 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
     if keeps_data:
         raise InvalidSpec(f"{title(raw)} only shows a backup of the bank, and comes back while that exists")
     bank = BackupBank(cluster.bank(spec.bank_ref.name))
-    if bank.spec.site != spec.site or bank.spec.access_mode == "ReadOnly":
+    if bank.spec.site != spec.site or is_read_only(bank.spec):
         why = "is read-only" if bank.spec.site == spec.site else f"is of site {bank.spec.site}"
         raise InvalidSpec(
             f"only site {spec.site} can delete backup {spec.backup_id}, and bank/{bank.metadata.name} {why}. Delete it"

@@ -69,6 +69,14 @@ def boundary(given: str, now: datetime, zone: tzinfo | None = None) -> datetime:
     return _moment(given, _read(given, now, zone, UTC), time())
 
 
+def exact_time(given: str) -> datetime:
+    """As `boundary`, for a file: it must mean the same on any day. Raises InvalidSpec."""
+    one, other = (boundary(given, datetime(year, 6, 1, tzinfo=UTC)) for year in (3000, 3001))
+    if one != other:
+        raise _no_time(given)
+    return one
+
+
 def told(moment: datetime) -> str:
     """Says a moment in the zone of this machine, and in UTC."""
     return f"{moment.astimezone():%A %Y-%m-%d %H:%M %Z} ({moment.astimezone(UTC):%Y-%m-%d %H:%M:%S}Z)"

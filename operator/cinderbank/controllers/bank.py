@@ -16,7 +16,6 @@ from cinderbank.api.backup_bank import (
     COPIED,
     ROLLED_BACK,
     SITE_SHARED,
-    AccessMode,
     BackupBankSpec,
     BackupBankStatus,
     BankFound,
@@ -26,6 +25,7 @@ from cinderbank.api.backup_bank import (
     EncryptionStatus,
     MaintenanceStatus,
     ScheduledCheck,
+    is_read_only,
     judge_bank,
 )
 from cinderbank.api.bank_check import (
@@ -268,7 +268,7 @@ def _is_true(status: BackupBankStatus, type_: str) -> bool:
 
 def maintenance_due_seconds(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float | None:
     """Returns the seconds until the next collection or check; None if maintenance is off."""
-    if spec.maintenance.suspend or spec.access_mode is AccessMode.READ_ONLY:
+    if spec.maintenance.suspend or is_read_only(spec):
         return None
     return min(_collection_due(spec, status, now), _check_due(spec, status, now))
 

@@ -17,13 +17,13 @@ from cinderbank import facts
 from cinderbank.api.backup_bank import (
     ACCESS_KEY_ID,
     SECRET_ACCESS_KEY,
-    AccessMode,
     BackupBankSpec,
     BackupBankStatus,
     BankFound,
     EncryptionStatus,
     Limits,
     PlainBackups,
+    is_read_only,
     refusal,
 )
 from cinderbank.bank.bank import StoredBank
@@ -31,7 +31,9 @@ from cinderbank.bank.catalog import SealSizes, count
 from cinderbank.bank.crypto import KeyEncryptionKey, parse_kek
 from cinderbank.bank.health import BankHealth, OtherWriters, naming_missing_rights, read, sign, validate
 from cinderbank.bank.keyring import opening
+from cinderbank.bank.locks import Lock
 from cinderbank.bank.pace import MOST_CHUNKS
+from cinderbank.bank.versions import keeps_versions
 from cinderbank.cache import Cache
 from cinderbank.controllers.claim_restores import ClaimRestores
 from cinderbank.controllers.left import LeftInCloud
@@ -62,6 +64,7 @@ from cinderbank.process import write_secret_files
 from cinderbank.runs.record import Timeouts
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
+from cinderbank.s3.writing import Writing
 from cinderbank.transfer.pipeline import limits_for
 
 log = logging.getLogger(__name__)
@@ -307,6 +310,8 @@ class OpenBank:
             concurrent_transfers=limits.concurrent_transfers,
             concurrent_requests=limits.concurrent_requests,
             patches=self.spec.patches,
+            lock=self.bank.lock,
+            at=self.bank.at,
         )
 
 
@@ -356,10 +361,10 @@ class Banks:
         try:
             health, others, full = self._check_health(opened, writer, proven)
             bank_id = opened.bank.open().bank_id
-            keys = opening(opened.store, opened.bank.keys, access.newest_data_key)
+            keys = opening(opened.bank.store, opened.bank.keys, access.newest_data_key)
             sizes = self._sizes.get((namespace, spec.s3.model_dump_json(), bank_id), SealSizes)
             seals = opened.bank.within(SEALS_SECONDS)
-            counts = count(opened.store, spec.site, sizes, opened.bank.keys, seals)
+            counts = count(opened.bank.store, spec.site, sizes, opened.bank.keys, seals)
             self._sizes.shrink(lambda each: len(each.known), MOST_SEALS)
         finally:
             opened.store.close()
@@ -388,7 +393,8 @@ class Banks:
             if bank.read_only:
                 return health, OtherWriters(), None
             with naming_missing_rights(bank):
-                return health, sign(opened.store, spec.site, writer), None
+                spares = proven is not None and (bank.lock is not None or keeps_versions(opened.store))
+                return health, sign(opened.store, spec.site, writer, bank.now() if spares else None), None
         except StoreFull as error:
             return read(bank, proven), OtherWriters(), error.message
 
@@ -417,6 +423,7 @@ class Banks:
             source=f"{secret}, {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}",
         )
         keks, keys_version = self._keys(namespace, spec)
+        known = known if spec.at is None else None  # `at` may have been moved back since
         newest = None if known is None else known.newest_data_key_id
         removed = () if known is None else tuple(known.removed_key_ids)
         left = tuple(kek for kek in keks if kek.id not in removed)
@@ -465,6 +472,7 @@ class Banks:
 
 
 def location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
+    sse = spec.s3.server_side_encryption
     return S3Location(
         endpoint_url=spec.s3.endpoint,
         bucket=spec.s3.bucket,
@@ -473,6 +481,7 @@ def location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
         addressing=spec.s3.addressing.value.lower(),
         ca_file=ca_file,
         insecure_skip_tls_verify=spec.s3.insecure_skip_verify,
+        writing=Writing(*((sse.algorithm, sse.key_id or "") if sse else ("", "")), spec.s3.storage_class or ""),
     )
 
 
@@ -480,12 +489,14 @@ def _bank_in(store: S3Store, spec: BackupBankSpec, access: BankAccess, bank_id: 
     bank = StoredBank(
         store,
         spec.site,
-        read_only=spec.access_mode is AccessMode.READ_ONLY,
+        read_only=is_read_only(spec),
         expected_bank_id=bank_id,
         keks=access.keks,
         accepts_plain=spec.encryption is not None and spec.encryption.plain_backups is PlainBackups.READABLE,
         newest_data_key=access.newest_data_key,
         patches=spec.patches,
+        lock=Lock(spec.lock.mode, spec.lock.days) if spec.lock else None,
+        at=spec.at,
     )
     return OpenBank(bank, store, spec, access, bank_id)
 

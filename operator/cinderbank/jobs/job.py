@@ -33,6 +33,7 @@ from pydantic_core import from_json
 
 from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.locks import Lock
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobFailed, JobRunning, TransferProgress, TransferSucceeded
 from cinderbank.ports.jobs import (
@@ -88,6 +89,8 @@ class JobBank:
     """Whether new backups store patches. None: as bank.json says."""
     concurrent_requests: Annotated[int, Field(ge=1)] | None = None
     """The maximum number of requests that a job has in flight to the bank; None for as many as its memory allows."""
+    lock: Lock | None = None
+    at: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -215,6 +215,7 @@ class Described:
 
     about: BackupDescription
     encrypted: bool
+    locked_until: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -205,6 +205,19 @@ NO_FEATURE = Refusal(
     frozenset({405, 501}),
 )
 
+WRITING = Refusal(
+    "encryption or class refused",
+    InvalidSpec,
+    "BankWritingRefused",
+    "the store cannot encrypt or place objects as the bank asks",
+    "correct serverSideEncryption or storageClass of the bank, or the store's key management",
+    _codes(
+        "InvalidEncryptionAlgorithmError InvalidEncryptionMethod InvalidStorageClass KMS.DisabledException"
+        " KMS.KMSInvalidStateException KMS.NotFoundException kms:KeyNotFound"
+    ),
+    phrase=_phrase(rb"KMS is not configured|server.side.encryption (?:specified|is not|not)"),
+)
+
 OUTAGE = Refusal(
     "outage",
     Unavailable,
@@ -226,14 +239,15 @@ NO_RIGHT = Refusal(
     Forbidden,
     "BankAccessDenied",
     "access denied",
-    "the bank needs s3:ListBucket, s3:GetObject, and for ReadWrite s3:PutObject and s3:DeleteObject on its prefix",
+    "the bank needs s3:ListBucket, s3:GetObject, and for ReadWrite s3:PutObject and s3:DeleteObject on its prefix; `lock`"
+    " and `at` need more, which `cinderbank bank policy` prints. A bucket policy may also demand serverSideEncryption",
     _codes("AccessDenied AccessForbidden Forbidden RequestNotAuthorized UserProjectAccessDenied"),
     frozenset({403}),
 )
 
 TABLE = (
     FULL, CAP, LOCKED, CLOCK, TOO_LARGE, ARCHIVED, ACCOUNT, CREDENTIALS, NO_BUCKET, ELSEWHERE, SLOW_DOWN,
-    NO_FEATURE, OUTAGE, NO_RIGHT,
+    NO_FEATURE, WRITING, OUTAGE, NO_RIGHT,
 )  # fmt: skip
 """In the order in which their phrases are tried."""
 
@@ -270,6 +284,8 @@ def meaning(status: int, code: str, message: bytes = b"") -> Refusal:
     if status == 507:
         return FULL
     known = _CODES.get(code)
+    if known is NO_FEATURE and WRITING.phrase is not None and WRITING.phrase.search(message):  # MinIO without a KMS
+        return WRITING
     if message and 400 <= status < 500 and known in (None, NO_RIGHT, TOO_LARGE):
         for row in TABLE:
             if row.phrase is not None and row.phrase.search(message):
@@ -281,12 +297,14 @@ def meaning(status: int, code: str, message: bytes = b"") -> Refusal:
 
 
 _DOCUMENT = re.compile(rb"<Error[\s>].*</Error>", re.DOTALL)
-_PLAIN = re.compile(r"[A-Za-z0-9_-]{1,64}", re.ASCII)
+_PLAIN = re.compile(r"(?:KMS\.|kms:)?[A-Za-z0-9_-]{1,64}", re.ASCII)
 _TUNNEL = re.compile(r"Tunnel connection failed: (\d{3})")
 # MinIO, SeaweedFS and others name the region only in their message.
 _EXPECTED_REGION = re.compile(rb"expect(?:ing|ed)[^<]{0,40}?['\"/]([a-z0-9-]{1,32})['\"/]")
 MAY_BE_A_FEATURE = frozenset({"InvalidArgument", "InvalidRequest", "InvalidHeader", "BadRequest"})
-"""Codes that some stores send, with status 400, for a header or a query parameter that they do not know."""
+"""Codes that some stores send, with status 400, for a header or a query parameter that they do not know. Others invent
+their own, so a code that is in no row counts as well."""
+_CHECKSUM = re.compile(rb"content-?md5|checksum", re.IGNORECASE)
 
 
 @dataclass(eq=False)
@@ -304,6 +322,8 @@ class S3Problem(Exception):
     """The bucket's region according to the store."""
     is_final: bool = False
     """True when a retry within seconds does not help, whatever `refusal` says."""
+    is_about_checksum: bool = False
+    """True when the store wants a checksum of the body, or another kind of one."""
 
     @property
     def try_again(self) -> bool:
@@ -312,7 +332,8 @@ class S3Problem(Exception):
     @property
     def may_be_a_feature(self) -> bool:
         """True when the same request might succeed without its optional parts."""
-        return self.refusal is NO_FEATURE or (self.status == 400 and self.code in MAY_BE_A_FEATURE)
+        is_vague = self.refusal is UNKNOWN or self.code in MAY_BE_A_FEATURE
+        return self.refusal is NO_FEATURE or (self.status == 400 and is_vague)
 
     @classmethod
     def retryable(cls, text: str) -> S3Problem:
@@ -362,7 +383,14 @@ def _problem(status: int, code: str, text: bytes, region: str = "") -> S3Problem
     if region and refusal.reason == "BankServedElsewhere":
         way_out = f"the store says that its region is {region}; {way_out}"
     detail = f"{code}, HTTP {status}" if code else f"HTTP {status}"
-    return S3Problem(refusal, f"{says} ({detail}); {way_out}", code=code, status=status, region=region)
+    # A checksum that does not match is an outage.
+    wants = (
+        status in (400, 501)
+        and refusal is not OUTAGE
+        and bool(_CHECKSUM.search(code.encode() + _raw(text, b"Message")))
+    )
+    said = f"{says} ({detail}); {way_out}"
+    return S3Problem(refusal, said, code=code, status=status, region=region, is_about_checksum=wants)
 
 
 def _plain(document: bytes, name: bytes) -> str:

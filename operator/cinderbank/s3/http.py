@@ -34,6 +34,7 @@ from cinderbank.bank.store import Body, Buffer, body_bytes
 from cinderbank.errors import InvalidSpec
 from cinderbank.network import checked
 from cinderbank.s3.errors import S3Problem, problem_of_answer
+from cinderbank.s3.writing import Writing
 
 ADDRESSINGS = ("auto", "path", "virtual")
 DEFAULT_REGION = "us-east-1"
@@ -82,10 +83,13 @@ class S3Location:
     addressing: str = "auto"
     ca_file: str | None = None
     insecure_skip_tls_verify: bool = False
+    writing: Writing = field(default=Writing(), repr=False)
+    """Not in the repr, which identifies the place."""
 
     def check(self) -> None:
         """Raise InvalidSpec, which names the invalid field."""
         self._check_endpoint()
+        self.writing.check()
         if not _BUCKET.fullmatch(self.bucket) or self.bucket in (".", ".."):
             raise _invalid("bucket", self.bucket, "1 to 255 letters, digits and . _ - (Ceph: tenant:bucket)")
         folder = self.folder
@@ -306,7 +310,9 @@ class S3Requests:
         # The content of an object is hashed already; a second hash would cost more than everything else.
         payload = UNSIGNED if method == "PUT" else hashlib.sha256(cast("bytes", body or b"")).hexdigest()
         url = address._replace(path=path, query=asked)
-        headers = {**(headers or {}), **self._signed(method, url, region, payload)}
+        headers = headers or {}
+        of_s3 = {name: value for name, value in headers.items() if name.startswith("x-amz-")}
+        headers = {**headers, **self._signed(method, url, region, payload, of_s3)}
         sent: Iterable[Buffer] | None = None
         if body is not None:
             # The pieces are never joined. Without a length they would be sent chunked, which S3 refuses with 411.
@@ -325,10 +331,13 @@ class S3Requests:
             **({} if wait is None else {"timeout": wait}),
         )
 
-    def _signed(self, method: str, url: SplitResult, region: str, payload: str) -> dict[str, str]:
-        """Return the signed headers. Other headers are not signed, as proxies may change them."""
+    def _signed(
+        self, method: str, url: SplitResult, region: str, payload: str, of_s3: dict[str, str]
+    ) -> dict[str, str]:
+        """Return the signed headers. S3 demands that of its own. Others are not signed, as proxies may change them."""
         now = utcnow()
         headers: dict[str, str | list[str] | tuple[str]] = {
+            **of_s3,
             "host": url.netloc,
             "x-amz-content-sha256": payload,
             "x-amz-date": to_amz_date(now),
@@ -355,15 +364,15 @@ class S3Requests:
         except (SSLError, ProtocolError):
             if body_bytes(body) < LARGE_BYTES:
                 raise
-            refused = self._ask_first(key, body_bytes(body))
+            refused = self._ask_first(key, body_bytes(body), headers)
             if refused is None:
                 raise
         raise refused
 
-    def _ask_first(self, key: str, length: int) -> S3Problem | None:
+    def _ask_first(self, key: str, length: int, headers: dict[str, str]) -> S3Problem | None:
         """Return the server's refusal of the headers alone; None when it accepts them, or the connection fails
         again."""
-        headers = {"Content-Length": str(length), "Expect": "100-continue"}
+        headers = {**headers, "Content-Length": str(length), "Expect": "100-continue"}
         try:
             with self.send("PUT", key, headers=headers, body=(), wait=ASK_SECONDS) as answer:
                 return None if answer.status < 400 else refusal_of(answer)

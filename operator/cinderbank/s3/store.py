@@ -7,28 +7,38 @@ replaced: see `S3Store` and docs/stores.md. Failed requests are retried here and
 
 from __future__ import annotations
 
-import base64
-import hashlib
 import math
 import random
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
-from datetime import datetime
 from itertools import count
+from operator import attrgetter
 from typing import TypeVar
-from urllib.parse import unquote_plus
-from xml.etree import ElementTree
-from xml.parsers import expat
 from xml.sax.saxutils import escape
 
 import urllib3
 
 from cinderbank.bank.flight import Line, Outcome
 from cinderbank.bank.store import Body, DeleteFailure, Listed, OutOfTime, Peeked, body_bytes
+from cinderbank.bank.versions import BucketLock, Retention, Version
 from cinderbank.errors import CinderbankError, DataCorrupt
+from cinderbank.s3.documents import ANSWER_BYTES as ANSWER_BYTES
+from cinderbank.s3.documents import MOST_TAGS as MOST_TAGS
+from cinderbank.s3.documents import NAMESPACE as NAMESPACE
+from cinderbank.s3.documents import OUT_OF_MEMORY as OUT_OF_MEMORY
+from cinderbank.s3.documents import (
+    bucket_lock_of,
+    page_of,
+    retention_document,
+    retention_of,
+    root_of,
+    text_of,
+    versions_page_of,
+    whole,
+)
 from cinderbank.s3.errors import (
     LOCKED,
     NO_FEATURE,
@@ -50,8 +60,12 @@ from cinderbank.s3.http import (
     S3Requests,
     refusal_of,
 )
+from cinderbank.s3.writing import Checksum, lock_headers
 
 T = TypeVar("T")
+Row = TypeVar("Row", bound=Listed | Version)
+ABSENT = ("NoSuchKey", "NoSuchVersion")
+NOT_LOCKED = ("NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError")
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,83 +85,14 @@ class Retries:
         self.sleep(self.jitter(self.base_seconds, highest))
 
 
-NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
-MOST_TAGS = 200_000
-"""The maximum number of tags and attributes in a response: 8 MiB of the shortest ones would become more than 100 MiB of
-objects; a page of 1000 keys has some 25,000."""
-
-
-def _page(body: bytes) -> tuple[list[Listed], dict[str, str]]:
-    """Parse one page of a listing. Returns its rows, and the query for the next page (empty at the end). Keys include
-    the bank's prefix.
-
-    Raises S3Problem for anything but a complete ListBucketResult: it must not look like the end.
-    """
-    root = _root(body, "ListBucketResult")
-    is_encoded = _text(root, "EncodingType").lower() == "url"
-
-    def name(element: ElementTree.Element, tag: str) -> str:
-        text = _text(element, tag)
-        return unquote_plus(text) if is_encoded else text
-
-    rows = []
-    for each in root.iterfind("{*}Contents"):
-        key, size, moment = name(each, "Key"), _text(each, "Size"), None
-        if not size.isdecimal():
-            raise S3Problem.retryable("the listing has an object without a size")
-        with suppress(ValueError):
-            moment = datetime.fromisoformat(_text(each, "LastModified"))
-        is_folder = key.endswith("/")  # what some tools put for an empty one
-        moment = moment if moment and moment.tzinfo else None
-        rows.append(Listed(key, int(size), is_folder, moment, _text(each, "StorageClass").upper()))
-    for each in root.iterfind("{*}CommonPrefixes"):
-        rows.append(Listed(name(each, "Prefix"), is_prefix=True))
-    is_truncated, token = _text(root, "IsTruncated").lower(), _text(root, "NextContinuationToken")
-    if is_truncated not in ("true", "false"):
-        raise S3Problem.retryable("the listing does not say whether it is complete")
-    if is_truncated == "false":
-        return rows, {}
-    if not token and rows and root.find("{*}Marker") is not None:
-        # The store knows only version 1 of this request.
-        return rows, {"marker": name(root, "NextMarker") or max(row.key for row in rows)}
-    if not token:
-        raise S3Problem.retryable("the listing is not complete and does not say where it continues")
-    return rows, {"continuation-token": token}
-
-
-OUT_OF_MEMORY = expat.errors.codes[expat.errors.XML_ERROR_NO_MEMORY]
-
-
-def _root(body: bytes, name: str) -> ElementTree.Element:
-    if body.count(b"<") + body.count(b"=") > MOST_TAGS:
-        raise S3Problem.final(f"the response has more than {MOST_TAGS} tags and attributes")
-    try:
-        # An entity could grow without bound; S3 has none.
-        root = None if b"<!DOCTYPE" in body else ElementTree.fromstring(body.strip())  # noqa: S314
-    except ElementTree.ParseError as error:
-        if error.code == OUT_OF_MEMORY:  # says nothing about the response
-            raise MemoryError from error
-        root = None
-    if root is None or root.tag.rpartition("}")[2] != name:
-        raise S3Problem.retryable(f"the response does not come from an S3 server: no complete {name}")
-    return root
-
-
-def _text(element: ElementTree.Element, tag: str) -> str:
-    return element.findtext(f"{{*}}{tag}") or ""
-
-
-ANSWER_BYTES = 8 << 20
-"""The maximum size of a response other than an object: a page of 1000 keys of 1 KiB takes some 4 MiB. Users choose the
-endpoint, and an endless response would use up the memory of the operator."""
 DELETES_AT_ONCE = 8
 
 
 class S3Store:
-    """`bank.store.ObjectStore` on one bucket and prefix; thread-safe. Close it when done.
+    """`bank.versions.VersionedStore` on one bucket and prefix; thread-safe. Close it when done.
 
     When a store refuses `If-None-Match`, it is not used again: PUTs then overwrite. When a store refuses to delete many
-    objects at once, each is deleted with a request of its own.
+    objects at once, each is deleted with a request of its own. Checksums are sent once the store asks for them.
     """
 
     def __init__(
@@ -177,6 +122,8 @@ class S3Store:
         self.line = line
         self._takes_conditions = True
         self._deletes_many = True
+        self._checksum = Checksum.NONE
+        self.has_named_version = False
 
     def close(self) -> None:
         self._http.close()
@@ -188,8 +135,12 @@ class S3Store:
     def get(self, key: str, max_bytes: int) -> bytes | None:
         return self._try("GET", key, lambda: self._get(key, max_bytes))
 
-    def _get(self, key: str, max_bytes: int) -> bytes | None:
-        with self._http.send("GET", self._root + key) as answer:
+    def get_version(self, version: Version, max_bytes: int) -> bytes | None:
+        return self._try("GET", version.key, lambda: self._get(version.key, max_bytes, version.id))
+
+    def _get(self, key: str, max_bytes: int, version_id: str = "") -> bytes | None:
+        with self._http.send("GET", self._root + key, _of_version(version_id)) as answer:
+            self.has_named_version |= "x-amz-version-id" in answer.headers
             if answer.status != 200:
                 if _is_there(answer):
                     raise S3Problem.retryable("the store has the object, but does not send it")
@@ -220,9 +171,13 @@ class S3Store:
     def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
         return self._try("GET", row.key, lambda: self._peek(row, count_bytes))
 
-    def _peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+    def peek_version(self, version: Version, count_bytes: int) -> Peeked | None:
+        return self._try("GET", version.key, lambda: self._peek(version.row, count_bytes, version.id))
+
+    def _peek(self, row: Listed, count_bytes: int, version_id: str = "") -> Peeked | None:
         # Not HEAD, which also succeeds for an object in an archive.
-        with self._http.send("GET", self._root + row.key, headers={"Range": f"bytes=0-{count_bytes - 1}"}) as answer:
+        first_bytes = {"Range": f"bytes=0-{count_bytes - 1}"}
+        with self._http.send("GET", self._root + row.key, _of_version(version_id), headers=first_bytes) as answer:
             if answer.status not in (200, 206):
                 return Peeked(b"") if _is_there(answer) else None
             body = self._read(answer, row.key, row.size_bytes)  # a store may ignore the range
@@ -254,27 +209,50 @@ class S3Store:
             return int(length)
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
-        send = self._create if if_absent and self._takes_conditions else self._put
-        return self._try("PUT", key, lambda: send(key, body), body_bytes(body))
+        return self._store(key, body, if_absent, {})
 
-    def _create(self, key: str, body: Body) -> bool:
+    def put_locked(self, key: str, body: Body, retention: Retention, if_absent: bool = False) -> bool:
+        return self._store(key, body, if_absent, lock_headers(retention))
+
+    def _store(self, key: str, body: Body, if_absent: bool, lock: dict[str, str]) -> bool:
+        send = self._create if if_absent and self._takes_conditions else self._put
+        headers = {"Content-Type": "application/octet-stream", **self._location.writing.headers(key, body), **lock}
+        return self._try("PUT", key, lambda: send(key, body, headers), body_bytes(body))
+
+    def _create(self, key: str, body: Body, headers: dict[str, str]) -> bool:
         """Write with the condition, or detect that the store does not support it."""
         for _ in range(2):
             # Two refusals are needed, because without the condition a PUT overwrites: one strange response is not
             # enough.
             try:
-                return self._put(key, body, {"If-None-Match": "*"})
+                return self._put(key, body, {**headers, "If-None-Match": "*"})
             except S3Problem as problem:
                 if not problem.may_be_a_feature:
                     raise
-        stored = self._put(key, body)
+        stored = self._put(key, body, headers)
         self._takes_conditions = False
         return stored
 
-    def _put(self, key: str, body: Body, condition: dict[str, str] | None = None) -> bool:
-        headers = {"Content-Type": "application/octet-stream", **(condition or {})}
+    def _put(self, key: str, body: Body, headers: dict[str, str]) -> bool:
+        """Write with the cheapest checksum that the store accepts. S3 demands one of an object that is locked."""
+        checksum = max(self._checksum, Checksum.CRC32 if "x-amz-object-lock-mode" in headers else Checksum.NONE)
+        is_learnt = False
+        while True:
+            try:
+                stored = self._send_object(key, body, {**headers, **checksum.headers(body)})
+            except S3Problem as problem:
+                if checksum is Checksum.MD5 or not problem.is_about_checksum:
+                    raise
+                checksum, is_learnt = Checksum(checksum + 1), True
+            else:
+                if is_learnt:
+                    self._checksum = max(self._checksum, checksum)
+                return stored
+
+    def _send_object(self, key: str, body: Body, headers: dict[str, str]) -> bool:
         with self._http.put(self._root + key, body, headers) as answer:
-            if answer.status == 412 and condition:
+            self.has_named_version |= "x-amz-version-id" in answer.headers
+            if answer.status == 412 and "If-None-Match" in headers:
                 answer.read(ERROR_BODY_BYTES)
                 return False
             if not 200 <= answer.status < 300:
@@ -303,26 +281,23 @@ class S3Store:
         """None when the store does not support it."""
         objects = "".join(f"<Object><Key>{escape(self._root + key)}</Key></Object>" for key in keys)
         body = f'<Delete xmlns="{NAMESPACE}"><Quiet>true</Quiet>{objects}</Delete>'.encode()
-        # The one request for which S3 demands a checksum.
-        md5 = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
-        headers = {"Content-Type": "application/xml", "Content-MD5": md5}
-        with self._http.send("POST", "", {"delete": ""}, body, headers) as answer:
+        with self._http.send("POST", "", {"delete": ""}, body, _of_document(body)) as answer:
             if answer.status != 200:
                 problem = refusal_of(answer)
                 # Deleting one at a time has the same effect, so a wrong guess is harmless.
                 if problem.refusal in (NO_FEATURE, UNKNOWN) or problem.status in (405, 501):
                     return None
                 raise problem
-            refused = _root(_whole(answer), "DeleteResult").iterfind("{*}Error")
+            refused = root_of(whole(answer), "DeleteResult").iterfind("{*}Error")
         failures = []
         asked = set(keys)
         for each in refused:
-            code = _text(each, "Code")
-            problem = problem_of_code(code, _text(each, "Message"))
+            code = text_of(each, "Code")
+            problem = problem_of_code(code, text_of(each, "Message"))
             if problem.try_again:
                 raise problem
             # Only a requested key gets into a message, not any text that the store sends.
-            key = _text(each, "Key").removeprefix(self._root)
+            key = text_of(each, "Key").removeprefix(self._root)
             if code != "NoSuchKey":
                 failures.append(DeleteFailure(key if key in asked else "?", problem.code))
         return failures
@@ -349,10 +324,49 @@ class S3Store:
         if delimiter:
             asked["delimiter"] = delimiter
         after = self._root + start_after if start_after else ""
-        going_on = {"start-after": after} if after else {}
+        for row in self._listing(prefix, asked, {"start-after": after} if after else {}, page_of, attrgetter("key")):
+            # Needed for a store that does not support start-after.
+            if row.is_prefix or row.key > after:
+                yield self._in_bank(row)
+
+    def list_versions(self, prefix: str, start_after: str = "") -> Iterator[Version]:
+        asked = {"versions": "", "encoding-type": "url", "prefix": self._root + prefix}
+        after = self._root + start_after if start_after > prefix else ""
+        first = {"key-marker": after} if after else {}
+        for row in self._listing(prefix, asked, first, versions_page_of, attrgetter("key", "id")):
+            if row.key > after:
+                yield self._in_bank(row)
+
+    def _in_bank(self, row: Row) -> Row:
+        storage_class = self._location.writing.listed_class(row.storage_class)
+        return replace(row, key=row.key.removeprefix(self._root), storage_class=storage_class)
+
+    def _listing(
+        self,
+        prefix: str,
+        asked: dict[str, str],
+        going_on: dict[str, str],
+        parse: Callable[[bytes], tuple[list[Row], dict[str, str]]],
+        name_of: Callable[[Row], Hashable],
+    ) -> Iterator[Row]:
+        """Yield the rows of all pages. Keys include the bank's prefix."""
         # The start of each page: a faulty store, or a cache before it, could repeat pages for ever. Takes two short
         # texts for 1000 rows.
-        been: set[str] = set()
+        been: set[Hashable] = set()
+
+        def next_page() -> tuple[list[Row], dict[str, str]]:
+            with self._http.send("GET", "", {**asked, **going_on}) as answer:
+                if answer.status != 200:
+                    raise refusal_of(answer)
+                found, further = parse(whole(answer))
+            if any(not row.key.startswith(asked["prefix"]) for row in found):
+                raise S3Problem.retryable("the listing contains a key that was not requested")
+            if found and name_of(found[0]) in been:
+                raise S3Problem.retryable("the listing repeats a page")
+            if frozenset(further.items()) in been:
+                raise S3Problem.retryable("the listing is not complete and does not say where it continues")
+            return found, further
+
         ends_at = time.monotonic() + self._listing_seconds
         while True:
             if time.monotonic() > ends_at:
@@ -360,30 +374,54 @@ class S3Store:
                     f"bank {self.where()}: LIST {prefix} was not at its end after {self._listing_seconds:.0f} s: the"
                     " store is slow, lists without an end, or somebody has put very much into the bank"
                 )
-            query = {**asked, **going_on}
-            rows, going_on = self._try("LIST", prefix, lambda: self._list(query, been))  # noqa: B023 - called at once
-            been.update(going_on.values())
-            been.update(row.key for row in rows[:1])
-            for row in rows:
-                # Needed for a store that does not support start-after.
-                if row.is_prefix or row.key > after:
-                    yield replace(row, key=row.key.removeprefix(self._root))
+            rows, going_on = self._try("LIST", prefix, next_page)
+            yield from rows
             if not going_on:
                 return
+            been.update((frozenset(going_on.items()), *map(name_of, rows[:1])))
 
-    def _list(self, query: dict[str, str], been: set[str]) -> tuple[list[Listed], dict[str, str]]:
-        """Request one page. Raises S3Problem when the response does not fit the query."""
-        with self._http.send("GET", "", query) as answer:
-            if answer.status != 200:
-                raise refusal_of(answer)
-            rows, going_on = _page(_whole(answer))
-        if any(not row.key.startswith(query["prefix"]) for row in rows):
-            raise S3Problem.retryable("the listing contains a key that was not requested")
-        if rows and rows[0].key in been:
-            raise S3Problem.retryable("the listing repeats a page")
-        if not been.isdisjoint(going_on.values()):
-            raise S3Problem.retryable("the listing is not complete and does not say where it continues")
-        return rows, going_on
+    def retention(self, key: str, version_id: str = "") -> Retention | None:
+        def ask() -> Retention | None:
+            with self._http.send("GET", self._root + key, {"retention": "", **_of_version(version_id)}) as answer:
+                if answer.status == 200:
+                    return retention_of(whole(answer))
+                problem = refusal_of(answer)
+            # The last two: a delete marker, and a bucket without object lock.
+            if problem.code in (*ABSENT, *NOT_LOCKED, "MethodNotAllowed", "InvalidRequest"):
+                return None
+            raise problem
+
+        return self._try("GET retention of", key, ask)
+
+    def retain(self, version: Version, retention: Retention) -> bool:
+        body, query = retention_document(retention), {"retention": "", "versionId": version.id}
+
+        def ask() -> bool:
+            with self._http.send("PUT", self._root + version.key, query, body, _of_document(body)) as answer:
+                if answer.status not in (200, 204):
+                    problem = refusal_of(answer)
+                    if problem.refusal in (LOCKED, NO_RIGHT, UNKNOWN) or problem.code in ABSENT:
+                        return False
+                    raise problem
+                if answer.read(ERROR_BODY_BYTES).strip():  # a proxy may return 200 for anything
+                    raise S3Problem.retryable("the response does not come from an S3 server")
+                return True
+
+        return self._try("PUT retention of", version.key, ask)
+
+    def bucket_lock(self) -> BucketLock:
+        def ask() -> BucketLock:
+            with self._http.send("GET", "", {"object-lock": ""}) as answer:
+                if answer.status == 200:
+                    body = whole(answer)
+                    # A store that does not know the request takes it for a listing.
+                    return BucketLock(False) if b"<ListBucketResult" in body[:1024] else bucket_lock_of(body)
+                problem = refusal_of(answer)
+            if problem.code in NOT_LOCKED or problem.may_be_a_feature:
+                return BucketLock(False)
+            raise problem
+
+        return self._try("GET object lock of", "", ask)
 
     def _try(self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
         """Call until it succeeds, and return the result. Raises the last problem as one of our exceptions. `call` MUST
@@ -411,13 +449,22 @@ class S3Store:
         raise AssertionError("it has returned or raised")
 
 
+def _of_version(version_id: str) -> dict[str, str]:
+    return {"versionId": version_id} if version_id else {}
+
+
+def _of_document(body: bytes) -> dict[str, str]:
+    """S3 demands a checksum of each request with a document."""
+    return {"Content-Type": "application/xml", **Checksum.MD5.headers(body)}
+
+
 def _is_there(answer: urllib3.BaseHTTPResponse) -> bool:
     """For an error response to a GET: return True when the object exists, but ends before the requested range; False
     when the store itself says that it does not exist. Raises S3Problem for any other response."""
     problem = refusal_of(answer)
     if problem.status == 416 and (problem.code == "InvalidRange" or "Content-Range" in answer.headers):
         return True
-    if problem.status == 404 and problem.code == "NoSuchKey":
+    if problem.status == 404 and problem.code in ABSENT:
         return False
     raise problem
 
@@ -435,10 +482,3 @@ def _object_length(answer: urllib3.BaseHTTPResponse) -> int | None:
     if "chunked" not in answer.headers.get("Transfer-Encoding", "") and not length:
         raise S3Problem.retryable("the response does not say where it ends")
     return None
-
-
-def _whole(answer: urllib3.BaseHTTPResponse) -> bytes:
-    body = answer.read(ANSWER_BYTES + 1)
-    if len(body) > ANSWER_BYTES:
-        raise S3Problem.final(f"the response is longer than {ANSWER_BYTES} bytes")
-    return body

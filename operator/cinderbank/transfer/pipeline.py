@@ -24,7 +24,8 @@ from cinderbank.bank.flight import Flight, Line, lines_of
 from cinderbank.bank.groups import Group, Patched
 from cinderbank.bank.index import GROUP_CHUNKS, Geometry, StoredObject, allocation_map
 from cinderbank.bank.keyring import BackupKeys
-from cinderbank.bank.layout import SessionRef
+from cinderbank.bank.layout import AttemptRef, SessionRef
+from cinderbank.bank.locks import AttemptLocks
 from cinderbank.bank.manifest import EscrowedKey, Manifest, SourceHash
 from cinderbank.bank.marks import Intent
 from cinderbank.bank.pace import FEWEST as FEWEST
@@ -371,11 +372,16 @@ class Attempt:
         self._about = about
         self._bank_id = bank.open().bank_id
         self._intent = intent
-        self._writer = BackupWriter(store, session, about.volume_id, number, geometry, keys, journal.note)
-        self._earlier = Resumption(store, session, number, source, geometry, keys)
+        ref = AttemptRef(*session, number)
+        locks = AttemptLocks(store, bank.lock, ref, about.volume_id, bank.now) if bank.lock else None
+        writing, lending = (locks.writing, locks.lending) if locks else (store, store)
+        self._writer = BackupWriter(writing, session, about.volume_id, number, geometry, keys, journal.note, locks)
+        self._earlier = Resumption(lending, session, number, source, geometry, keys)
         bases = () if intent is None else intent.bases
-        opened = (open_base(store, ref, about.volume_id, geometry, keys) for ref in bases)
+        opened = (open_base(lending, each, about.volume_id, geometry, keys) for each in bases)
         self._base = next(filter(None, opened), None)
+        if locks and self._base:
+            locks.borrow_from(self._base.manifest)
         if bases and self._base is None:
             log.warning("no chunk of backup %s can be reused: everything is stored again", bases[0].backup_id)
         self._lent: Iterator[StoredChunk | None] = iter(()) if self._base is None else self._base.lent()

@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
-from cinderbank.api.backup_bank import CatalogStatus
+from cinderbank.api.backup_bank import CatalogStatus, is_read_only
 from cinderbank.api.view import (
     BackupBank,
     BankCheck,
@@ -466,7 +466,7 @@ def _bank_row(item: Item) -> Row:
         "namespace": item.namespace,
         "name": item.name,
         "site": item.site,
-        "readOnly": bank.spec.access_mode == "ReadOnly",
+        "readOnly": is_read_only(bank.spec),
         "fault": "" if item.ready else item.reason,
         "backups": counts.backups if counts else None,
         "stored": counts.stored if counts else None,

@@ -11,6 +11,7 @@ from typing import Annotated
 
 from pydantic import Field
 
+from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.view import EPOCH, BackupBank, VolumeBackup, VolumeBackupPolicy, stored
 from cinderbank.api.volume_backup import ShortName, VolumeBackupSpec
 from cinderbank.api.volume_backup_policy import Keep, VolumeBackupPolicySpec
@@ -64,7 +65,7 @@ class _OfVolume(Deed):
             raise InvalidSpec(
                 f"namespace {self.namespace} has no BackupBank {self.bank!r}; the overview lists its banks"
             )
-        if BackupBank(bank).spec.access_mode == "ReadOnly":
+        if is_read_only(BackupBank(bank).spec):
             raise InvalidSpec(f"{title(bank)} is read-only; choose another bank")
         volume = list(dict.fromkeys((self.label(lists), self.volume)))
         credentials = credentials_text(credentials_named(self.credentials))

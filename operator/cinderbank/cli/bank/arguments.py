@@ -49,6 +49,13 @@ VOLUME = Option(
     metavar="VOLUME",
     help="only backups of the volume with this name, id or claim",
 )
+AT = Option(
+    "--at",
+    type=moment,
+    metavar="TIME",
+    help="read the bank as it was at this time, from the versions in its bucket; `cinderbank bank history` finds the time."
+    " A date without a zone is in UTC",
+)
 FILTER = (
     Option("--site", type=SITE_NAME, help="only backups of this site"),
     VOLUME,

@@ -16,9 +16,10 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.bank.repair import Flaw
 from cinderbank.bank.scrub import Ledger
+from cinderbank.bank.versions import SEE_THE_PAST
 from cinderbank.cli import answers
 from cinderbank.cli.answers import camel, clean
-from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, filter_of
+from cinderbank.cli.bank.arguments import AT, BACKUP_ID, FILTER, WORKERS, filter_of
 from cinderbank.cli.bank_file import find_seal, open_bank
 from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
@@ -31,7 +32,7 @@ MAX_TOLD_FLAWS = 1000
 WAY_OUT = (
     "damaged: `cinderbank bank repair --run` repairs seals and manifests, and the next backup of the volume stores lost"
     " chunks again. `cinderbank bank export BACKUP_ID FILE --salvage` writes what is left; `cinderbank bank delete"
-    " BACKUP_ID --yes` deletes the backup"
+    f" BACKUP_ID --yes` deletes the backup. {SEE_THE_PAST}"
 )
 
 
@@ -63,6 +64,7 @@ def _level(text: str) -> tuple[Level, float]:
         help="read all of BACKUP_ID, and take back what restore drills have reported if it is whole",
         successor="use `cinderbank bank check BACKUP_ID --level full`",
     ),
+    AT,
     *BANK_AND_OUTPUT,
 )
 def check(arguments: argparse.Namespace) -> int:
@@ -74,7 +76,8 @@ def check(arguments: argparse.Namespace) -> int:
       sample=N%  also the content of N percent of the chunks
       full       also the content of all chunks: reads every stored byte once
     Every level also compares both copies of each small object, and finds lost seals and rolls:
-    `cinderbank bank repair` repairs these. Exit code 1: damage was found; 2: something could not be checked.
+    `cinderbank bank repair` repairs these. Locks are checked too: those of all chunks at level full, else of a sample.
+    Exit code 1: damage was found; 2: something could not be checked.
     Damage is recorded in the bank, unless it is read-only: the backup is shown as Degraded, and the next backup of
     the volume stores the damaged chunks again. A later check that finds no damage removes the record; for a backup
     that a restore drill reported, only level full does.
@@ -98,7 +101,7 @@ def check(arguments: argparse.Namespace) -> int:
         done = f"{tally.backups} backups, {tally.damaged} damaged"
         bar.tell(tally.percent, f"{done}, {shown_bytes(tally.bytes_read)} read")
 
-    with answers.Bar() as bar, open_bank(arguments.bank, writes=True) as bank:
+    with answers.Bar() as bar, open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
         plan = Plan(level, filter_of(arguments, bank), arguments.backup, percent, seed, arguments.workers)
         checker = Checker(bank, plan, on_verdict, on_flaw, on_progress)
         with _differences(bank, arguments) as forgotten:

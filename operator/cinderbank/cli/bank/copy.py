@@ -10,7 +10,7 @@ from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.health import require_fit
 from cinderbank.cli import answers
-from cinderbank.cli.bank.arguments import BACKUPS, SITE
+from cinderbank.cli.bank.arguments import AT, BACKUPS, SITE
 from cinderbank.cli.bank_file import open_backup, open_bank
 from cinderbank.cli.bank_place import place_of
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
@@ -40,6 +40,7 @@ from cinderbank.transfer.progress import ProgressMeter
         help="give each copy a new id: needed when the backup was deleted or interrupted in the target bank",
     ),
     AGREEMENT,
+    AT,
     *BANK_AND_OUTPUT,
 )
 def copy(arguments: argparse.Namespace) -> int:
@@ -52,7 +53,7 @@ def copy(arguments: argparse.Namespace) -> int:
     if arguments.dry_run:
         return _show(arguments)
     with (
-        open_bank(arguments.bank, writes=True) as source,
+        open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as source,
         open_bank(arguments.target, writes=True, creates=arguments.create) as target,
     ):
         # All ids are checked first, so that nothing is copied when one is wrong.
@@ -69,7 +70,7 @@ def copy(arguments: argparse.Namespace) -> int:
 
 
 def _show(arguments: argparse.Namespace) -> int:
-    with open_bank(arguments.bank) as source:
+    with open_bank(arguments.bank, at=vars(arguments).get("at")) as source:
         found = [open_backup(source, each, arguments.site).manifest.description for each in arguments.backup]
     rows = [
         {"backupID": it.backup_id, "site": it.site, "volumeID": it.volume_id, "sizeBytes": it.size_bytes}

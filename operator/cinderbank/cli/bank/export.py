@@ -30,7 +30,7 @@ from cinderbank.bank.scrub import Ranges
 from cinderbank.bank.store import Buffer
 from cinderbank.bank.traces import Traces, find_traces_anywhere, volume_by_borrowers
 from cinderbank.cli.answers import Bar, json_text
-from cinderbank.cli.bank.arguments import BACKUP, DEFAULT_WORKERS, SITE, WORKERS, volume_id
+from cinderbank.cli.bank.arguments import AT, BACKUP, DEFAULT_WORKERS, SITE, WORKERS, volume_id
 from cinderbank.cli.bank_file import open_backup, open_bank, way_out_of_damage
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
@@ -55,6 +55,7 @@ MAX_PROBLEMS = 20
     ),
     Option("--overwrite", action="store_true", help="overwrite an existing file or a block device"),
     WORKERS,
+    AT,
     *BANK_AND_OUTPUT,
 )
 def export(arguments: argparse.Namespace) -> int:
@@ -66,7 +67,7 @@ def export(arguments: argparse.Namespace) -> int:
     --salvage writes every undamaged chunk, also of a backup that has lost its seal, its manifest or its index. Lost
     data is replaced by zeros. Lost and guessed ranges are listed, and the exit code is 1 then.
     """
-    with open_bank(arguments.bank, writes=True) as bank:
+    with open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
         return (_salvage if arguments.salvage else _export)(bank, arguments)
 
 

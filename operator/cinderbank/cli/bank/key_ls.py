@@ -8,15 +8,16 @@ import sys
 from cinderbank.bank.crypto import list_keys
 from cinderbank.bank.keyring import data_key_rows
 from cinderbank.cli.answers import print_json, print_table
+from cinderbank.cli.bank.arguments import AT
 from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 
 
-@options(*BANK_AND_OUTPUT)
+@options(AT, *BANK_AND_OUTPUT)
 def key_ls(arguments: argparse.Namespace) -> int:
     """List the data keys, the keys that open each of them, and whether ours do."""
-    with open_bank(arguments.bank) as bank:
+    with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         rows = data_key_rows(bank.store, bank.keys)
         ours = sorted(kek.id for kek in bank.keys.keks) if bank.keys else []
         retired = sorted(list_keys(bank.store).retired)

@@ -14,7 +14,7 @@ from cinderbank.cli.exit_codes import OK
 
 def ring_with(bank: StoredBank, new: KeyEncryptionKey) -> Keyring:
     """Return the keyring of the configured keys; for a bank without encryption one with the new key alone."""
-    return bank.keys or Keyring(bank.store, bank.open().bank_id, [new])
+    return bank.keys or bank.keyring_of([new], bank.open().bank_id)
 
 
 def tell_left_behind(ring: Keyring) -> None:

@@ -16,7 +16,7 @@ from cinderbank.bank.catalog import CatalogEntry, Filter
 from cinderbank.bank.scrub import Damage
 from cinderbank.bank.store import side_by_side
 from cinderbank.cli import answers
-from cinderbank.cli.bank.arguments import FILTER, filters_of
+from cinderbank.cli.bank.arguments import AT, FILTER, filters_of
 from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import OK
@@ -40,12 +40,13 @@ _ID = attrgetter("backup_id")
         ),
         Option("--all", action="store_true", help="list all backups, oldest first", successor="use --limit N"),
     ],
+    AT,
     *BANK_AND_OUTPUT,
 )
 def ls(arguments: argparse.Namespace) -> int:
     """List the backups of all sites, newest first. STATE is Degraded when a check found damage.
     Names and claims of encrypted backups need a key."""
-    with open_bank(arguments.bank) as bank:
+    with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         damage = scrub.known_damage(bank.store, here=bank.site, skips_unreadable=True)
         filters = filters_of(arguments, bank)
         found: Iterable[CatalogEntry]
@@ -59,7 +60,11 @@ def ls(arguments: argparse.Namespace) -> int:
         if arguments.output == "json":
             answers.print_json({"backups": list(rows), "more": more})
             return OK
-        if answers.print_table("backupID begun site volumeID sizeBytes storedBytes state name claim", rows) == 0:
+        locks = " lockedUntil" if bank.lock or (not arguments.all and any(it.locked_until for it in found)) else ""
+        if (
+            answers.print_table("backupID begun site volumeID sizeBytes storedBytes state name claim" + locks, rows)
+            == 0
+        ):
             print("no backups", file=sys.stderr)
         if more:
             print(f"only the newest {arguments.limit} are shown; use --limit N for more", file=sys.stderr)
@@ -88,6 +93,7 @@ def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> 
             "problem": entry.problem,
             "name": about and about.volume_name,
             "claim": claim and "/".join(claim),
+            "lockedUntil": entry.locked_until,
         }
 
     with closing(side_by_side((partial(row, each) for each in entries), catalog.READERS)) as reading:

@@ -44,7 +44,7 @@ def repair(arguments: argparse.Namespace) -> int:
             require_fit(bank)
             now = ask_clock(bank.store, bank.site)[0]
         bar.tell(0, "comparing objects")
-        for flaw in Repair(bank.store, bank.keys, now, mends=runs).run():
+        for flaw in Repair(bank.store, bank.keys, now, mends=runs, lock=bank.lock).run():
             found.append(flaw)
             if not as_json:
                 bar.clear()
@@ -80,5 +80,7 @@ def _rebuild_header(file: BankPlace, *, runs: bool) -> bool | None:
             print("nothing was written; add --run to do it", file=sys.stderr)
             return False
     with open_store(file) as (bank_file, store):
+        if bank_file.at is not None:
+            raise InvalidSpec("a bank with `at` can only be read; choose an earlier time", reason="BankReadOnly")
         rebuild_header(store, datetime.now(UTC), bank_file.bank_id)
     return True

@@ -9,23 +9,25 @@ from typing import Any
 from cinderbank.bank import catalog, scrub
 from cinderbank.bank.manifest import Manifest
 from cinderbank.cli import answers
-from cinderbank.cli.bank.arguments import BACKUP, SITE
+from cinderbank.cli.bank.arguments import AT, BACKUP, SITE
 from cinderbank.cli.bank_file import open_backup, open_bank
 from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 
 
-@options(BACKUP, SITE, *BANK_AND_OUTPUT)
+@options(BACKUP, SITE, AT, *BANK_AND_OUTPUT)
 def show(arguments: argparse.Namespace) -> int:
     """Show everything that the manifest of a backup contains."""
-    with open_bank(arguments.bank) as bank:
-        manifest = open_backup(bank, arguments.backup, arguments.site).manifest
+    with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
+        reader = open_backup(bank, arguments.backup, arguments.site)
+        manifest, claim = reader.manifest, reader.lock
         about = manifest.description
         degraded = scrub.known_damage(bank.store, here=bank.site, skips_unreadable=True).has_backup(
             about.site, about.backup_id
         )
-    (answers.print_json if arguments.output == "json" else answers.print_fields)(_document(manifest, degraded))
+    lock = {"lockedUntil": claim.retention.until, "lockMode": claim.retention.mode.value} if claim else {}
+    (answers.print_json if arguments.output == "json" else answers.print_fields)(_document(manifest, degraded) | lock)
     if degraded:
         print(aimed("it is degraded: `cinderbank bank check` shows what is lost", arguments), file=sys.stderr)
     return OK

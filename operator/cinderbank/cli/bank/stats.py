@@ -10,7 +10,7 @@ from cinderbank.bank import layout, scrub
 from cinderbank.bank.store import ObjectStore
 from cinderbank.cli import answers
 from cinderbank.cli.answers import camel
-from cinderbank.cli.bank.arguments import FILTER, filters_of
+from cinderbank.cli.bank.arguments import AT, FILTER, filters_of
 from cinderbank.cli.bank.ls import oldest_first, state_of
 from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
@@ -42,12 +42,13 @@ class _Site:
         help="also count the objects of each site by kind, with one LIST for each 1000",
         successor="`cinderbank bank gc` counts the chunks, and what can be freed",
     ),
+    AT,
     *BANK_AND_OUTPUT,
 )
 def stats(arguments: argparse.Namespace) -> int:
     """Count backups and bytes, by site."""
     sites: dict[str, _Site] = {}
-    with open_bank(arguments.bank) as bank:
+    with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         damage = scrub.known_damage(bank.store, here=bank.site, skips_unreadable=True)
         for entry in oldest_first(bank, filters_of(arguments, bank)):
             count, state = sites.setdefault(entry.site, _Site()), state_of(entry, damage)

@@ -1,0 +1,320 @@
+"""Locks every object that a backup needs, so that nobody can take it away for a number of days.
+
+    new chunks, index, manifest, seal   are written with their lock
+    borrowed objects                    are locked by version id when their index part is complete, unless the base's
+                                        lock is long enough
+    bank.json, keys/                    the same, before the manifest
+
+A claim is written only after what it claims: that of the manifest after all of these, that of the seal after the
+manifest. So a writer may be killed at any moment.
+
+All backups of a volume within one generation get the same end of their lock, so a borrowed object needs one request in a
+generation and not one each night. Volumes begin their generations at different times. docs/adr/0038-locks.md.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import uuid
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from itertools import islice
+
+from cinderbank.bank import layout, twice
+from cinderbank.bank.index import Entry
+from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.manifest import Manifest
+from cinderbank.bank.marks import LockClaim
+from cinderbank.bank.store import Body, Listed, ObjectStore, deleted_at_the_end, side_by_side
+from cinderbank.bank.versions import (
+    Forwarding,
+    LockMode,
+    Retention,
+    Version,
+    VersionedStore,
+    by_key,
+    versioned,
+    versions_of,
+)
+from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
+from cinderbank.facts import VolumeId
+
+DAY = timedelta(days=1)
+MOST_DAYS = 3650
+GENERATION_DAYS = 10
+MARGIN = DAY
+"""From the beginning of a transfer to its seal. If that takes longer, the seal may have to extend all locks."""
+AT_ONCE = 16
+"""The number of locks that are extended at the same time."""
+ENTRIES_AT_ONCE = 32_768
+
+
+@dataclass(frozen=True, slots=True)
+class Lock:
+    """The setting of a bank: each backup is locked for at least `days` after its seal."""
+
+    mode: LockMode
+    days: int
+
+    @property
+    def generation_days(self) -> int:
+        return min(self.days, GENERATION_DAYS)
+
+    @property
+    def most_days(self) -> int:
+        """No lock that we set lasts longer."""
+        return self.days + self.generation_days + MARGIN.days
+
+    def least(self, now: datetime) -> Retention:
+        """What a backup needs that is sealed now."""
+        return Retention(self.mode, now + self.days * DAY)
+
+    def of_backup(self, volume_id: VolumeId, now: datetime) -> Retention:
+        """What a backup gets whose transfer begins now: the end of the generation in which its days are over."""
+        length = int((self.generation_days * DAY).total_seconds())
+        needed = int((now + self.days * DAY + MARGIN).timestamp())
+        return Retention(self.mode, datetime.fromtimestamp(needed + (uuid.UUID(volume_id).int - needed) % length, UTC))
+
+    def of_shared(self, now: datetime) -> Retention:
+        """What bank.json and keys/ get: no less than any backup has got until now, so that it never shortens a lock."""
+        return Retention(self.mode, now.astimezone(UTC).replace(microsecond=0) + self.most_days * DAY)
+
+
+class Locking(Forwarding):
+    """Writes each object with a lock."""
+
+    def __init__(self, store: VersionedStore, retention: Callable[[], Retention]) -> None:
+        super().__init__(store)
+        self._retention = retention
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        return self.inner.put_locked(key, body, self._retention(), if_absent)
+
+
+class Unchanged(Forwarding):
+    """Does not list an object that was overwritten by other bytes, so that no backup borrows it: its lock would keep
+    what a thief has written, and that of the good version would end."""
+
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+        if delimiter or layout.parse_chunk_session(prefix) is None:
+            yield from self.inner.list_keys(prefix, delimiter, start_after)
+            return
+        for _, versions in by_key(self.inner, prefix, start_after):
+            current = next(versions)
+            if not current.is_marker and all(each.is_marker or each.looks_like(current) for each in versions):
+                yield current.row
+
+
+def under(store: ObjectStore, claim: LockClaim | None, now: datetime) -> ObjectStore:
+    """Return the store through which the objects of a backup with this claim are written."""
+    if claim is None or claim.retention.until <= now + timedelta(hours=1):  # S3 refuses a lock that has ended
+        return store
+    return Locking(versioned(store), lambda: claim.retention)
+
+
+def keys_store(store: ObjectStore, lock: Lock | None, now: Callable[[], datetime]) -> ObjectStore:
+    """Return the store through which keys/ is written. A key that is added must last as long as every backup, as the
+    other keys may be removed afterwards. bank.json tells how long that is, also if `days` was lowered."""
+    if lock is None:
+        return store
+
+    def retention() -> Retention:
+        wanted, of_header = lock.of_shared(now()), versioned(store).retention(layout.BANK)
+        return Retention(wanted.mode, max(wanted.until, of_header.until)) if of_header else wanted
+
+    return Locking(versioned(store), retention)
+
+
+def named_objects(
+    entries: Iterable[Entry], sessions: Sequence[SessionRef], skips: Callable[[AttemptRef], bool] = lambda ref: False
+) -> dict[str, bool]:
+    """Return the keys of the objects that these entries name, sorted. The value is False for block hashes, without
+    which a backup is whole."""
+    found: dict[tuple[int, int, int], bool] = {}
+    for entry in entries:
+        if not entry.is_hole:
+            found[entry.session, entry.attempt, entry.index] = True
+            found |= {each[:3]: True for each in entry.packs}
+            if entry.hashes:
+                found.setdefault(entry.hashes[:3], False)
+    refs = {(session, attempt): AttemptRef(*sessions[session], attempt) for session, attempt, _ in found}
+    wanted = {place: ref for place, ref in refs.items() if not skips(ref)}
+    keys = ((layout.chunk(*wanted[it[:2]], it[2]), is_needed) for it, is_needed in found.items() if it[:2] in wanted)
+    return dict(sorted(keys))
+
+
+def objects_in_parts(entries: Iterable[Entry], sessions: Sequence[SessionRef]) -> Iterator[dict[str, bool]]:
+    """As `named_objects`, a part of the volume at a time."""
+    rest = iter(entries)
+    while some := list(islice(rest, ENTRIES_AT_ONCE)):
+        yield named_objects(some, sessions)
+
+
+def index_parts(manifest: Manifest, but_attempt: int = 0) -> list[str]:
+    """Return the keys of the first copies."""
+    about = manifest.description
+    place = about.site, about.backup_id, about.volume_id
+    return [
+        layout.index_part(*place, it.attempt, n) for n, it in enumerate(manifest.parts) if it.attempt != but_attempt
+    ]
+
+
+def shared_versions(store: VersionedStore) -> list[Version]:
+    """Return the current versions of bank.json and of all that is below keys/. Sends four LISTs."""
+    listed = (each for prefix in twice.both(layout.BANK, layout.KEYS) for each in by_key(store, prefix))
+    current = (next(versions) for key, versions in listed if layout.is_shared(layout.first(key)))
+    return [each for each in current if not each.is_marker]
+
+
+def _digest(versions: Iterable[Version]) -> str:
+    return hashlib.sha256("\n".join(f"{each.key} {each.id}" for each in versions).encode()).hexdigest()
+
+
+def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
+    """Make sure that the bytes of this version are locked. Sends one request, unless the store refuses it. Raises
+    DataCorrupt when the object is gone."""
+    if store.retain(version, wanted):
+        return
+    if (found := store.retention(version.key, version.id)) is not None and found.covers(wanted):
+        return
+    # A lock cannot change its mode, but a new version with the same bytes can have any.
+    body = store.get(version.key, version.size_bytes)
+    if body is None:
+        raise DataCorrupt(f"{version.key} was deleted before it could be locked; make a new backup")
+    store.put_locked(version.key, body, wanted)
+
+
+def extend_versions(store: VersionedStore, versions: Iterable[Version], wanted: Retention) -> int:
+    """As `extend`, side by side. Returns their number."""
+    with closing(side_by_side((partial(extend, store, each, wanted) for each in versions), AT_ONCE)) as extended:
+        return sum(each.result() is None for each in extended)
+
+
+def extend_objects(store: VersionedStore, keys: dict[str, bool], wanted: Retention) -> int:
+    """Lock the current versions of these objects (see `named_objects`), and return their number. Raises DataCorrupt
+    when one that is needed is gone."""
+
+    def current() -> Iterator[Version]:
+        for key, versions in versions_of(store, keys):
+            newest = next(versions, None)
+            if newest is None or newest.is_marker:
+                if keys[key]:
+                    raise DataCorrupt(f"{key} was deleted before it could be locked; make a new backup")
+                continue
+            yield newest
+            # It may have been overwritten since it was borrowed: then the first version is the one that is needed.
+            first = newest
+            for each in versions:
+                first = first if each.is_marker else each
+            if not first.looks_like(newest):
+                store.retain(first, wanted)
+
+    return extend_versions(store, current(), wanted)
+
+
+def both_copies(*keys: str) -> dict[str, bool]:
+    """As `named_objects`. One copy is enough for a backup to be whole."""
+    return dict.fromkeys(sorted(twice.both(*keys)), False)
+
+
+def lock_whole(store: VersionedStore, manifest: Manifest, entries: Iterable[Entry], wanted: Retention) -> str:
+    """Lock all that a backup needs and that exists, whatever was locked before. Idempotent. Returns
+    `LockClaim.shared`."""
+    about = manifest.description
+    key = SealKey(about.site, about.backup_id, about.volume_id)
+    for keys in objects_in_parts(entries, manifest.sessions):
+        extend_objects(store, keys, wanted)
+    extend_versions(store, shared := shared_versions(store), wanted)
+    extend_objects(store, both_copies(*index_parts(manifest), layout.manifest(*key), layout.seal(*key)), wanted)
+    return _digest(shared)
+
+
+class AttemptLocks:
+    """Locks what one attempt at a backup writes and borrows. Thread-safe."""
+
+    def __init__(
+        self, store: ObjectStore, lock: Lock, ref: AttemptRef, volume_id: VolumeId, now: Callable[[], datetime]
+    ) -> None:
+        self._store, self._lock, self._ref, self._now = versioned(store), lock, ref, now
+        self._retention = lock.of_backup(volume_id, now())
+        self._of_base: LockClaim | None = None
+        self.writing = Locking(self._store, lambda: self._retention)
+        """For chunks, index and manifest."""
+        self.lending = Unchanged(self._store)
+        """For finding the objects that need not be stored again."""
+
+    def borrow_from(self, base: Manifest) -> None:
+        """Rely on the locks of this backup, if they are long enough."""
+        claim, about = base.lock, base.description
+        if claim is None or not claim.retention.covers(self._retention):
+            return
+        if claim.shared != _digest(shared_versions(self._store)):
+            # The keys have changed; or the bank was copied into this bucket, with its claims and without its locks.
+            found = self._store.retention(layout.manifest(about.site, about.backup_id, about.volume_id))
+            # A default retention of the bucket would have another date.
+            if found != claim.retention:
+                return
+        self._of_base = claim
+
+    def _is_locked(self, ref: AttemptRef) -> bool:
+        return ref == self._ref or (self._of_base is not None and ref.session != self._ref.session)
+
+    def lock_part(self, entries: Iterable[Entry], sessions: Sequence[SessionRef]) -> None:
+        """Lock the objects that a part of the index names."""
+        if self._ref.attempt > 1 or (len(sessions) > 1 and self._of_base is None):
+            extend_objects(self._store, named_objects(entries, sessions, self._is_locked), self._retention)
+
+    def claim(self, manifest: Manifest) -> LockClaim:
+        """Lock the rest, after `lock_part` of each part. The manifest must then be written through `writing`."""
+        extend_objects(self._store, both_copies(*index_parts(manifest, self._ref.attempt)), self._retention)
+        digest = _digest(shared := shared_versions(self._store))
+        if self._of_base is None or self._of_base.shared != digest:
+            wanted = self._lock.of_shared(self._now())
+            extend_versions(self._store, shared, wanted if wanted.covers(self._retention) else self._retention)
+        return LockClaim(self._retention, self._now(), digest)
+
+
+def require_enabled(store: ObjectStore) -> None:
+    """Raise Unsupported (BankCannotLock) unless the bucket has object lock; Forbidden if we may not ask."""
+    if not (isinstance(store, VersionedStore) and store.bucket_lock().is_enabled):
+        raise _cannot_lock(store, "object lock is not enabled for the bucket, or the store does not have it")
+
+
+def require_locking(store: ObjectStore, site: str, lock: Lock, now: datetime, *, tries: bool = False) -> None:
+    """As `require_enabled`. With `tries`, or if we may not ask, it also tries each request that locks need: some stores
+    accept a lock and forget it."""
+    try:
+        require_enabled(store)
+    except Forbidden:
+        tries = True
+    if tries:
+        _try_lock(versioned(store), site, lock, now)
+
+
+def _try_lock(store: VersionedStore, site: str, lock: Lock, now: datetime) -> None:
+    """Leaves a version of a few bytes, which is locked for two hours."""
+    key, hour = layout.probe(site, str(uuid.uuid4())), timedelta(hours=1)
+    short, longer = (Retention(lock.mode, now.astimezone(UTC).replace(microsecond=0) + n * hour) for n in (1, 2))
+    try:
+        with deleted_at_the_end(store, key):
+            store.put_locked(key, key.encode(), short)
+            version, found = next(store.list_versions(key), None), store.retention(key)
+            if version is None or found is None or not found.covers(short):
+                raise Unsupported("an object that was written with a lock has none")
+            if not store.retain(version, longer) or store.retention(key, version.id) != longer:
+                raise Unsupported("the lock of an object could not be extended, which needs s3:PutObjectRetention")
+    except CinderbankError as error:
+        if isinstance(error, Forbidden | Unsupported) or error.reason == "BankRefused":
+            raise _cannot_lock(store, error.message) from error
+        raise
+
+
+def _cannot_lock(store: ObjectStore, why: str) -> Unsupported:
+    return Unsupported(
+        f"the bank at {store.where()} has `lock`, but cannot lock: {why}. Use a bucket that was created with object"
+        " lock, and keys with the rights that `cinderbank bank policy` prints; or remove `lock`",
+        reason="BankCannotLock",
+    )

@@ -1,0 +1,54 @@
+"""The command `cinderbank bank lock`."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+
+from cinderbank.bank import catalog, state
+from cinderbank.bank.locks import lock_whole
+from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.versions import versioned
+from cinderbank.cli import answers
+from cinderbank.cli.bank.arguments import RUN_OR_NOT
+from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.command import BANK_AND_OUTPUT, options
+from cinderbank.cli.exit_codes import DAMAGED, OK
+from cinderbank.errors import DataCorrupt
+
+
+@options(RUN_OR_NOT, *BANK_AND_OUTPUT)
+def lock(arguments: argparse.Namespace) -> int:
+    """Give the backups of our site the locks that their seals claim, such as after a bucket was copied with rclone.
+
+    It locks what is there now, so run `cinderbank bank check --level full` first. Sends one request for each object of
+    each backup. Exit code 1 when a backup could not be locked because it is damaged.
+    """
+    rows = []
+    with answers.Bar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
+        if arguments.run:
+            bank.require_writable()
+        keys = sorted(catalog.sealed_keys(bank.store, catalog.Filter(bank.site)), key=lambda key: key.backup_id)
+        for number, key in enumerate(keys):
+            bar.tell(100 * number / len(keys), key.backup_id)
+            until = problem = None
+            try:
+                sealed = state.committed(bank.store, *key)
+                if sealed is None or sealed.seal.lock is None or sealed.seal.lock.retention.until <= bank.now():
+                    continue
+                until = sealed.seal.locked_until
+                if arguments.run:
+                    reader = BackupReader.of_seal(bank.store, *key.session, sealed, bank.keys)
+                    lock_whole(versioned(bank.store), reader.manifest, reader.entries(), sealed.seal.lock.retention)
+            except DataCorrupt as error:
+                problem = error.message
+            rows.append(
+                {"backupID": key.backup_id, "volumeID": key.volume_id, "lockedUntil": until, "problem": problem}
+            )
+    if arguments.output == "json":
+        answers.print_json({"ran": arguments.run, "backups": rows})
+    elif answers.print_table("backupID volumeID lockedUntil problem", rows) == 0:
+        print(f"no backup of site {bank.site} claims a lock", file=sys.stderr)
+    if rows and not arguments.run:
+        print("nothing was locked; add --run to do it", file=sys.stderr)
+    return DAMAGED if any(row["problem"] for row in rows) else OK
