@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 1893780449a04107
+    cinderbank.io/schema-hash: 05ae48a45af7affe
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -135,7 +135,6 @@ spec:
                 required:
                 - endpoint
                 - bucket
-                - credentialsSecretRef
                 properties:
                   endpoint:
                     description: URL of the S3 store without the bucket, for example https://s3.example.org:9000.
@@ -167,7 +166,8 @@ spec:
                     maxLength: 64
                     minLength: 1
                   credentialsSecretRef:
-                    description: Secret with the keys access-key-id and secret-access-key.
+                    description: Secret with the keys access-key-id and secret-access-key, and for temporary
+                      credentials session-token. When it changes, running jobs get the new credentials.
                     type: object
                     required:
                     - name
@@ -180,6 +180,28 @@ spec:
                         - message: must be the name of a Kubernetes object in this namespace, such as
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                  webIdentity:
+                    description: 'Instead of credentialsSecretRef: temporary credentials of a role, which
+                      the operator gets and renews itself.'
+                    type: object
+                    required:
+                    - roleARN
+                    properties:
+                      roleARN:
+                        description: ARN of the role. An administrator must have allowed it for this namespace.
+                        type: string
+                        maxLength: 2048
+                        x-kubernetes-validations:
+                        - message: must be an ARN, such as arn:aws:iam::123456789012:role/backups
+                          rule: self.matches(r'^arn:[A-Za-z0-9:/_+=.@-]+$')
+                      stsEndpoint:
+                        description: 'URL of the Security Token Service, one of those that the administrator
+                          allows. Unset: the first of them.'
+                        type: string
+                        maxLength: 512
+                        x-kubernetes-validations:
+                        - message: must be a URL, such as https://sts.amazonaws.com
+                          rule: self.matches(r'^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9._~-]+)*/?$')
                   caSecretRef:
                     description: CA certificates that the store's certificate is checked with, if it is
                       not from a public CA.
@@ -256,6 +278,9 @@ spec:
                     moved'
                   rule: has(self.prefix) == has(oldSelf.prefix) && (!has(self.prefix) || self.prefix ==
                     oldSelf.prefix)
+                - message: set exactly one of credentialsSecretRef and webIdentity
+                  rule: '[has(self.credentialsSecretRef), has(self.webIdentity)].filter(one, one).size()
+                    == 1'
                 - message: set caSecretRef or insecureSkipVerify, not both
                   rule: '!(has(self.caSecretRef) && has(self.insecureSkipVerify) && self.insecureSkipVerify)'
               site:

@@ -155,7 +155,7 @@ rules:
   verbs: ["get"]
 - apiGroups: [""]  # what a job is to do, with its credentials; it goes with the Job
   resources: ["secrets"]
-  verbs: ["get", "create"]
+  verbs: ["get", "create", "patch"]  # patch: S3 keys that are renewed while it runs
 - apiGroups: [""]  # what deleted namespaces have left in a cloud
   resources: ["configmaps"]
   verbs: ["list", "create", "delete"]
@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 1893780449a04107
+    cinderbank.io/schema-hash: 05ae48a45af7affe
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -522,7 +522,6 @@ spec:
                 required:
                 - endpoint
                 - bucket
-                - credentialsSecretRef
                 properties:
                   endpoint:
                     description: URL of the S3 store without the bucket, for example https://s3.example.org:9000.
@@ -554,7 +553,8 @@ spec:
                     maxLength: 64
                     minLength: 1
                   credentialsSecretRef:
-                    description: Secret with the keys access-key-id and secret-access-key.
+                    description: Secret with the keys access-key-id and secret-access-key, and for temporary
+                      credentials session-token. When it changes, running jobs get the new credentials.
                     type: object
                     required:
                     - name
@@ -567,6 +567,28 @@ spec:
                         - message: must be the name of a Kubernetes object in this namespace, such as
                             openstack
                           rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                  webIdentity:
+                    description: 'Instead of credentialsSecretRef: temporary credentials of a role, which
+                      the operator gets and renews itself.'
+                    type: object
+                    required:
+                    - roleARN
+                    properties:
+                      roleARN:
+                        description: ARN of the role. An administrator must have allowed it for this namespace.
+                        type: string
+                        maxLength: 2048
+                        x-kubernetes-validations:
+                        - message: must be an ARN, such as arn:aws:iam::123456789012:role/backups
+                          rule: self.matches(r'^arn:[A-Za-z0-9:/_+=.@-]+$')
+                      stsEndpoint:
+                        description: 'URL of the Security Token Service, one of those that the administrator
+                          allows. Unset: the first of them.'
+                        type: string
+                        maxLength: 512
+                        x-kubernetes-validations:
+                        - message: must be a URL, such as https://sts.amazonaws.com
+                          rule: self.matches(r'^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9._~-]+)*/?$')
                   caSecretRef:
                     description: CA certificates that the store's certificate is checked with, if it is
                       not from a public CA.
@@ -643,6 +665,9 @@ spec:
                     moved'
                   rule: has(self.prefix) == has(oldSelf.prefix) && (!has(self.prefix) || self.prefix ==
                     oldSelf.prefix)
+                - message: set exactly one of credentialsSecretRef and webIdentity
+                  rule: '[has(self.credentialsSecretRef), has(self.webIdentity)].filter(one, one).size()
+                    == 1'
                 - message: set caSecretRef or insecureSkipVerify, not both
                   rule: '!(has(self.caSecretRef) && has(self.insecureSkipVerify) && self.insecureSkipVerify)'
               site:
@@ -1781,7 +1806,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 05b24503cf93ab17
+    cinderbank.io/schema-hash: 4c76bbac709256d4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1858,6 +1883,11 @@ spec:
       type: integer
       description: Bytes that are not zeros
       jsonPath: .status.dataBytes
+      priority: 1
+    - name: Locked-Until
+      type: string
+      description: When the object lock of the backup ends
+      jsonPath: .status.lockedUntil
       priority: 1
     - name: Message
       type: string
@@ -2197,6 +2227,16 @@ spec:
                   does not need that backup.
                 type: string
                 maxLength: 26
+              lockedUntil:
+                description: Until when object lock keeps all that the backup needs in this bank, as its
+                  seal claims. It stays when that time has passed. Unset if the backup has no lock.
+                type: string
+                format: date-time
+              revision:
+                description: Which fields the operator knew when it read the backup. For its own use.
+                type: integer
+                format: int64
+                minimum: 0
               lookedAtTime:
                 description: 'Deprecated: use lastReadTime.'
                 type: string
@@ -3735,7 +3775,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: b3bb2ec573c3e502
+    cinderbank.io/schema-hash: 83cb9e4ef21e6f45
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3804,6 +3844,11 @@ spec:
       type: string
       description: Id of the backup, for a restore at any site
       jsonPath: .status.backupID
+      priority: 1
+    - name: Locked-Until
+      type: string
+      description: When the object lock of the backup ends
+      jsonPath: .status.lockedUntil
       priority: 1
     - name: Message
       type: string
@@ -5056,6 +5101,12 @@ spec:
                 - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+              lockedUntil:
+                description: Until when object lock keeps all that the backup needs in its bank, as its
+                  seal claims. It stays when that time has passed. Unset if the backup was made without
+                  spec.lock of the BackupBank.
+                type: string
+                format: date-time
               loss:
                 description: Set while the backup is missing from the bank, or known to be damaged. Ready
                   and Banked are False then; the phase stays Completed.
@@ -5268,6 +5319,11 @@ spec:
                       format: date-time
                     completionTime:
                       description: When the copy was completed.
+                      type: string
+                      format: date-time
+                    lockedUntil:
+                      description: Until when object lock keeps the copy in its bank, as its own seal
+                        claims. Unset if that bank did not lock it.
                       type: string
                       format: date-time
                     progress:

@@ -36,7 +36,7 @@ rules:
   verbs: ["get"]
 - apiGroups: [""]  # what a job is to do, with its credentials; it goes with the Job
   resources: ["secrets"]
-  verbs: ["get", "create"]
+  verbs: ["get", "create", "patch"]  # patch: S3 keys that are renewed while it runs
 - apiGroups: [""]  # what deleted namespaces have left in a cloud
   resources: ["configmaps"]
   verbs: ["list", "create", "delete"]

@@ -53,6 +53,12 @@ devices:
   enabled: false
   group: 6                           # the group that owns the nodes' disks: stat -c %g /dev/vda
 
+# BackupBanks without a Secret (spec.s3.webIdentity): docs/credentials.md. With any role, the Pods get a token for the STS.
+webIdentity:
+  roles: {}                          # what each namespace may assume: {team-a: ["arn:aws:iam::123456789012:role/team-a"]}
+  stsEndpoints: []                   # where the token may be sent; the first is the default
+  audience: sts.amazonaws.com        # of the token; never one that the Kubernetes API accepts
+
 # CustomResourceDefinitions, and the roles of users. False for a second operator in a cluster.
 # Uninstalling the chart leaves the CustomResourceDefinitions, and so all objects.
 crds: true

@@ -26,6 +26,7 @@ from cinderbank.controllers.failing import FailingTicks
 from cinderbank.controllers.left import LeftInCloud
 from cinderbank.controllers.policy import PolicyReconciler
 from cinderbank.controllers.populator import CLAIM_LIST, Populator
+from cinderbank.controllers.roles import AllowedRoles
 from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, is_in_set
 from cinderbank.controllers.sets import SetIndex
 from cinderbank.errors import CinderbankError, Forbidden
@@ -378,6 +379,7 @@ class Operator:
         self._jobs = (transfers, checks, collections)
         events = KubeEvents(api, socket.gethostname(), clean=redact)
         clouds = Clouds(secrets, settings.connection_cache_size, folder / "ca", budget)
+        roles = AllowedRoles(settings.web_identity_roles, settings.sts_endpoints, settings.web_identity_token_file)
         rate = settings.status_write_rate
         writer = StatusWriter(
             api,
@@ -393,7 +395,7 @@ class Operator:
             metrics=metrics,
             inventory=Inventory(),
             clouds=clouds,
-            banks=Banks(secrets, settings.connection_cache_size, folder / "ca"),
+            banks=Banks(secrets, settings.connection_cache_size, folder / "ca", roles=roles),
             transfers=transfers,
             checks=checks,
             collections=collections,

@@ -23,6 +23,9 @@ _SERVICE_LINK_NAME = re.compile(
 )
 _SERVICE_LINK_VALUE = re.compile(r"^(tcp|udp|sctp)://")
 Namespace = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$")]
+ROLE_PATTERN = r"^arn:[A-Za-z0-9:/_+=.@-]+$"
+ENDPOINT_PATTERN = r"^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9._~-]+)*/?$"
+RoleOfNamespace = Annotated[str, Field(pattern=rf"^[a-z0-9][-a-z0-9]{{0,62}}={ROLE_PATTERN[1:]}")]
 
 LogFormat = Literal["json", "text"]
 LogLevel = Literal["debug", "info", "warning", "error"]
@@ -95,6 +98,15 @@ class Settings(BaseModel):
     allow_loopback: bool = False
     """`true`: a cloud or an S3 store may be at a loopback address, such as a proxy in the operator's Pod. That needs
     `CINDERBANK_JOB_RUNNER=processes`, because Jobs have Pods of their own."""
+    web_identity_roles: tuple[RoleOfNamespace, ...] = ()
+    """Comma-separated pairs `NAMESPACE=ARN`: the roles that the BackupBanks of a namespace may assume with the operator's
+    token (spec.s3.webIdentity). Empty: none. The chart's value `webIdentity.roles` sets it. See docs/credentials.md."""
+    sts_endpoints: tuple[Annotated[str, Field(pattern=ENDPOINT_PATTERN)], ...] = ()
+    """Comma-separated URLs to which that token may be sent, such as `https://sts.eu-west-1.amazonaws.com`. The first is
+    for BackupBanks that name none. The chart's value `webIdentity.stsEndpoints` sets it."""
+    web_identity_token_file: str = Field(default="/run/cinderbank-identity/token", pattern="^/")
+    """The file with that token, in the Pods of the operator and of its Jobs. Its audience must not be the Kubernetes
+    API."""
 
     status_writes_per_second: float | None = Field(default=None, gt=0, le=1000)
     """Deprecated: limit the operator with API Priority and Fairness of Kubernetes. Maximum number of status updates per
@@ -116,7 +128,9 @@ class Settings(BaseModel):
         told = ((variable_name(name), _meaning(name)) for name in sorted(self.model_fields_set))
         return [f"{name} still works. {meaning}" for name, meaning in told if meaning.startswith("Deprecated")]
 
-    @field_validator("namespaces", "csi_auth_urls", "denied_networks", mode="before")
+    @field_validator(
+        "namespaces", "csi_auth_urls", "denied_networks", "web_identity_roles", "sts_endpoints", mode="before"
+    )
     @classmethod
     def _split(cls, value: object) -> object:
         if isinstance(value, str):

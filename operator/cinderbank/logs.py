@@ -50,6 +50,8 @@ _PATTERNS = (
     re.compile(r"(://)[^/\s@]+(?=@)"),
     # Keystone's Fernet tokens
     re.compile(r"()\bgAAAA[A-Za-z0-9_-]{40,}={0,2}"),
+    # JSON Web Tokens
+    re.compile(r"()\beyJ[A-Za-z0-9_.-]{40,}"),
 )
 _PEM = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\Z)", re.S)
 

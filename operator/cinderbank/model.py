@@ -40,7 +40,7 @@ T = TypeVar("T")
 
 RULES = "x-kubernetes-validations"
 
-_ACRONYMS = {"id": "ID", "ids": "IDs", "gib": "GiB", "mib": "MiB"}
+_ACRONYMS = {"id": "ID", "ids": "IDs", "gib": "GiB", "mib": "MiB", "arn": "ARN"}
 
 
 def camel_case(field: str) -> str:
@@ -362,6 +362,8 @@ REASON = Column("Reason", '.status.conditions[?(@.type=="Ready")].reason', "Why 
 MESSAGE = Column(
     "Message", '.status.conditions[?(@.type=="Ready")].message', "Why the object is ready or not", wide=True
 )
+# Not of type date: kubectl shows that as an age, and one in the future as <invalid>.
+LOCKED_UNTIL = Column("Locked-Until", ".status.lockedUntil", "When the object lock of the backup ends", wide=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -77,7 +77,7 @@ def test_jobs_are_made_in_the_operator_s_own_namespace_only(cluster: Cluster) ->
         *((verb, "batch/jobs") for verb in ("get", "list", "create", "delete")),
         *((verb, "/pods") for verb in ("list", "delete")),
         ("get", "/pods/log"),
-        ("create", "/secrets"),
+        *((verb, "/secrets") for verb in ("create", "patch")),
         *((verb, "/configmaps") for verb in ("list", "create", "delete")),
     ]
     assert [each for each in asked if not may(cluster, OPERATOR, *each, OPERATOR_NAMESPACE)] == []

@@ -175,9 +175,13 @@ def by_selector(selector: Object | None, **bank: Any) -> Object:
 
 
 ONE_SOURCE = "set exactly one of volumeID, volumeName, persistentVolumeClaim and snapshotID"
+ONE_ACCESS = "set exactly one of credentialsSecretRef and webIdentity"
 DURATION = "must be a duration from 1s to 720h"
 
 BAD: list[tuple[str, Object, str]] = [
+    ("no keys", bank(s3={"credentialsSecretRef": None}), ONE_ACCESS),
+    ("keys and role", bank(s3={"webIdentity": {"roleARN": "arn:aws:iam::1:role/a"}}), ONE_ACCESS),
+    ("role", bank(s3={"credentialsSecretRef": None, "webIdentity": {"roleARN": "a"}}), "must be an ARN"),
     ("no source", backup(source={"volumeID": None}), ONE_SOURCE),
     ("two sources", backup(source={"volumeName": "db"}), ONE_SOURCE),
     ("volume id", backup(source={"volumeID": "db"}), "must be a volume's UUID"),

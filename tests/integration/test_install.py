@@ -12,8 +12,10 @@ from typing import Any
 import pytest
 import yaml
 
+from cinderbank.config import load_settings
 from cinderbank.errors import Forbidden
 from cinderbank.kube.claims import KubeClaims
+from cinderbank.kube.jobs import IDENTITY_VOLUME
 from tests.rig.helm import helm
 from tests.stage.cloud import until
 from tests.stage.docs import blocks, shell
@@ -68,11 +70,37 @@ def test_a_value_of_the_docs_is_taken(folder: Path, value: str) -> None:
         "settings.CINDERBANK_NAMESPACES=x",
         "replicas=-1",
         "replaceClaims=true",
+        "webIdentity.audience=https://kubernetes.default.svc",
+        "webIdentity.audience=",
+        "webIdentity.roles.team[0]=arn:aws:iam::1:role/without-an-sts",
     ],
 )
 def test_a_wrong_value_is_refused(folder: Path, value: str) -> None:
     with pytest.raises(AssertionError, match=re.escape(value.split("=")[0].split(".")[0])):
         rendered(folder, "--set", value)
+
+
+def test_pods_get_a_token_for_the_sts_only_if_a_role_is_allowed(folder: Path) -> None:
+    assert "serviceAccountToken" not in str(rendered(folder))
+    role, sts = "arn:aws:iam::1:role/a", "https://sts.example.org"
+    objects = rendered(folder, f"--set 'webIdentity.roles.team[0]={role},webIdentity.stsEndpoints[0]={sts}'")
+    operator, job = (
+        only("Deployment", objects)["spec"]["template"]["spec"],
+        only("PodTemplate", objects)["template"]["spec"],
+    )
+    settings = load_settings({each["name"]: each["value"] for each in operator["containers"][0]["env"]})
+    assert (settings.web_identity_roles, settings.sts_endpoints) == ((f"team={role}",), (sts,))
+    for pod in (operator, job):
+        [volume] = [each for each in pod["volumes"] if each["name"] == IDENTITY_VOLUME]
+        [mount] = [each for each in pod["containers"][0]["volumeMounts"] if each["name"] == IDENTITY_VOLUME]
+        token = volume["projected"]["sources"][0]["serviceAccountToken"]
+        assert f"{mount['mountPath']}/{token['path']}" == settings.web_identity_token_file
+        assert token["audience"] == "sts.amazonaws.com"
+    assert job["automountServiceAccountToken"] is False
+    assert job["serviceAccountName"] in [
+        each["metadata"]["name"] for each in objects if each["kind"] == "ServiceAccount"
+    ]
+    assert job["serviceAccountName"] not in [who["name"] for each in objects for who in each.get("subjects", ())]
 
 
 def test_numbers_stay_as_they_are(folder: Path) -> None:

@@ -1,9 +1,9 @@
 """Runs the Pods of one namespace as processes on this machine, because most tests have no kubelet.
 
 To the API server it is scheduler and kubelet. It binds the Pods that name it as their scheduler, waits for their
-Secrets, reports the state of the container, serves its log, ends it with SIGTERM and SIGKILL, and keeps 4096 bytes of
-its termination message. It has no images, isolation or mounts: in arguments, paths below a mount are replaced by local
-folders. The Job controller, garbage collection and admission are real.
+Secrets and follows their changes, reports the state of the container, serves its log, ends it with SIGTERM and SIGKILL,
+and keeps 4096 bytes of its termination message. It has no images, isolation or mounts: in arguments, paths below a mount
+are replaced by local folders. The Job controller, garbage collection and admission are real.
 """
 
 from __future__ import annotations
@@ -39,6 +39,7 @@ class _Pod:
     """The time of SIGKILL, once SIGTERM was sent."""
     is_reported: bool = False
     """True once its termination was reported to the API server."""
+    mounted_at: float = field(default_factory=time.monotonic)
 
 
 @dataclass
@@ -167,6 +168,9 @@ class StandInNode:
             }
             self._report(pod, path, "Failed" if code else "Succeeded", {"terminated": ended})
             ours.is_reported = True
+        elif code is None and time.monotonic() - ours.mounted_at > 1:
+            self._mount(pod)
+            ours.mounted_at = time.monotonic()
 
     def _end(self, pod: _Pod, grace_seconds: float) -> None:
         if pod.deadline is None:
@@ -175,8 +179,8 @@ class StandInNode:
         elif time.monotonic() > pod.deadline:
             pod.process.kill()
 
-    def _start(self, pod: Mapping[str, Any]) -> _Pod | None:
-        """Start the process. Returns None while a Secret is missing."""
+    def _mount(self, pod: Mapping[str, Any]) -> dict[str, Path] | None:
+        """Write the volumes, and return their local places. Returns None while a Secret is missing."""
         folder, [container] = self.folder / pod["metadata"]["name"], pod["spec"]["containers"]
         places = {"/dev/termination-log": folder / "termination-log"}
         for mount in container["volumeMounts"]:
@@ -190,7 +194,15 @@ class StandInNode:
                 except ApiError:
                     return None
                 for name, value in secret["data"].items():
-                    (place / name).write_bytes(base64.b64decode(value))
+                    (folder / "next").write_bytes(base64.b64decode(value))
+                    (folder / "next").replace(place / name)
+        return places
+
+    def _start(self, pod: Mapping[str, Any]) -> _Pod | None:
+        """Start the process. Returns None while a Secret is missing."""
+        folder, [container] = self.folder / pod["metadata"]["name"], pod["spec"]["containers"]
+        if (places := self._mount(pod)) is None:
+            return None
         (folder / "termination-log").touch()
         with open(folder / "log", "wb") as log:
             process = subprocess.Popen(

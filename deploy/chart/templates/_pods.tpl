@@ -63,6 +63,15 @@ volumes:
   configMap:
     name: {{ . | quote }}
 {{- end }}
+{{- if (.Values.webIdentity).roles }}
+- name: cinderbank-identity  # the operator removes it from Jobs that assume no role
+  projected:
+    sources:
+    - serviceAccountToken:
+        path: token
+        audience: {{ required "webIdentity.audience must be set" .Values.webIdentity.audience | quote }}
+        expirationSeconds: 3600
+{{- end }}
 {{- end }}
 
 {{- define "cinderbank.container" -}}
@@ -80,6 +89,11 @@ volumeMounts:
 {{- if .Values.caBundleConfigMap }}
 - name: ca-bundle
   mountPath: /etc/cinderbank
+  readOnly: true
+{{- end }}
+{{- if (.Values.webIdentity).roles }}
+- name: cinderbank-identity
+  mountPath: /run/cinderbank-identity
   readOnly: true
 {{- end }}
 {{- end }}

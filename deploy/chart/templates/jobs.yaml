@@ -1,3 +1,14 @@
+{{- if (.Values.webIdentity).roles -}}
+# The subject of the token with which Jobs assume roles. It has no rights in Kubernetes.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: cinderbank-job
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "cinderbank.labels" . | nindent 4 }}
+automountServiceAccountToken: false
+---
+{{ end -}}
 # What the operator makes the Pods of its Jobs from; it adds arguments and the job's Secret.
 apiVersion: v1
 kind: PodTemplate
@@ -13,6 +24,9 @@ template:
   spec:
     restartPolicy: Never
     automountServiceAccountToken: false
+    {{- if (.Values.webIdentity).roles }}
+    serviceAccountName: cinderbank-job
+    {{- end }}
     {{- include "cinderbank.pod" . | nindent 4 }}
     topologySpreadConstraints:  # the scheduler does not see that transfers share the network of their node
     - maxSkew: 1
@@ -57,7 +71,7 @@ rules:
   verbs: ["get"]
 - apiGroups: [""]  # what a job is to do, with its credentials; it goes with the Job
   resources: ["secrets"]
-  verbs: ["get", "create"]
+  verbs: ["get", "create", "patch"]  # patch: S3 keys that are renewed while it runs
 - apiGroups: [""]  # what deleted namespaces have left in a cloud
   resources: ["configmaps"]
   verbs: ["list", "create", "delete"]

@@ -69,6 +69,18 @@ spec:
         - name: CINDERBANK_DEVICES
           value: "true"
         {{- end }}
+        {{- with (.Values.webIdentity).roles }}
+        {{- $pairs := list }}
+        {{- range $namespace, $roles := . }}
+        {{- range $roles }}
+        {{- $pairs = append $pairs (printf "%s=%s" $namespace .) }}
+        {{- end }}
+        {{- end }}
+        - name: CINDERBANK_WEB_IDENTITY_ROLES
+          value: {{ join "," $pairs | quote }}
+        - name: CINDERBANK_STS_ENDPOINTS
+          value: {{ join "," $.Values.webIdentity.stsEndpoints | required "webIdentity.roles needs webIdentity.stsEndpoints" | quote }}
+        {{- end }}
         {{- range $name, $value := .Values.settings }}
         - name: {{ $name }}
           value: {{ include "cinderbank.text" $value }}

@@ -5,15 +5,17 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import Annotated, Literal
+from typing import Annotated, Literal, Self
 
-from pydantic import Field
+from pydantic import Field, model_validator
+from pydantic_core import PydanticCustomError
 
 from cinderbank.api.bank_check import SAMPLE_RULE, CheckLevel
 from cinderbank.bank.health import OtherWriters
 from cinderbank.bank.keyring import Opening
 from cinderbank.bank.locks import MOST_DAYS
 from cinderbank.bank.versions import LockMode
+from cinderbank.config import ENDPOINT_PATTERN, ROLE_PATTERN
 from cinderbank.errors import CinderbankError, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupCount, Condition, StoreCapabilities, VolumeId
 from cinderbank.model import (
@@ -36,6 +38,7 @@ from cinderbank.model import (
     Tags,
     Time,
     VolumeUUID,
+    exactly_one,
     immutable,
     parse_duration,
     rule,
@@ -274,6 +277,7 @@ class BackupBankStatus(ApiModel):
 
 ACCESS_KEY_ID = "access-key-id"
 SECRET_ACCESS_KEY = "secret-access-key"  # noqa: S105  # the key, not the secret
+SESSION_TOKEN = "session-token"  # noqa: S105
 """Entries of the Secret that spec.s3.credentialsSecretRef names."""
 
 
@@ -317,12 +321,31 @@ class ServerSideEncryption(ApiModel):
     """Id, alias or ARN of that key. Unset: the default key of the store."""
 
 
+class WebIdentityRole(ApiModel):
+    """A role that the operator assumes with the token of its ServiceAccount."""
+
+    role_arn: Annotated[
+        str,
+        Field(max_length=2048),
+        Matching(ROLE_PATTERN, "must be an ARN, such as arn:aws:iam::123456789012:role/backups"),
+    ]
+    """ARN of the role. An administrator must have allowed it for this namespace."""
+    sts_endpoint: (
+        Annotated[
+            str, Field(max_length=512), Matching(ENDPOINT_PATTERN, "must be a URL, such as https://sts.amazonaws.com")
+        ]
+        | None
+    ) = None
+    """URL of the Security Token Service, one of those that the administrator allows. Unset: the first of them."""
+
+
 class S3(ApiModel):
     """A bucket of an S3 store."""
 
     rules = (
         immutable("bucket", _NEW_BANK, required=True),
         immutable("prefix", _NEW_BANK),
+        exactly_one("credentialsSecretRef", "webIdentity"),
         rule(
             "!(has(self.caSecretRef) && has(self.insecureSkipVerify) && self.insecureSkipVerify)",
             "set caSecretRef or insecureSkipVerify, not both",
@@ -332,10 +355,7 @@ class S3(ApiModel):
     endpoint: Annotated[
         str,
         Field(max_length=512),
-        Matching(
-            r"^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9._~-]+)*/?$",
-            "must be the store's URL without the bucket, such as https://s3.example.org:9000",
-        ),
+        Matching(ENDPOINT_PATTERN, "must be the store's URL without the bucket, such as https://s3.example.org:9000"),
     ]
     """URL of the S3 store without the bucket, for example https://s3.example.org:9000."""
     bucket: Annotated[
@@ -351,9 +371,13 @@ class S3(ApiModel):
     """Folder in the bucket for this bank, for example backups/team-a. Cannot be changed."""
     region: Annotated[str, Field(min_length=1, max_length=64)] | None = None
     """Region of the bucket, for example eu-west-1. Detected if not set."""
-    credentials_secret_ref: ObjectRef = Field(
-        description=f"Secret with the keys {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}."
+    credentials_secret_ref: ObjectRef | None = Field(
+        default=None,
+        description=f"Secret with the keys {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}, and for temporary credentials"
+        f" {SESSION_TOKEN}. When it changes, running jobs get the new credentials.",
     )
+    web_identity: WebIdentityRole | None = None
+    """Instead of credentialsSecretRef: temporary credentials of a role, which the operator gets and renews itself."""
     ca_secret_ref: CASecretRef | None = None
     """CA certificates that the store's certificate is checked with, if it is not from a public CA."""
     insecure_skip_verify: bool = False
@@ -367,6 +391,12 @@ class S3(ApiModel):
     storage_class: Annotated[str, Field(min_length=1, max_length=64)] | None = None
     """Storage class of new chunks, for example STANDARD_IA. It must be one that is read at once, not an archive. Other
     objects are small and keep the default class."""
+
+    @model_validator(mode="after")
+    def _has_one_access(self) -> Self:
+        if (self.credentials_secret_ref is None) == (self.web_identity is None):
+            raise PydanticCustomError("one_access", "set exactly one of credentialsSecretRef and webIdentity")
+        return self
 
 
 class PlainBackups(StrEnum):

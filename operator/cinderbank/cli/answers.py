@@ -101,7 +101,7 @@ def _json_time(moment: datetime) -> str:
 
 def camel(name: str) -> str:
     first, *rest = name.split("_")
-    return first + "".join("ID" if word == "id" else word.capitalize() for word in rest)
+    return first + "".join(word.upper() if word in ("id", "arn") else word.capitalize() for word in rest)
 
 
 def bar_text(percent: float, width: int) -> str:

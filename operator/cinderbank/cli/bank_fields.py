@@ -17,7 +17,7 @@ from cinderbank.saved_text import invisible_in, read_text
 MAX_FILE_BYTES = 64 * 1024
 _NOT_TEXT = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", "concurrentRequests")
 _LIST = "keyFiles"
-_PARTS = ("lock", "serverSideEncryption")
+_PARTS = ("lock", "serverSideEncryption", "webIdentity")
 """Fields that have fields. In a URL these are lock.days and the like."""
 
 

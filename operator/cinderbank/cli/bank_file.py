@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from datetime import datetime
@@ -33,8 +33,10 @@ from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
 from cinderbank.jobs.job import JobBank
 from cinderbank.s3.http import S3Credentials, S3Location
+from cinderbank.s3.renewal import Renewal
 from cinderbank.s3.store import S3Store
-from cinderbank.s3.user_keys import PLACES, key_in_file, usual_keys
+from cinderbank.s3.user_keys import PLACES, key_in_file, own_identity, usual_identity, usual_keys
+from cinderbank.s3.web_identity import WebIdentity
 from cinderbank.s3.writing import Writing
 
 
@@ -48,7 +50,17 @@ class _ServerSideEncryption(BaseModel, extra="forbid", alias_generator=camel):
     key_id: str = ""
 
 
-_PARTS: dict[object, type[BaseModel]] = {("lock",): _Lock, ("serverSideEncryption",): _ServerSideEncryption}
+class _WebIdentity(BaseModel, extra="forbid", alias_generator=camel):
+    role_arn: str
+    token_file: str
+    sts_endpoint: str = ""
+
+
+_PARTS: dict[object, type[BaseModel]] = {
+    ("lock",): _Lock,
+    ("serverSideEncryption",): _ServerSideEncryption,
+    ("webIdentity",): _WebIdentity,
+}
 
 
 class BankFile(BaseModel):
@@ -67,6 +79,7 @@ class BankFile(BaseModel):
     access_key_id_file: str | None = None
     secret_access_key_file: str | None = None
     session_token_file: str | None = None
+    web_identity: _WebIdentity | None = None
     ca_file: str | None = None
     insecure_skip_verify: bool = False
     key_files: list[str] = []
@@ -81,6 +94,7 @@ class BankFile(BaseModel):
     _folder: Path = PrivateAttr(default=Path())
     _contents: Mapping[str, bytes] = PrivateAttr(default_factory=dict)
     _origin: str = PrivateAttr(default="bank file")
+    _reread: Callable[[], S3Credentials] | None = PrivateAttr(default=None)
 
     @field_validator("site")
     @classmethod
@@ -126,9 +140,12 @@ class BankFile(BaseModel):
         found._folder = place.parent if isinstance(place, Path) else Path()
         return found
 
-    def holding(self, contents: Mapping[str, bytes], origin: str) -> BankFile:
-        """Return this file, which takes the content of the files that it names from `contents`."""
-        self._contents, self._origin = contents, origin
+    def holding(
+        self, contents: Mapping[str, bytes], origin: str, reread: Callable[[], S3Credentials] | None = None
+    ) -> BankFile:
+        """Return this file, which takes the content of the files that it names from `contents`. `reread` returns the S3
+        keys that their source has now."""
+        self._contents, self._origin, self._reread = contents, origin, reread
         return self
 
     def _path(self, name: str) -> Path:
@@ -152,12 +169,23 @@ class BankFile(BaseModel):
             return None
         return key_in_file(self._bytes(name, camel(field)), f"{self._origin}: {camel(field)}: {name}")
 
-    def _credentials(self) -> S3Credentials:
+    def _credentials(self) -> S3Credentials | WebIdentity:
+        if (role := self.web_identity) is not None:
+            if self.access_key_id_file or self.secret_access_key_file or self.session_token_file:
+                raise InvalidSpec(f"{self._origin}: it has webIdentity and files with S3 keys; remove one of them")
+            return own_identity(role.role_arn, self._path(role.token_file), role.sts_endpoint, self.endpoint)
         access, secret, token = map(self._key, ("access_key_id_file", "secret_access_key_file", "session_token_file"))
         files = "accessKeyIDFile and secretAccessKeyFile of the bank file"
         source = f"the Secret of {self._origin}" if self._contents else files
         if access is None and secret is None and (usual := usual_keys()):
             return replace(usual, session_token=token or usual.session_token)
+        if access is None and secret is None and (identity := usual_identity(self.endpoint)):
+            return identity
+        if access is None and secret is None and self._origin != "bank file":
+            raise InvalidSpec(
+                f"{self._origin} has spec.s3.webIdentity, which only the operator can use. Use keys of your own: {PLACES}",
+                reason="CredentialsMissing",
+            )
         if access is None:  # a token belongs to its access key, and is never sent with another
             access, token = _variable("AWS_ACCESS_KEY_ID"), token or _variable("AWS_SESSION_TOKEN")
         secret = _variable("AWS_SECRET_ACCESS_KEY") if secret is None else secret
@@ -169,8 +197,10 @@ class BankFile(BaseModel):
         return S3Credentials(access, secret, token or None, source)
 
     def store(self) -> S3Store:
-        """Return the store of the bank. Raises InvalidSpec (CredentialsMissing)."""
-        return S3Store(*self._access(), line=Line(self.concurrent_requests))
+        """Return the store of the bank. It reads its S3 keys again when they are refused. Raises InvalidSpec
+        (CredentialsMissing)."""
+        renewal = Renewal(self._reread or self._credentials)
+        return S3Store(*self._access(), line=Line(self.concurrent_requests), renewal=renewal)
 
     def for_job(self, bank: StoredBank) -> JobBank:
         """Return what a job needs to open `bank`, which is the bank of this file."""
@@ -188,7 +218,7 @@ class BankFile(BaseModel):
             at=bank.at,
         )
 
-    def _access(self) -> tuple[S3Location, S3Credentials]:
+    def _access(self) -> tuple[S3Location, S3Credentials | WebIdentity]:
         sse = self.server_side_encryption
         location = S3Location(
             self.endpoint.rstrip("/"),
@@ -236,7 +266,7 @@ def open_store(path: BankPlace) -> Iterator[tuple[BankFile, S3Store]]:
             from cinderbank.cli.bank_in_cluster import bank_file_of  # the Kubernetes client takes a second to load
 
             found = stack.enter_context(bank_file_of(path))
-            file = BankFile.model_validate(found.fields).holding(found.contents, found.title)
+            file = BankFile.model_validate(found.fields).holding(found.contents, found.title, found.reread)
         else:
             file = BankFile.read(path)
         yield file, stack.enter_context(closing(file.store()))

@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from typing import Any, NamedTuple
 
-from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, AccessMode, BackupBankSpec, PlainBackups
+from cinderbank.api.backup_bank import (
+    ACCESS_KEY_ID,
+    SECRET_ACCESS_KEY,
+    SESSION_TOKEN,
+    AccessMode,
+    BackupBankSpec,
+    PlainBackups,
+)
 from cinderbank.api.view import BackupBank, VolumeBackup
 from cinderbank.bank.crypto import parse_kek
 from cinderbank.cli.bank_place import FILE_VARIABLE, ClusterBank
@@ -15,6 +23,8 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import connect_as_user
 from cinderbank.kube.objects import VOLUME_BACKUP
 from cinderbank.process import secret_files
+from cinderbank.s3.http import S3Credentials
+from cinderbank.s3.user_keys import key_in_file
 
 
 class AsFile(NamedTuple):
@@ -23,6 +33,8 @@ class AsFile(NamedTuple):
     contents: Mapping[str, bytes]
     """Of the files that these name."""
     title: str
+    reread: Callable[[], S3Credentials] | None = None
+    """Reads the Secret with the S3 keys again."""
 
 
 def _cluster(place: ClusterBank) -> Cluster:
@@ -39,19 +51,21 @@ def _cluster(place: ClusterBank) -> Cluster:
 
 @contextmanager
 def bank_file_of(place: ClusterBank) -> Iterator[AsFile]:
-    """Keys stay in memory. Raises InvalidSpec, and what KubeApi raises."""
+    """Keys stay in memory. For a bank with a web identity it names no S3 keys, so the user's own count.
+
+    Raises InvalidSpec, and what KubeApi raises."""
     cluster = _cluster(place)
     raw = cluster.bank(place.name)
     spec, status = BackupBankSpec.read(raw["spec"], "spec"), BackupBank(raw).status
     s3, known = spec.s3, status.encryption
-    access = _entries(cluster, s3.credentials_secret_ref.name, ACCESS_KEY_ID, SECRET_ACCESS_KEY)
+    secret = s3.credentials_secret_ref
+    access = _s3_entries(cluster, secret.name) if secret else {}
     keys = _entries(cluster, spec.encryption.key_secret_ref.name) if spec.encryption else {}
     removed = known.removed_key_ids if known else ()
     if keys and not (keys := {name: key for name, key in keys.items() if parse_kek(key, name).id not in removed}):
         raise InvalidSpec(f"all keys of {title(raw)} were removed from the bank", reason="BankKeyRetired")
     ca = _entries(cluster, s3.ca_secret_ref.name, s3.ca_secret_ref.key) if s3.ca_secret_ref else {}
     with secret_files({"ca": b"".join(ca.values())}) as folder:
-        access_key, secret_key = access
         fields = {
             "endpoint": s3.endpoint,
             "bucket": s3.bucket,
@@ -61,8 +75,7 @@ def bank_file_of(place: ClusterBank) -> Iterator[AsFile]:
             "site": spec.site,
             "bankID": status.bank_id,
             "readOnly": spec.access_mode is AccessMode.READ_ONLY,
-            "accessKeyIDFile": access_key,
-            "secretAccessKeyFile": secret_key,
+            **dict(zip(("accessKeyIDFile", "secretAccessKeyFile", "sessionTokenFile"), access, strict=False)),
             "caFile": str(folder / "ca") if ca else None,
             "insecureSkipVerify": s3.insecure_skip_verify,
             "keyFiles": list(keys),
@@ -75,16 +88,28 @@ def bank_file_of(place: ClusterBank) -> Iterator[AsFile]:
             "storageClass": s3.storage_class or "",
             "concurrentRequests": spec.limits.concurrent_requests,
         }
-        yield AsFile(fields, access | keys, title(raw))
+        yield AsFile(fields, access | keys, title(raw), partial(_s3_keys, cluster, secret.name) if secret else None)
 
 
-def _entries(cluster: Cluster, name: str, *wanted: str) -> dict[str, bytes]:
+def _s3_entries(cluster: Cluster, name: str) -> dict[str, bytes]:
+    """Access key, secret key, and the session token if there is one."""
+    return _entries(cluster, name, ACCESS_KEY_ID, SECRET_ACCESS_KEY, optional=SESSION_TOKEN)
+
+
+def _s3_keys(cluster: Cluster, name: str) -> S3Credentials:
+    access, secret, *token = (key_in_file(content, where) for where, content in _s3_entries(cluster, name).items())
+    if not access or not secret:
+        raise InvalidSpec(f"Secret {cluster.namespace}/{name} has an empty key", reason="SecretKeyMissing")
+    return S3Credentials(access, secret, "".join(token) or None)
+
+
+def _entries(cluster: Cluster, name: str, *wanted: str, optional: str = "") -> dict[str, bytes]:
     """These entries of a Secret, or all, by names that tell where they are from."""
     where, data = f"Secret {cluster.namespace}/{name}", cluster.secret(name)
     if not data or (missing := [key for key in wanted if key not in data]):
         why = f"has no key {missing[0]}" if data else "does not exist, or is empty"
         raise InvalidSpec(f"{where} {why}; `cinderbank init` writes it", reason="SecretNotFound")
-    return {f"{where}, {key}": data[key] for key in wanted or data}
+    return {f"{where}, {key}": data[key] for key in (*(wanted or data), optional) if key in data}
 
 
 def objects_of(place: ClusterBank) -> Mapping[str, str]:

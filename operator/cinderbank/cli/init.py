@@ -14,7 +14,14 @@ from pathlib import Path
 
 import yaml
 
-from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY, BackupBankSpec, PlainBackups, is_read_only
+from cinderbank.api.backup_bank import (
+    ACCESS_KEY_ID,
+    SECRET_ACCESS_KEY,
+    SESSION_TOKEN,
+    BackupBankSpec,
+    PlainBackups,
+    is_read_only,
+)
 from cinderbank.api.view import BackupBank, view
 from cinderbank.bank.bank import find_header
 from cinderbank.bank.crypto import encoded_kek
@@ -61,7 +68,7 @@ VALIDATION_SECONDS = 180.0
 S3_KEYS = {ACCESS_KEY_ID: "AWS_ACCESS_KEY_ID", SECRET_ACCESS_KEY: "AWS_SECRET_ACCESS_KEY"}
 
 Secrets = dict[str, dict[str, bytes]]
-"""The entries to write, by the name of their Secret."""
+"""The entries to write, by the name of their Secret. An empty one is removed."""
 
 
 def _file(name: str, text: str) -> Option:
@@ -80,6 +87,7 @@ def _file(name: str, text: str) -> Option:
         _file(f"--{key}-file", f"the file with this S3 key; by default {name}, or ~/.aws/credentials")
         for key, name in S3_KEYS.items()
     ),
+    _file("--session-token-file", "the file with the session token of temporary S3 keys"),
     _file("--ca-file", "the CA certificates of the S3 store, if it has a private CA"),
     _file("--key-file", "encrypt the backups with this key, from `cinderbank bank key generate`; cannot be undone"),
     Option("--read-only", action="store_true", help="only restore from this bank"),
@@ -191,6 +199,10 @@ def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
     spec = with_fields(
         BACKUP_BANK, merged(merged({}, references), old["spec"] if old else {}), [*fields, *arguments.set]
     )
+    if spec["s3"].get("webIdentity"):
+        if any(vars(arguments).get(f"{key}-file".replace("-", "_")) for key in (*S3_KEYS, SESSION_TOKEN)):
+            raise InvalidSpec("a bank with s3.webIdentity has no S3 keys; to use keys, add `--set s3.webIdentity=`")
+        spec["s3"].pop("credentialsSecretRef", None)
     bank, wanted = BackupBank(old), _place(view(BackupBankSpec, spec))
     if bank.status.bank_id and (bank.spec.at is None) != ("at" not in spec):
         raise InvalidSpec(f"at cannot be added to bank/{name}, nor removed; create another bank with --bank NAME")
@@ -207,8 +219,8 @@ def _place(spec: BackupBankSpec) -> dict[str, str | None]:
     return {"site": spec.site, "s3.bucket": spec.s3.bucket, "s3.prefix": spec.s3.prefix}
 
 
-def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec, old: Raw | None) -> Secrets:
-    name, ca = spec.s3.credentials_secret_ref.name, spec.s3.ca_secret_ref
+def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Raw | None) -> S3Credentials:
+    """Returns the keys that the Secret is to have."""
     stored, keys = cluster.secret(name) or {}, {}
     bank = BackupBank(old)
     have_worked = bank.status.bank_id and bank.condition("Ready").reason != "BankCredentialsRefused"
@@ -220,8 +232,6 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
     usual = None if any(paths.values()) or are_stored else usual_keys()
     if usual:
         say(f"S3 keys: {usual.source}.")
-    if usual and usual.session_token:
-        say(f"Warning: the keys of {usual.source} come with a session token. The operator cannot use one.")
     of_user = {ACCESS_KEY_ID: usual.access_key, SECRET_ACCESS_KEY: usual.secret_key} if usual else {}
     for key, variable in S3_KEYS.items():
         if path := paths[key]:
@@ -231,17 +241,45 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
             keys[key] = next(filter(None, reversed(sources) if have_worked else sources), b"").strip()
         if not keys[key]:
             raise InvalidSpec(f"an S3 key is missing; give --{key}-file, or {PLACES}", reason="CredentialsMissing")
-    found: Secrets = {name: keys}
+    access_key, secret_key = (each.decode(errors="replace") for each in keys.values())
+    source = "--access-key-id-file and --secret-access-key-file"
+    # A token belongs to its access key, and is never kept for another.
+    tokens = {
+        os.environ.get(S3_KEYS[ACCESS_KEY_ID], "").strip(): os.environ.get("AWS_SESSION_TOKEN", ""),
+        stored.get(ACCESS_KEY_ID, b"").decode(errors="replace").strip(): stored.get(SESSION_TOKEN, b"").decode(
+            errors="replace"
+        ),
+    }
+    token = tokens.get(access_key, "").strip()
+    if usual and usual.access_key == access_key:
+        source, token = usual.source, usual.session_token or token
+    if path := vars(arguments).get("session_token_file"):
+        token = key_in_file(read_text(path, MOST_FILE_BYTES).encode(), f"--session-token-file {path}")
+    if token:
+        say(
+            f"Warning: these S3 keys have a session token, so they expire. The operator does not renew them: you, or a"
+            f" tool such as External Secrets, must write new ones into Secret {name} before that (docs/credentials.md)."
+        )
+    return S3Credentials(access_key, secret_key, token or None, source)
+
+
+def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec, old: Raw | None) -> Secrets:
+    found: Secrets = {}
+    ca, access = spec.s3.ca_secret_ref, None
+    if secret := spec.s3.credentials_secret_ref:
+        access = _s3_keys(cluster, arguments, secret.name, old)
+        keys = {ACCESS_KEY_ID: access.access_key, SECRET_ACCESS_KEY: access.secret_key}
+        found[secret.name] = {key: value.encode() for key, value in keys.items()}
+        found[secret.name][SESSION_TOKEN] = (access.session_token or "").encode()
     authorities = ca and (cluster.secret(ca.name) or {}).get(ca.key)
     if ca and arguments.ca_file:
         authorities = found.setdefault(ca.name, {})[ca.key] = read_text(arguments.ca_file, MOST_CA_BYTES).encode()
     if spec.encryption and arguments.key_file:
         kek = read_key_file(arguments.key_file)  # stored under its id, so that it never replaces another key
         found.setdefault(spec.encryption.key_secret_ref.name, {})[kek.id] = encoded_kek(kek)
-    access_key, secret_key = (each.decode(errors="replace") for each in keys.values())
-    is_usual = usual is not None and usual.access_key == access_key
-    source = usual.source if usual and is_usual else "--access-key-id-file and --secret-access-key-file"
-    access = S3Credentials(access_key, secret_key, source=source)
+    if access is None:
+        say("The store is not tried from here: only the operator can assume the role.")
+        return found
     with secret_files({"ca": authorities or b""}) as folder, _unless_out_of_reach():
         location = location_of(spec, str(folder / "ca") if authorities else None)
         with closing(S3Store(location, access)) as store:
@@ -336,11 +374,12 @@ def _store(cluster: Cluster, secrets: Secrets) -> None:
         say(f"Created namespace {cluster.namespace}.")
     for name, entries in secrets.items():
         stored = cluster.secret(name)
-        body = {"data": {key: base64.b64encode(value).decode() for key, value in entries.items()}}
+        changed = {key: value for key, value in entries.items() if value != (stored or {}).get(key, b"")}
+        body = {"data": {key: base64.b64encode(value).decode() or None for key, value in changed.items()}}
         if stored is None:
             cluster.api.create(f"{namespace_path(cluster.namespace)}/secrets", {**body, "metadata": {"name": name}})
             say(f"Created Secret {name}.")
-        elif not entries.items() <= stored.items():
+        elif changed:
             cluster.api.merge_patch(secret_path(cluster.namespace, name), body)
             say(f"Changed Secret {name}.")
 

@@ -15,9 +15,10 @@ import signal
 import sys
 import threading
 import traceback
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
@@ -30,6 +31,7 @@ from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, naming
 from cinderbank.facts import JobFailed, TransferSucceeded
 from cinderbank.jobs import heap
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, JobBank, Result, load, tell, termination_message
+from cinderbank.jobs.renewal import keys_in
 from cinderbank.network import deny
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import (
@@ -43,6 +45,7 @@ from cinderbank.ports.jobs import (
 )
 from cinderbank.process import secret_files
 from cinderbank.s3.http import Bandwidth
+from cinderbank.s3.renewal import Renewal
 from cinderbank.s3.store import S3Store
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
@@ -102,7 +105,7 @@ def _outcome(file: Path) -> Result | JobFailed:
     try:
         job = load(file)
         _bound(job)
-        return do(job)
+        return do(job, file)
     except CinderbankError as error:
         message = error.message[:MAX_MESSAGE_CHARACTERS]
         return JobFailed(error.reason, message, isinstance(error, Retryable))
@@ -151,39 +154,47 @@ def _end_late(seconds: float) -> None:
     os._exit(TRY_AGAIN)
 
 
-def do(job: Job) -> Result | JobFailed:
-    """Run the job and write its progress. Raises CinderbankError.
+def do(job: Job, file: Path | None = None) -> Result | JobFailed:
+    """Run the job and write its progress. S3 keys that are refused are read again from `file`. Raises CinderbankError.
 
     Each kind of job imports what only it needs: this halves the start-up time and the memory of a process.
     """
     deny(job.access.denied_networks)
     with ExitStack() as opened:
+
+        def open_bank(position: int, limited: bool = False) -> StoredBank:
+            access = job.access
+            renewal = Renewal(partial(keys_in, file, access, position), access.renewal_seconds) if file else None
+            return _open_bank(access.banks[position], opened, renewal, limited=limited)
+
         match job.request:
             case CheckRequest() as request:
                 from cinderbank.cli.bank.as_job import run_check
 
-                return run_check(request, _open_bank(job.access.bank, opened), tell)
+                return run_check(request, open_bank(0), tell)
             case CollectionRequest() as request:
                 from cinderbank.cli.bank.as_job import run_collection
 
-                return run_collection(request, _open_bank(job.access.bank, opened))
+                return run_collection(request, open_bank(0))
             case request:
-                return _transfer(request, job.access, opened)
+                return _transfer(request, job.access, opened, partial(open_bank, limited=True))
 
 
 def _transfer(
-    request: BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer, access: JobAccess, opened: ExitStack
+    request: BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer,
+    access: JobAccess,
+    opened: ExitStack,
+    open_bank: Callable[[int], StoredBank],
 ) -> TransferSucceeded:
     device = device_in(request)
     meter = ProgressMeter((device or request).size_bytes, tell)
     if isinstance(request, CopyTransfer):
         if access.target is None:
             raise _incomplete("target")
-        source = _open_bank(access.bank, opened, limited=True)
-        target = _open_bank(access.target, opened, limited=True)
+        source, target = open_bank(0), open_bank(1)
         copy = run_copy(request, source, target, meter)
         return TransferSucceeded(meter.now(), copy.description.content_hash)
-    bank = _open_bank(access.bank, opened, limited=True)
+    bank = open_bank(0)
     glance, key_manager = (None, None) if device else _open_cloud(access, opened)
     match request:
         case BackupTransfer():
@@ -224,7 +235,7 @@ def _incomplete(field: str) -> InvalidSpec:
     return InvalidSpec(f"job file: access.{field}: missing", reason="InvalidJob")
 
 
-def _open_bank(bank: JobBank, opened: ExitStack, *, limited: bool = False) -> StoredBank:
+def _open_bank(bank: JobBank, opened: ExitStack, renewal: Renewal | None, *, limited: bool) -> StoredBank:
     """Open a bank; it is closed with `opened`. Only transfers are `limited` by the bandwidth of the bank."""
     location, limit = bank.location, bank.bandwidth_bytes_per_second if limited else None
     if bank.authorities is not None:
@@ -235,6 +246,7 @@ def _open_bank(bank: JobBank, opened: ExitStack, *, limited: bool = False) -> St
         bank.credentials,
         bandwidth=Bandwidth(limit) if limit is not None else None,
         line=Line(bank.concurrent_requests, limit),
+        renewal=renewal,
     )
     opened.callback(store.close)
     return StoredBank(

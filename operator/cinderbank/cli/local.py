@@ -41,7 +41,7 @@ from cinderbank.errors import InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import VolumeFacts, Warned
 from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.local.loop import Site, work
+from cinderbank.local.loop import RENEWAL_SECONDS, Site, work
 from cinderbank.local.records import FileRecords, RunFolder
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.session import Connection, whereabouts
@@ -107,8 +107,11 @@ class Local:
             connection = self._connection
             at = vars(self._arguments).get("at")
             bank = opened_bank(self._file, self._store, writes=True, creates=creates, at=at)
-            access = JobAccess(self._file.for_job(bank), self._cloud)
-            site = Site(connection, bank, access, self._stack.enter_context(private_folder()))
+
+            def access() -> JobAccess:
+                return JobAccess(self._file.for_job(bank), self._cloud, renewal_seconds=RENEWAL_SECONDS)
+
+            site = Site(connection, bank, access(), self._stack.enter_context(private_folder()), access)
             # With other credentials a run would not see its temporary resources, and would take them for deleted.
             project = (connection.session.get_project_id(), connection.block_storage.get_endpoint())
             # Runs of the bank as it is cannot continue in the bank as it was.

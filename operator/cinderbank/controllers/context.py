@@ -17,6 +17,7 @@ from cinderbank import facts
 from cinderbank.api.backup_bank import (
     ACCESS_KEY_ID,
     SECRET_ACCESS_KEY,
+    SESSION_TOKEN,
     BackupBankSpec,
     BackupBankStatus,
     BankFound,
@@ -37,11 +38,13 @@ from cinderbank.bank.versions import keeps_versions
 from cinderbank.cache import Cache
 from cinderbank.controllers.claim_restores import ClaimRestores
 from cinderbank.controllers.left import LeftInCloud
+from cinderbank.controllers.roles import AllowedRoles
 from cinderbank.controllers.sets import SetIndex
 from cinderbank.controllers.surveys import Surveys
 from cinderbank.errors import Forbidden, InvalidSpec, StoreFull, naming
 from cinderbank.facts import MIB, StoreCapabilities
 from cinderbank.jobs.job import JobAccess, JobBank, JobCloud
+from cinderbank.jobs.renewal import PATIENCE_SECONDS
 from cinderbank.kube.client import KubeApi, KubeSecrets, Secret
 from cinderbank.kube.inventory import Inventory
 from cinderbank.kube.jobs import Runner
@@ -64,6 +67,7 @@ from cinderbank.process import write_secret_files
 from cinderbank.runs.record import Timeouts
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
+from cinderbank.s3.web_identity import WebIdentity
 from cinderbank.s3.writing import Writing
 from cinderbank.transfer.pipeline import limits_for
 
@@ -274,7 +278,7 @@ class BankAccess:
     """Location, credentials and keys of a bank. `version` changes when any of its Secrets changes."""
 
     location: S3Location
-    credentials: S3Credentials
+    credentials: S3Credentials | WebIdentity
     keks: tuple[KeyEncryptionKey, ...]
     """The keys in the Secret, without those that were removed from the bank."""
     version: str
@@ -319,8 +323,14 @@ class Banks:
     """Caches one client per BackupBank. A changed spec or Secret gets a new client."""
 
     def __init__(
-        self, secrets: KubeSecrets, size: int, authorities: Path, open_store: Callable[..., S3Store] | None = None
+        self,
+        secrets: KubeSecrets,
+        size: int,
+        authorities: Path,
+        open_store: Callable[..., S3Store] | None = None,
+        roles: AllowedRoles | None = None,
     ) -> None:
+        self._roles = roles or AllowedRoles()
         self._open_store = open_store or S3Store
         self._secrets = secrets
         self._authorities = authorities
@@ -405,23 +415,32 @@ class Banks:
         store = self._open_store(access.location, access.credentials, listing_seconds=LISTING_SECONDS)
         return _bank_in(store, spec, access, bank_id)
 
-    def _access(self, namespace: str, spec: BackupBankSpec, known: EncryptionStatus | None) -> BankAccess:
+    def _credentials(self, namespace: str, spec: BackupBankSpec) -> tuple[S3Credentials | WebIdentity, str]:
+        if spec.s3.web_identity is not None:
+            return self._roles.identity(namespace, spec.s3.web_identity), ""
+        assert spec.s3.credentials_secret_ref is not None
         name = spec.s3.credentials_secret_ref.name
         secret = need_secret(self._secrets, namespace, name)
         for key in (ACCESS_KEY_ID, SECRET_ACCESS_KEY):
-            if not secret.data.get(key):
+            if not secret.data.get(key, b"").strip():
                 raise InvalidSpec(
                     f"Secret {namespace}/{name} has no key {key}; it needs {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}",
                     reason="SecretKeyMissing",
                 )
+        # a Secret that was edited by hand often ends with a line feed
+        access_key, secret_key, token = (
+            secret.data.get(key, b"").decode(errors="replace").strip()
+            for key in (ACCESS_KEY_ID, SECRET_ACCESS_KEY, SESSION_TOKEN)
+        )
+        source = f"{secret}, {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}"
+        if token:
+            source += f" with {SESSION_TOKEN}, which expire unless something renews the Secret"
+        return S3Credentials(access_key, secret_key, token or None, source), f"{secret.uid} {secret.resource_version}"
+
+    def _access(self, namespace: str, spec: BackupBankSpec, known: EncryptionStatus | None) -> BankAccess:
+        credentials, credentials_version = self._credentials(namespace, spec)
         ca_file, ca_version = self._authority(namespace, spec)
         location = location_of(spec, ca_file)
-        # a Secret that was edited by hand often ends with a line feed
-        credentials = S3Credentials(
-            secret.data[ACCESS_KEY_ID].decode(errors="replace").strip(),
-            secret.data[SECRET_ACCESS_KEY].decode(errors="replace").strip(),
-            source=f"{secret}, {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}",
-        )
         keks, keys_version = self._keys(namespace, spec)
         known = known if spec.at is None else None  # `at` may have been moved back since
         newest = None if known is None else known.newest_data_key_id
@@ -435,7 +454,7 @@ class Banks:
                 " bank: `cinderbank bank key ls` lists them",
                 reason="BankKeyRetired",
             )
-        version = f"{secret.uid} {secret.resource_version} {ca_version} {keys_version} {newest} {removed}"
+        version = f"{credentials_version} {ca_version} {keys_version} {newest} {removed}"
         return BankAccess(location, credentials, left, version, newest, removed)
 
     def _keys(self, namespace: str, spec: BackupBankSpec) -> tuple[tuple[KeyEncryptionKey, ...], str]:
@@ -625,6 +644,7 @@ class Context:
             None if cloud is None else cloud.for_job(),
             None if target is None else target.for_job(self.transfer_slots),
             denied(),
+            PATIENCE_SECONDS,
         )
 
 

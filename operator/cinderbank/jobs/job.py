@@ -48,6 +48,7 @@ from cinderbank.ports.jobs import (
     RestoreTransfer,
 )
 from cinderbank.s3.http import S3Credentials, S3Location
+from cinderbank.s3.web_identity import WebIdentity
 
 log = logging.getLogger(__name__)
 
@@ -66,7 +67,7 @@ class JobBank:
     """A bank, with everything that a job needs to open it."""
 
     location: S3Location
-    credentials: S3Credentials
+    credentials: S3Credentials | WebIdentity
     site: str
     read_only: bool = False
     bank_id: str | None = None
@@ -116,6 +117,8 @@ class JobAccess:
     """The bank that a copy is written to."""
     denied_networks: tuple[str, ...] = ()
     """The networks that the job must not connect to, as `network.deny` takes them."""
+    renewal_seconds: Annotated[float, Field(ge=0)] = 0.0
+    """How long the job waits for new S3 keys in its job file when the store no longer accepts its keys."""
 
     @property
     def banks(self) -> tuple[JobBank, ...]:
@@ -130,9 +133,10 @@ class JobAccess:
     def secrets(self) -> Iterator[str]:
         """Yield every secret, in each encoding, so that it can be removed from messages."""
         for bank in self.banks:
-            yield bank.credentials.secret_key
-            if bank.credentials.session_token:
-                yield bank.credentials.session_token
+            if isinstance(keys := bank.credentials, S3Credentials):
+                yield keys.secret_key
+                if keys.session_token:
+                    yield keys.session_token
             for kek in bank.keks:
                 yield base64.b64encode(kek.secret).decode()
                 yield base64.urlsafe_b64encode(kek.secret).decode()
@@ -339,6 +343,10 @@ class Events:
         self._processed_bytes = 0
         self._moved_at = datetime.now(UTC)
         self.facts: Facts = JobRunning(None, self._moved_at)
+
+    def hide(self, secrets: Iterable[str]) -> None:
+        """Remove these from later events, too."""
+        self._secrets = tuple(dict.fromkeys((*self._secrets, *secrets)))
 
     def read(self, line: bytes) -> None:
         """Parse one line; a line that is not an event is ignored."""

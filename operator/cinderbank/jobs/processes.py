@@ -8,6 +8,7 @@ children of its predecessor: it starts the next attempt.
 
 from __future__ import annotations
 
+import logging
 import os
 import shutil
 import signal
@@ -35,9 +36,12 @@ from cinderbank.jobs.job import (
     Slots,
     refuse_start,
 )
+from cinderbank.jobs.renewal import new_keys, renewed_file
 from cinderbank.openstack.calls import tidy
 from cinderbank.ports.jobs import Jobs
 from cinderbank.process import write_secret_files
+
+log = logging.getLogger(__name__)
 
 K = TypeVar("K", bound=Hashable)
 
@@ -105,9 +109,27 @@ class JobProcesses(Generic[K]):
         self._children: dict[K, _Child] = {}
 
     def of(self, key: K, access: JobAccess | None) -> Jobs[Any, Any]:
-        """Return the jobs of one object; `key` must not change while the operator runs."""
+        """Return the jobs of one object; `key` must not change while the operator runs. A running job gets the S3
+        keys of `access`."""
+        if access is not None:
+            self.renew(key, access)
         start = refuse_start if access is None else partial(self.start, key, access)
         return ObjectJobs(partial(self.observe, key), start, partial(self.forget, key))
+
+    def renew(self, key: K, access: JobAccess) -> None:
+        """Write the S3 keys of `access` into the file of the running job, if they are new (jobs/renewal.py)."""
+        with self._lock:
+            child = self._children.get(key)
+            if child is None or not child.is_running or not new_keys(child.offered, access):
+                return
+            child.events.hide(access.secrets())
+            try:
+                if file := renewed_file((child.folder / "job.json").read_bytes(), access):
+                    write_secret_files(child.folder, {"job.new": file})
+                    (child.folder / "job.new").replace(child.folder / "job.json")  # the job never reads half a file
+                    child.offered = Job.model_validate_json(file).access
+            except OSError as error:
+                log.warning("the %s of %s does not get the new S3 keys: %s", self._kind.name, key, error.strerror)
 
     def observe(self, key: K) -> Any:
         with self._lock:
@@ -156,12 +178,13 @@ class JobProcesses(Generic[K]):
                 why = f"a {kind.name} process cannot be started: {error.strerror}"
                 raise Unavailable(why) from error
             raise
-        child = _Child(process, Events(kind, access.secrets()), access)
+        child = _Child(process, Events(kind, access.secrets()), access, folder)
         child.follow(lambda: self._on_progress(key), lambda: self._ended(key, folder))
         return child
 
     def _ended(self, key: K, folder: Path) -> None:
-        shutil.rmtree(folder, ignore_errors=True)
+        with self._lock:  # `renew` must not create it again
+            shutil.rmtree(folder, ignore_errors=True)
         self._on_end(key)
         self._offer_slots()
 
@@ -204,10 +227,13 @@ class JobProcesses(Generic[K]):
 class _Child:
     """One child process, and the threads that read its output."""
 
-    def __init__(self, process: subprocess.Popen[bytes], events: Events, access: JobAccess) -> None:
+    def __init__(self, process: subprocess.Popen[bytes], events: Events, access: JobAccess, folder: Path) -> None:
         self.process = process
         self.events = events
         self.access = access
+        self.offered = access
+        """What its job file has now."""
+        self.folder = folder
         self._stderr_lines: deque[str] = deque(maxlen=KEPT_LINES)
         self._listener = threading.Thread(target=self._listen_to_stderr, daemon=True)
 

@@ -24,7 +24,7 @@ import logging
 import secrets
 import threading
 import time
-from base64 import b64encode
+from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
@@ -38,12 +38,14 @@ from cinderbank.errors import CinderbankError, Conflict, Permanent, Unavailable
 from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning, TransferProgress
 from cinderbank.jobs.job import Events, Job, JobAccess, Kind, ObjectJobs, Request, Running, Slots, refuse_start
 from cinderbank.jobs.processes import KEPT_LINES, TERM_SECONDS, TUNING, describe_end
+from cinderbank.jobs.renewal import new_keys, renewed_file
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.paths import namespace_path, secret_path
 from cinderbank.model import GROUP
 from cinderbank.ports.jobs import Jobs, RestoreTransfer, device_in
 from cinderbank.runs.claim import CSI_DRIVER
+from cinderbank.s3.web_identity import WebIdentity
 
 log = logging.getLogger(__name__)
 
@@ -55,6 +57,8 @@ OBJECT, BANKS = f"{GROUP}/object", f"{GROUP}/banks"
 """Annotations: the object that the Job works for, and `JobAccess.places`."""
 
 JOB_VOLUME, JOB_FOLDER = "cinderbank-job", "/run/cinderbank"
+IDENTITY_VOLUME = "cinderbank-identity"
+"""In the PodTemplate, if web identity is enabled: the token for the STS."""
 DEVICE_VOLUME = "cinderbank-device"
 VOLUME_ID = f"{GROUP}/volume"
 """Annotation of a Job with a device: the Cinder volume."""
@@ -113,6 +117,10 @@ class _Seen:
     """The answer until the container runs."""
     told: frozenset[str] = frozenset()
     """The state of the container for which `on_end` was called last."""
+    offered: JobAccess | None = None
+    """What its Secret has, or cannot get; None until that was read."""
+    secrets: set[str] = field(default_factory=set)
+    """All that the job may know."""
 
     @property
     def answer(self) -> Any:
@@ -176,18 +184,54 @@ class KubeJobs:
                 seen = self._seen[key] = _Seen(job["metadata"]["uid"], self._clock())
             if access is None:  # its log is not read, because the secrets to remove from it are not known
                 return seen.answer
-            if isinstance(seen.answer, JobRunning) and not self._look(job, seen, access):
-                return JobAbsent()
+            if isinstance(seen.answer, JobRunning):
+                self._renew(job, seen, access)
+                if not self._look(job, seen):
+                    return JobAbsent()
             return seen.answer
 
-    def _look(self, job: Raw, seen: _Seen, access: JobAccess) -> bool:
+    def _renew(self, job: Raw, seen: _Seen, access: JobAccess) -> None:
+        """Write the S3 keys of `access` into the Job's Secret, if they are new (jobs/renewal.py). If that fails, the job
+        ends when its keys expire, and the next attempt has the new ones."""
+        seen.secrets.update(access.secrets())
+        if seen.offered is not None and not new_keys(seen.offered, access):
+            return
+        name, path = job["metadata"]["name"], self._secret_path(job)
+        try:
+            if (secret := self._api.get(path)) is None:
+                return
+            content = b64decode(secret["data"]["job.json"])
+            seen.secrets.update(Job.model_validate_json(content).access.secrets())
+            if file := renewed_file(content, access):
+                self._api.merge_patch(path, {"data": {"job.json": b64encode(file).decode()}})
+            seen.offered = Job.model_validate_json(file or content).access
+        except (KeyError, ValueError):
+            seen.offered = access
+            log.warning("Job %s gets no new S3 keys: its job file is of another version", name)
+        except Permanent as error:
+            seen.offered = access
+            log.warning(
+                "Job %s does not get the new S3 keys, and starts again when its own expire. The operator needs the right"
+                " to patch Secrets in its namespace, and Jobs of earlier releases cannot be changed (HTTP %s)",
+                name,
+                error.status_code,  # the message may quote the request
+            )
+        except CinderbankError as error:
+            log.debug("cannot renew the S3 keys of Job %s yet: %s", name, error.message)
+
+    def _secret_path(self, job: Raw) -> str:
+        [volume] = [each for each in job["spec"]["template"]["spec"]["volumes"] if each["name"] == JOB_VOLUME]
+        return secret_path(self._namespace, volume["secret"]["secretName"])
+
+    def _look(self, job: Raw, seen: _Seen) -> bool:
         """Update `seen` from the Pod and its log. Returns False if the Job has no Secret."""
         pods = list(self._api.list_all(self._path("pods"), f"batch.kubernetes.io/controller-uid={seen.uid}"))
         pod = max(pods, key=lambda each: str(each["metadata"]["creationTimestamp"]), default=None)
         state = _state(pod)
         if pod is None or not state.keys() & {"running", "terminated"}:
             return self._not_started(job, pod, state, seen)
-        events = seen.events = seen.events or Events(self._kind, access.secrets())
+        events = seen.events = seen.events or Events(self._kind, ())
+        events.hide(seen.secrets)
         ended = state.get("terminated")
         said = str((ended or {}).get("message", "")).encode().splitlines()
         evicted = _condition(pod, "DisruptionTarget")
@@ -222,8 +266,7 @@ class KubeJobs:
             why = _pod_problem(pod) or end.get("message") or end["type"]
             seen.ended = _lost(f"Job {name} has ended without a result: {why}")
             return True
-        [volume] = [each for each in job["spec"]["template"]["spec"]["volumes"] if each["name"] == JOB_VOLUME]
-        if self._api.get(secret_path(self._namespace, volume["secret"]["secretName"])) is None:
+        if self._api.get(self._secret_path(job)) is None:
             return False
         if job["spec"].get("suspend"):
             seen.since = self._clock()
@@ -292,7 +335,7 @@ class KubeJobs:
                 _add_device(body, device, writes=isinstance(request, RestoreTransfer))
                 access = replace(access, cloud=None)  # it needs no credentials of the cloud
             job = self._api.create(self._path("jobs"), body)
-            self._seen[key] = _Seen(job["metadata"]["uid"], self._clock())
+            self._seen[key] = _Seen(job["metadata"]["uid"], self._clock(), offered=access, secrets={*access.secrets()})
             file = Job(request=request, access=access).model_dump_json().encode()
             try:
                 self._api.create(self._path("secrets"), _secret(job, secret, file))
@@ -349,6 +392,10 @@ class KubeJobs:
         container["args"] = ["job", "--result", TERMINATION_LOG, f"{JOB_FOLDER}/job.json"]
         container["terminationMessagePolicy"] = "FallbackToLogsOnError"
         container.setdefault("volumeMounts", []).append({"name": JOB_VOLUME, "mountPath": JOB_FOLDER, "readOnly": True})
+        if not any(isinstance(bank.credentials, WebIdentity) for bank in access.banks):
+            # The token opens the roles of all namespaces, so only a Job that needs it has it.
+            for part, name in ((pod, "volumes"), (container, "volumeMounts")):
+                part[name] = [each for each in part[name] if each["name"] != IDENTITY_VOLUME]
         given = [each for each in container.get("env", []) if each["name"] not in TUNING]
         container["env"] = [*given, *({"name": name, "value": value} for name, value in TUNING.items())]
         # There must be no second Pod, because it would write under the names of the same attempt. The policy adds the exit
@@ -471,7 +518,6 @@ def _secret(job: Raw, name: str, file: bytes) -> Raw:
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": {"name": name, "labels": metadata["labels"], "ownerReferences": [owner]},
-        "immutable": True,
         "data": {"job.json": b64encode(file).decode()},
     }
 

@@ -160,7 +160,8 @@ def _references(found: Ours) -> Iterator[tuple[str, str]]:
 def _bank_references(spec: BackupBankSpec) -> Iterator[tuple[str, str]]:
     if spec.copy_to:
         yield BACKUP_BANK, spec.copy_to.name
-    yield SECRET, spec.s3.credentials_secret_ref.name
+    if spec.s3.credentials_secret_ref:
+        yield SECRET, spec.s3.credentials_secret_ref.name
     if spec.s3.ca_secret_ref:
         yield SECRET, spec.s3.ca_secret_ref.name
     if spec.encryption:

@@ -16,8 +16,8 @@ it is too small is tried PATIENT_TRIES times, too.
 from __future__ import annotations
 
 import time
-from collections.abc import Generator, Sequence
-from contextlib import closing
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -26,7 +26,7 @@ from typing import Any, cast
 from cinderbank.backup.room import backup_standings
 from cinderbank.backup.tick import BACKUP
 from cinderbank.bank.bank import StoredBank
-from cinderbank.errors import BrokenInvariant, needs_human
+from cinderbank.errors import BrokenInvariant, CinderbankError, needs_human
 from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.local.records import NOT_WRITTEN, FileRecords
@@ -49,6 +49,10 @@ from cinderbank.runs.tick import Kind, tick
 
 PATIENT_TRIES = 5
 PAUSE_SECONDS = 0.1
+REREAD_SECONDS = 2.0
+"""The interval at which running jobs get the S3 keys that their source has now."""
+RENEWAL_SECONDS = 15.0
+"""How long a job waits for them: a tick of another run may hold the loop."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +63,8 @@ class Site:
     bank: StoredBank
     access: JobAccess
     temporary_folder: Path
+    reread: Callable[[], JobAccess] | None = None
+    """Returns `access` with the S3 keys that their source has now. Raises CinderbankError, OSError."""
 
 
 def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[None]:
@@ -80,7 +86,14 @@ def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[Non
         }
         for run in left[:at_once]:
             _reserve(quota, run, contexts[run])
+        access, read_at = site.access, time.monotonic()
         while left:
+            if site.reread is not None and time.monotonic() - read_at >= REREAD_SECONDS:
+                with suppress(CinderbankError, OSError):  # it may be half written
+                    access = site.reread()
+                read_at = time.monotonic()
+                for run in left[:at_once]:
+                    contexts[run] = replace(contexts[run], transfers=jobs.of(run, access))
             for run in left[:at_once]:
                 is_news = canceled.get(run) != run.is_canceled  # its first tick, or the first one after a cancel
                 if not is_news and run not in woken and time.monotonic() < due_at[run]:

@@ -269,15 +269,20 @@ ASK_SECONDS = 5.0
 class S3Requests:
     """Sends requests to one bucket. Thread-safe. Keys include the bank's prefix; an empty key means the bucket."""
 
-    def __init__(self, location: S3Location, credentials: S3Credentials, bandwidth: Bandwidth | None) -> None:
-        """Raises InvalidSpec for an invalid location."""
+    def __init__(
+        self,
+        location: S3Location,
+        credentials: S3Credentials | Callable[[], S3Credentials],
+        bandwidth: Bandwidth | None,
+    ) -> None:
+        """A function is asked for the credentials of each request. Raises InvalidSpec for an invalid location."""
         location.check()
         self._location = location
         region = location.first_region
         self._place = region, location.address(region)
         """One tuple, so that both change together: another thread may change the region while this one signs a
         request."""
-        self._credentials = Credentials(credentials.access_key, credentials.secret_key, credentials.session_token)
+        self._credentials = credentials
         self._bandwidth = bandwidth
         self._pool = connections(location)
 
@@ -335,6 +340,7 @@ class S3Requests:
         self, method: str, url: SplitResult, region: str, payload: str, of_s3: dict[str, str]
     ) -> dict[str, str]:
         """Return the signed headers. S3 demands that of its own. Others are not signed, as proxies may change them."""
+        keys = self._credentials() if callable(self._credentials) else self._credentials
         now = utcnow()
         headers: dict[str, str | list[str] | tuple[str]] = {
             **of_s3,
@@ -342,14 +348,14 @@ class S3Requests:
             "x-amz-content-sha256": payload,
             "x-amz-date": to_amz_date(now),
         }
-        if self._credentials.session_token:
-            headers["x-amz-security-token"] = self._credentials.session_token
+        if keys.session_token:
+            headers["x-amz-security-token"] = keys.session_token
         signed = sign_v4_s3(
             method=method,
             url=url,
             region=region,
             headers=headers,
-            credentials=self._credentials,
+            credentials=Credentials(keys.access_key, keys.secret_key, keys.session_token),
             content_sha256=payload,
             date=now,
         )

@@ -14,7 +14,6 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
-from itertools import count
 from operator import attrgetter
 from typing import TypeVar
 from xml.sax.saxutils import escape
@@ -40,6 +39,7 @@ from cinderbank.s3.documents import (
     whole,
 )
 from cinderbank.s3.errors import (
+    CREDENTIALS,
     LOCKED,
     NO_FEATURE,
     NO_RIGHT,
@@ -60,6 +60,8 @@ from cinderbank.s3.http import (
     S3Requests,
     refusal_of,
 )
+from cinderbank.s3.renewal import MOST_RENEWALS, Keys, Renewal, StoredKeys
+from cinderbank.s3.web_identity import AssumedKeys, WebIdentity
 from cinderbank.s3.writing import Checksum, lock_headers
 
 T = TypeVar("T")
@@ -98,20 +100,27 @@ class S3Store:
     def __init__(
         self,
         location: S3Location,
-        credentials: S3Credentials,
+        credentials: S3Credentials | WebIdentity,
         retries: Retries | None = None,
         slow_down: Callable[[], None] = lambda: None,
         bandwidth: Bandwidth | None = None,
         listing_seconds: float = math.inf,
         line: Line | None = None,
+        renewal: Renewal | None = None,
     ) -> None:
         """Sends no request. Raises InvalidSpec for an invalid location.
 
         `slow_down` is called for each response that asks for fewer requests. `bandwidth` limits the transfer of
         objects; listings and short responses are not counted. A listing that takes longer than `listing_seconds` raises
         OutOfTime, because a faulty store can list without an end. `line` measures and limits all requests.
+        With `renewal`, a request whose keys are refused is repeated if their source has other ones.
         """
-        self._http = S3Requests(location, credentials, bandwidth)
+        self._keys: Keys = (
+            AssumedKeys(credentials, location)
+            if isinstance(credentials, WebIdentity)
+            else StoredKeys(credentials, renewal)
+        )
+        self._http = S3Requests(location, self._keys.current, bandwidth)
         self._location = location
         self._source = credentials.source
         self._root = f"{location.folder}/" if location.folder else ""
@@ -127,6 +136,7 @@ class S3Store:
 
     def close(self) -> None:
         self._http.close()
+        self._keys.close()
 
     def where(self) -> str:
         endpoint = self._location.endpoint_url.rstrip("/")
@@ -284,8 +294,9 @@ class S3Store:
         with self._http.send("POST", "", {"delete": ""}, body, _of_document(body)) as answer:
             if answer.status != 200:
                 problem = refusal_of(answer)
-                # Deleting one at a time has the same effect, so a wrong guess is harmless.
-                if problem.refusal in (NO_FEATURE, UNKNOWN) or problem.status in (405, 501):
+                # Deleting one at a time has the same effect, so a wrong guess is harmless. Ceph refuses the whole request
+                # unless a policy allows to delete in all of the bucket.
+                if problem.refusal in (NO_FEATURE, NO_RIGHT, UNKNOWN) or problem.status in (405, 501):
                     return None
                 raise problem
             refused = root_of(whole(answer), "DeleteResult").iterfind("{*}Error")
@@ -409,6 +420,20 @@ class S3Store:
 
         return self._try("PUT retention of", version.key, ask)
 
+    def may_delete_versions(self, absent_key: str) -> bool:
+        """Ask by deleting a version of an object that does not exist: a store checks the right first."""
+
+        def ask() -> bool:
+            with self._http.send("DELETE", self._root + absent_key, _of_version("null")) as answer:
+                if answer.status in (200, 204):
+                    return True
+                problem = refusal_of(answer)
+            if problem.refusal in (NO_RIGHT, UNKNOWN) or problem.code in ABSENT:
+                return problem.refusal is not NO_RIGHT
+            raise problem
+
+        return self._try("DELETE a version of", absent_key, ask)
+
     def bucket_lock(self) -> BucketLock:
         def ask() -> BucketLock:
             with self._http.send("GET", "", {"object-lock": ""}) as answer:
@@ -426,10 +451,14 @@ class S3Store:
     def _try(self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
         """Call until it succeeds, and return the result. Raises the last problem as one of our exceptions. `call` MUST
         be safe to repeat."""
-        for attempt in count(1):
+        attempt, renewals = 1, 0
+        while True:
+            keys = None
             with self.line.request(sent_bytes) if self.line else nullcontext(Outcome()) as outcome:
                 try:
+                    keys = self._keys.current()
                     found = call()
+                    self._keys.worked(keys)
                     outcome.received_bytes = len(found) if isinstance(found, bytes) else 0
                     return found
                 except CinderbankError:
@@ -441,12 +470,17 @@ class S3Store:
                     if problem.refusal is SLOW_DOWN:
                         outcome.is_slow_down = True
                         self._slow_down()
-                    may_work = self._http.learnt_region(problem.region) or problem.try_again
-                    if not may_work or attempt == self._retries.tries:
-                        # No `from`: an exception of the HTTP client may hold what was sent.
-                        raise problem.to_domain(verb, key, self.where(), self._source) from None
-            self._retries.pause(attempt)
-        raise AssertionError("it has returned or raised")
+            may_work = self._http.learnt_region(problem.region) or problem.try_again
+            if may_work and attempt != self._retries.tries:
+                self._retries.pause(attempt)
+                attempt += 1
+                continue
+            # Some stores answer an expired token with AccessDenied.
+            is_about_keys = problem.refusal in (CREDENTIALS, NO_RIGHT) and renewals < MOST_RENEWALS
+            if not (keys and is_about_keys and self._keys.renew(keys, is_certain=problem.refusal is CREDENTIALS)):
+                # No `from`: an exception of the HTTP client may hold what was sent.
+                raise problem.to_domain(verb, key, self.where(), self._source) from None
+            renewals += 1
 
 
 def _of_version(version_id: str) -> dict[str, str]:

@@ -1,7 +1,7 @@
 """Finds the user's S3 keys and store where the clients of AWS and MinIO keep them, and reads s3://BUCKET/PREFIX.
 
 The keys come from minio's providers: variables first, then ~/.aws/credentials and ~/.aws/config. No metadata service is
-asked. The operator never uses this module: its own identity must not serve tenants.
+asked. A web identity is only named here. The operator never uses this module: its own identity must not serve tenants.
 """
 
 from __future__ import annotations
@@ -12,16 +12,18 @@ import re
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
-from urllib.parse import parse_qsl
+from urllib.parse import parse_qsl, urlsplit
 
 from minio.credentials.providers import AWSConfigProvider, EnvAWSProvider, EnvMinioProvider
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.process import secret_files
 from cinderbank.s3.http import S3Credentials
+from cinderbank.s3.web_identity import WebIdentity
 from cinderbank.saved_text import read_text, text_of
 
 AWS = "https://s3.amazonaws.com"
+AWS_STS = "https://sts.amazonaws.com"
 MOST_FILE_BYTES = 1 << 20
 SCHEME = "s3://"
 PLACES = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or have them in ~/.aws/credentials"
@@ -53,6 +55,35 @@ def usual_keys() -> S3Credentials | None:
             reason="CredentialsMissing",
         )
     return None
+
+
+def usual_identity(store: str) -> WebIdentity | None:
+    """Returns the web identity of the variables, for the store at this URL; None if they name none. Raises InvalidSpec."""
+    role, token_file = (os.environ.get(name, "").strip() for name in ("AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"))
+    return own_identity(role, Path(token_file), "", store) if role and token_file else None
+
+
+def own_identity(role_arn: str, token_file: Path, sts_endpoint: str, store: str) -> WebIdentity:
+    """Returns a web identity of the user. Without `sts_endpoint` it is that of the variables, or that of AWS for a store
+    of AWS. No other is guessed, as it gets the token. Raises InvalidSpec."""
+    named = (os.environ.get(name, "").strip() for name in ("AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"))
+    endpoint = sts_endpoint or next(filter(None, named), "")
+    if not endpoint and _host(store).endswith(".amazonaws.com"):
+        endpoint = AWS_STS
+    if not endpoint:
+        raise InvalidSpec(
+            "web identity: no STS is named; set AWS_ENDPOINT_URL_STS, or webIdentity.stsEndpoint of the bank file."
+            " For MinIO and Ceph it is the endpoint of the store",
+            reason="CredentialsMissing",
+        )
+    session = os.environ.get("AWS_ROLE_SESSION_NAME", "").strip() or "cinderbank"
+    return WebIdentity(role_arn, str(token_file.absolute()), endpoint, session, _host(endpoint) == _host(store))
+
+
+def _host(url: str) -> str:
+    with suppress(ValueError):
+        return urlsplit(url).hostname or ""
+    return ""
 
 
 def key_in_file(content: bytes, where: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import queue
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from dataclasses import replace
@@ -22,11 +23,15 @@ from cinderbank.kube.client import KubeApi
 from cinderbank.kube.jobs import JOB_FOLDER, TEMPLATE, KubeJobs
 from cinderbank.kube.objects import Key
 from cinderbank.ports.jobs import CheckEnded
+from tests.fakes.backups import back_up, sample
+from tests.fakes.s3_server import serving
+from tests.fakes.sts import Expiring
 from tests.stage.cloud import until
 from tests.stage.operator_process import ROOT
 from tests.stage.required import required_rig
 from tests.stage.site import Site, Stage
 from tests.stage.stand_in_node import StandInNode
+from tests.unit.jobs.test_new_keys import NEW, OLD, access
 from tests.unit.jobs.test_processes import (  # noqa: F401
     ACCESS,
     BLOCKS,
@@ -185,6 +190,19 @@ def test_the_result_of_the_real_program_outlives_its_log(programs: JobPrograms) 
     facts = programs.wait(lambda facts: not isinstance(facts, JobRunning), CHECK)
     assert isinstance(facts, JobFailed)
     assert (facts.reason, facts.retryable) == ("BankUnavailable", True)
+
+
+def test_a_job_goes_on_with_keys_that_come_after_its_own_have_expired(programs: JobPrograms) -> None:
+    programs.template([sys.executable, "-m", "cinderbank"])
+    with serving() as s3:
+        back_up(s3.store, sample("tzr"))
+        expired = threading.Event()
+        s3.rules.append(Expiring(4, expired.set))
+        programs._of[CHECK.kind].of(programs.key("one"), access(OLD, s3.location())).start(CHECK)
+        assert expired.wait(120)
+        programs.access = access(NEW, s3.location())
+        facts = programs.wait(lambda facts: not isinstance(facts, JobRunning), CHECK)
+    assert isinstance(facts, CheckEnded) and facts.progress.ok == 1
 
 
 def test_a_pod_gets_only_its_job_file(programs: JobPrograms) -> None:
