@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 05b24503cf93ab17
+    cinderbank.io/schema-hash: 4c76bbac709256d4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -85,6 +85,11 @@ spec:
       type: integer
       description: Bytes that are not zeros
       jsonPath: .status.dataBytes
+      priority: 1
+    - name: Locked-Until
+      type: string
+      description: When the object lock of the backup ends
+      jsonPath: .status.lockedUntil
       priority: 1
     - name: Message
       type: string
@@ -424,6 +429,16 @@ spec:
                   does not need that backup.
                 type: string
                 maxLength: 26
+              lockedUntil:
+                description: Until when object lock keeps all that the backup needs in this bank, as its
+                  seal claims. It stays when that time has passed. Unset if the backup has no lock.
+                type: string
+                format: date-time
+              revision:
+                description: Which fields the operator knew when it read the backup. For its own use.
+                type: integer
+                format: int64
+                minimum: 0
               lookedAtTime:
                 description: 'Deprecated: use lastReadTime.'
                 type: string

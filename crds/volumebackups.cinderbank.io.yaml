@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: b3bb2ec573c3e502
+    cinderbank.io/schema-hash: 83cb9e4ef21e6f45
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -77,6 +77,11 @@ spec:
       type: string
       description: Id of the backup, for a restore at any site
       jsonPath: .status.backupID
+      priority: 1
+    - name: Locked-Until
+      type: string
+      description: When the object lock of the backup ends
+      jsonPath: .status.lockedUntil
       priority: 1
     - name: Message
       type: string
@@ -1329,6 +1334,12 @@ spec:
                 - message: 'must be a backup id: 26 upper-case letters and digits, as in status.backupID
                     of a VolumeBackup'
                   rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
+              lockedUntil:
+                description: Until when object lock keeps all that the backup needs in its bank, as its
+                  seal claims. It stays when that time has passed. Unset if the backup was made without
+                  spec.lock of the BackupBank.
+                type: string
+                format: date-time
               loss:
                 description: Set while the backup is missing from the bank, or known to be damaged. Ready
                   and Banked are False then; the phase stays Completed.
@@ -1541,6 +1552,11 @@ spec:
                       format: date-time
                     completionTime:
                       description: When the copy was completed.
+                      type: string
+                      format: date-time
+                    lockedUntil:
+                      description: Until when object lock keeps the copy in its bank, as its own seal
+                        claims. Unset if that bank did not lock it.
                       type: string
                       format: date-time
                     progress:

@@ -19,7 +19,7 @@ from cinderbank.kube.paths import GROUP_VERSION_PATH
 from cinderbank.model import API_VERSION, GROUP, VERSION
 from tests.fakes.kube import FakeKube, Object
 
-PLURALS = {each.plural for each in RESOURCES} | {"configmaps", "persistentvolumeclaims"}
+PLURALS = {each.plural for each in RESOURCES} | {"configmaps", "deployments", "events", "persistentvolumeclaims"}
 VERSION_OF_GROUP = {"groupVersion": API_VERSION, "version": VERSION}
 DISCOVERY = {
     "/api": {"versions": ["v1"]},

@@ -106,6 +106,8 @@ class CopyStatus(ApiModel):
     """When the operator retries after a failure."""
     completion_time: Time | None = None
     """When the copy was completed."""
+    locked_until: Time | None = None
+    """Until when object lock keeps the copy in its bank, as its own seal claims. Unset if that bank did not lock it."""
     progress: Progress | None = None
     """How far the copy is."""
 

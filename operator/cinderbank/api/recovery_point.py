@@ -25,6 +25,7 @@ from cinderbank.lineage import CLAIM_METADATA_TAG, CSI_CLAIM_NAME, ORIGIN, claim
 from cinderbank.model import (
     AGE,
     GROUP,
+    LOCKED_UNTIL,
     MESSAGE,
     WAITING,
     ApiModel,
@@ -51,6 +52,9 @@ VOLUME_NAME_LABEL = f"{GROUP}/volume-name"
 
 DAMAGE_FOUND = "DamageFound"
 """Reason of the condition Ready of a damaged backup."""
+
+REVISION = 1
+"""Raise it with each field of the status that existing RecoveryPoints must get: their backups are then read again."""
 
 MAX_TAGS = 32
 MAX_TAG_NAME = 63
@@ -135,6 +139,11 @@ class RecoveryPointStatus(ApiModel):
     """Disk image format that the content of the volume looks like, if any."""
     base_backup_id: Annotated[str, Field(max_length=26)] | None = None
     """Id of the earlier backup whose unchanged chunks this one shares. A restore does not need that backup."""
+    locked_until: Time | None = None
+    """Until when object lock keeps all that the backup needs in this bank, as its seal claims. It stays when that time
+    has passed. Unset if the backup has no lock."""
+    revision: Count | None = None
+    """Which fields the operator knew when it read the backup. For its own use."""
     looked_at_time: Time | None = None
     """Deprecated: use lastReadTime."""
 
@@ -174,6 +183,8 @@ def status_of(
         encrypted=found.encrypted,
         content_format=about.content_format,
         base_backup_id=about.base_id,
+        locked_until=found.locked_until,
+        revision=REVISION,
     ).dump()
 
 
@@ -252,6 +263,7 @@ RECOVERY_POINT = Resource(
         Column("Name", ".status.backupName", "Name of the backup", wide=True),
         Column("Tags", ".status.tags", "Tags of the backup", wide=True),
         Column("Data", ".status.dataBytes", "Bytes that are not zeros", type="integer", wide=True),
+        LOCKED_UNTIL,
         MESSAGE,
     ),
 )

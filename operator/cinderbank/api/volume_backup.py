@@ -19,6 +19,7 @@ from cinderbank.facts import BackupId, SnapshotId, VolumeId
 from cinderbank.model import (
     AGE,
     GROUP,
+    LOCKED_UNTIL,
     MESSAGE,
     REASON,
     UUID_FORM,
@@ -125,6 +126,9 @@ class VolumeBackupStatus(RunStatus):
     base_id: BackupULID | None = Field(alias="baseBackupID", default=None)
     """Id of the earlier backup of this volume whose unchanged data is shared; progress.bytesReused says how much. That
     backup can be deleted at any time without affecting this one."""
+    locked_until: Time | None = None
+    """Until when object lock keeps all that the backup needs in its bank, as its seal claims. It stays when that time has
+    passed. Unset if the backup was made without spec.lock of the BackupBank."""
     loss: LossStatus | None = None
     """Set while the backup is missing from the bank, or known to be damaged. Ready and Banked are False then; the phase
     stays Completed."""
@@ -446,6 +450,7 @@ VOLUME_BACKUP = Resource(
         Column("Transport", ".status.transport", "Device, Raw or Vdi", wide=True),
         Column("Volume-ID", ".status.source.volumeID", "The volume in Cinder", wide=True),
         Column("Backup-ID", ".status.backupID", "Id of the backup, for a restore at any site", wide=True),
+        LOCKED_UNTIL,
         MESSAGE,
     ),
 )

@@ -86,6 +86,7 @@ class Adopt(Step):
             content_format=about.content_format,
             manifest_digest=facts.manifest_digest,
             base_id=facts.base_id,
+            locked_until=facts.locked_until,
             source_tags={name: about.tags[name][:255] for name in KEPT_TAGS if name in about.tags} or None,
             server_description=None if o.request.server else about.server,
             intents=(),

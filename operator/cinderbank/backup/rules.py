@@ -142,6 +142,8 @@ def with_updated_memory(o: BackupObserved) -> BackupObserved:
         memory = replace(
             intents.done(memory, intents.SEAL), manifest_digest=memory.manifest_digest or o.bank.manifest_digest
         )
+    if o.bank is not None and o.bank.locked_until is not None:
+        memory = replace(memory, locked_until=o.bank.locked_until)
     if o.bank is not None and o.bank.base_id is not None:
         memory = replace(memory, base_id=o.bank.base_id)
     if o.bank is not None and o.bank.content_format is not None:

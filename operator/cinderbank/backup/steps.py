@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from enum import StrEnum
 from typing import Any
 
@@ -93,6 +94,8 @@ class BackupRequest(Request):
 class BackupMemory(Memory):
     manifest_digest: str | None = None
     base_id: BackupId | None = None
+    locked_until: datetime | None = field(default=None, kw_only=True)
+    """What the seal claims."""
     set: SetMemory | None = None
     loss: Loss | None = None
     """Written by `banks.losses`; ticks only keep it."""

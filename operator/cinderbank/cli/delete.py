@@ -115,7 +115,8 @@ def _volume_names(raw: Raw) -> set[str]:
 
 def _backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> list[Raw]:
     """Each backup once: as its VolumeBackup if it has one. Raises SourceGone, InvalidSpec."""
-    sites = {bank.metadata.name: bank.spec.site for bank in map(BackupBank, cluster.all(BACKUP_BANK))}
+    specs = {bank.metadata.name: bank.spec for bank in map(BackupBank, cluster.all(BACKUP_BANK))}
+    sites = {name: spec.site for name, spec in specs.items()}
     found: dict[tuple[str, str], Raw] = {}
     for raw in _all_backups(cluster):
         if raw["kind"] == VOLUME_BACKUP:
@@ -134,6 +135,9 @@ def _backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> lis
             f"namespace {cluster.namespace} knows no backup of {given!r}; `cinderbank bank ls` lists all of the bank",
             reason="BackupNotFound",
         )
+    past = {name for name, spec in specs.items() if spec.at is not None}
+    # A bank of the past shows the same backups once more, and deletes none.
+    found = {key: raw for key, raw in found.items() if key[0] not in past} or found
     if len(banks := sorted({bank for bank, _ in found})) > 1:
         raise InvalidSpec(f"several banks have backups of {given!r}; choose one with --bank: {', '.join(banks)}")
     return list(found.values())

@@ -6,6 +6,7 @@ import argparse
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import asdict
+from datetime import UTC, datetime
 
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.api.view import BackupBank, Run, VolumeBackup, VolumeRestore, typed
@@ -13,9 +14,10 @@ from cinderbank.cli.answers import print_json
 from cinderbank.cli.cluster import OBJECTS, cluster_of, print_labeled, problem_lines
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.look import COLUMNS, NEWEST, age_of, catalogue_state, cell_of, named_objects, next_step
+from cinderbank.cli.look import NEWEST, age_of, catalogue_state, cells_of, named_objects, next_step
 from cinderbank.client.advice import activity, explained, problems
 from cinderbank.client.cluster import at, title
+from cinderbank.client.locks import shown_lock
 from cinderbank.client.operators import absence, has_worked_lately
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import Raw, time_of
@@ -66,9 +68,13 @@ def _has_ended(raw: Raw) -> bool:
 def _facts(raw: Raw) -> Iterator[tuple[str, object]]:
     found = typed(raw)
     yield "Name:", f"{title(raw)} in namespace {found.metadata.namespace}"
-    for column in COLUMNS[raw["kind"]]:
-        if column not in (REASON, MESSAGE):
-            yield f"{column.name.replace('-', ' ')}:", cell_of(raw, column)
+    for name, cell in cells_of(raw, wide=True).items():
+        if name not in (REASON.name, MESSAGE.name):
+            yield f"{name.replace('-', ' ')}:", cell
+    if isinstance(found, VolumeBackup):
+        for copy in found.status.copies or ():
+            until = shown_lock(copy.locked_until, datetime.now(UTC))
+            yield "Copy locked:", until and f"{until} in bank/{copy.bank}"
     if isinstance(found, Run):
         yield from _facts_of_run(found)
     if isinstance(found, BackupBank):

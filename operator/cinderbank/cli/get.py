@@ -9,7 +9,7 @@ from cinderbank.cli.answers import print_json, print_table
 from cinderbank.cli.cluster import CREDENTIALS, cluster_of, command, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.look import COLUMNS, NEWEST, catalogue_state, cell_of, moment_of, names_of, needs_attention
+from cinderbank.cli.look import NEWEST, catalogue_state, cells_of, moment_of, names_of, needs_attention
 from cinderbank.cli.volumes import get_volumes
 from cinderbank.cli.where import CLOUD
 from cinderbank.client.cluster import WORDS, kind_named, title
@@ -67,7 +67,7 @@ def get(arguments: argparse.Namespace) -> int:
     if missing := names.difference(*map(names_of, found)):
         raise SourceGone(f"no {WORDS[kinds[0]]} matches {', '.join(sorted(missing))}")
     if arguments.output == "json":
-        print_json({"items": found})
+        print_json({"items": list(map(_with_lock, found))})
         return OK
     for number, kind in enumerate(dict.fromkeys(raw["kind"] for raw in found)):
         shown = objects = [raw for raw in found if raw["kind"] == kind]
@@ -87,8 +87,16 @@ def get(arguments: argparse.Namespace) -> int:
     return OK
 
 
+def _with_lock(raw: Raw) -> Raw:
+    """A backup without a lock has status.lockedUntil: null, as in `bank ls`."""
+    if raw["kind"] not in (VOLUME_BACKUP, RECOVERY_POINT):
+        return raw
+    status = raw.get("status") or {}
+    return raw | {"status": status | {"lockedUntil": status.get("lockedUntil")}}
+
+
 def _row(raw: Raw, arguments: argparse.Namespace) -> dict[str, object]:
     row: dict[str, object] = {"namespace": typed(raw).metadata.namespace if arguments.all_namespaces else ""}
-    columns = [each for each in COLUMNS[raw["kind"]] if not each.wide or arguments.output == "wide"]
-    row |= {"name": title(raw)} | {each.name.lower(): cell_of(raw, each) for each in columns}
+    cells = cells_of(raw, wide=arguments.output == "wide")
+    row |= {"name": title(raw)} | {name.lower(): cell for name, cell in cells.items()}
     return row | ({"claim": claim_in(raw).partition("/")[2]} if raw["kind"] == VOLUME_BACKUP else {})

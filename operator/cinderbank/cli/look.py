@@ -8,17 +8,20 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from cinderbank import moved
+from cinderbank.api.backup_bank import AccessMode, is_read_only
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.run_status import shown_seconds
 from cinderbank.api.view import EPOCH, BackupBank, RecoveryPoint, Run, VolumeBackup, VolumeRestore, typed
+from cinderbank.bank.past import shown
 from cinderbank.cli.cluster import command
 from cinderbank.client.advice import has_failed, is_ready, is_reserved, problems
 from cinderbank.client.cluster import KINDS, Cluster, at, condition, kind_and_name, title
+from cinderbank.client.locks import shown_lock, shown_setting
 from cinderbank.client.points import claim_in
 from cinderbank.client.swaps import ClaimRestore
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
-from cinderbank.model import Column
+from cinderbank.model import LOCKED_UNTIL, Column
 
 COLUMNS = {each.kind: each.columns for each in RESOURCES}
 NEWEST = 10
@@ -77,6 +80,22 @@ def cell_of(raw: Raw, column: Column) -> str:
     if isinstance(value, dict):
         return ",".join(f"{name}={text}" for name, text in value.items())
     return "" if value is None else str(value)
+
+
+def cells_of(raw: Raw, *, wide: bool) -> dict[str, str]:
+    """Returns the cells of an object by the names of their columns, with what JSONPath cannot say: whether a lock has
+    ended, and what `at` means for a bank. Locks are there also without `wide`."""
+    found, cells = typed(raw), {}
+    for column in COLUMNS[raw["kind"]]:
+        if column is LOCKED_UNTIL and isinstance(found, VolumeBackup | RecoveryPoint):
+            cells[column.name] = shown_lock(found.status.locked_until, datetime.now(UTC))
+        elif column.path == ".spec.accessMode" and isinstance(found, BackupBank):
+            spec = found.spec
+            cells[column.name] = AccessMode.READ_ONLY.value if is_read_only(spec) else cell_of(raw, column)
+            cells |= {"Lock": shown_setting(spec), "At": shown(spec.at) if spec.at else ""}
+        elif wide or not column.wide:
+            cells[column.name] = cell_of(raw, column)
+    return cells
 
 
 def age_of(moment: datetime) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import sys
 from collections.abc import Sequence
+from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.cli.answers import bar_text, clean, print_json, print_table
@@ -13,6 +14,7 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.look import run_of
 from cinderbank.client.advice import activity, has_delivered, is_ready, problems
 from cinderbank.client.cluster import title
+from cinderbank.client.locks import shown_lock
 from cinderbank.kube.objects import Raw
 from cinderbank.restore.swap_facts import SwapStage
 from cinderbank.runs.record import Phase
@@ -95,7 +97,9 @@ def report(objects: Sequence[Raw], output: str) -> int:
         print_json({"items": objects})
     else:
         is_spread = len({run_of(raw).metadata.namespace for raw in objects}) > 1
-        print_table(f"{'namespace' * is_spread} name phase snapshotAt backupID volumeID", map(_result, objects))
+        rows = list(map(_result, objects))
+        locks = "locked-until" * any(row["locked-until"] for row in rows)
+        print_table(f"{'namespace' * is_spread} name phase snapshotAt backupID volumeID {locks}", rows)
     sys.stdout.flush()
     for raw in objects:
         for problem in problems(raw):
@@ -114,5 +118,8 @@ def _result(raw: Raw) -> dict[str, object]:
         "namespace": run.metadata.namespace,
         "phase": _phase(raw),
         "snapshotAt": run.status.snapshot_taken_at,
+        "locked-until": ""
+        if isinstance(run, VolumeRestore)
+        else shown_lock(run.status.locked_until, datetime.now(UTC)),
         **{name: value if value and has_delivered(raw) else "" for name, value in ids.items()},
     }

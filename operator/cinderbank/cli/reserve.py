@@ -108,7 +108,9 @@ class _Survey:
         banks = {it.metadata.name: it for it in map(BackupBank, backend.cluster.all(BACKUP_BANK))}
         chosen = banks.pop(backend.bank_name, None)
         copy_to = chosen and chosen.spec.copy_to
-        for name in () if arguments.bank else banks:
+        # A bank of the past has claims that were given up since.
+        present = [name for name, bank in banks.items() if bank.spec.at is None]
+        for name in () if arguments.bank else present:
             other = InCluster(backend.cluster, _with(arguments, bank=name))
             self.notes += [each.message for each in other.gaps()]
             points = [each for each in other.history() if arguments.site in (None, each.key.site)]

@@ -137,9 +137,11 @@ class Cluster:
         return found[0]
 
     def bank(self, name: str | None = None) -> Raw:
-        """Returns the BackupBank with this name. Without a name: the only one, or `main`. Raises InvalidSpec."""
+        """Returns the BackupBank with this name. Without a name: the only one, or `main`. One with spec.at is the only one
+        only if there is no other, so that a look at the past changes no default. Raises InvalidSpec."""
         banks = {raw["metadata"]["name"]: raw for raw in self.all(BACKUP_BANK)}
-        name = name or (next(iter(banks)) if len(banks) == 1 else "main")
+        usual = [each for each, raw in banks.items() if BackupBank(raw).spec.at is None] or list(banks)
+        name = name or (usual[0] if len(usual) == 1 else "main")
         if name not in banks:
             way_out = f"choose one with --bank: {', '.join(banks)}" if banks else "create it with `cinderbank init`"
             raise InvalidSpec(

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import UTC, datetime
 
-from cinderbank.api.backup_bank import is_read_only
+from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
 from cinderbank.api.recovery_point import BACKUP_ID_LABEL, BANK_LABEL
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import (
@@ -22,6 +23,7 @@ from cinderbank.api.view import (
 from cinderbank.client.advice import has_failed, problems
 from cinderbank.client.cluster import Cluster, new, title
 from cinderbank.client.creation import create_once
+from cinderbank.client.locks import after_deletion, is_locked, shown_time
 from cinderbank.client.swaps import ClaimRestore, digest
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, Unavailable
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
@@ -74,10 +76,16 @@ def _of_backup(cluster: Cluster, backup: VolumeBackup, *, keeps_data: bool) -> D
         return Deletion(raw, "It is canceled, and what it has stored is deleted.", erases=not keeps_data)
     if keeps_data:
         return Deletion(raw, f"Backup {status.backup_id} stays in the bank.")
-    source = or_empty(status.source, SourceVolume)
-    effect = f"Backup {status.backup_id} of volume {source.name or source.id!r} is deleted from the bank for ever."
-    copies = _of_copies(cluster, backup.spec.bank_ref.name, (each.bank_ref.name for each in backup.spec.copies or ()))
-    return Deletion(raw, effect + copies, erases=True)
+    bank = _spec_of(cluster, backup.spec.bank_ref.name)
+    _refuse_past(backup.spec.bank_ref.name, bank, ", or delete only the object with --keep-data")
+    source, backup_id, now = or_empty(status.source, SourceVolume), status.backup_id or "", datetime.now(UTC)
+    effect = _erased(backup_id, source.name or source.id, status.locked_until, now)
+    names = [each.bank_ref.name for each in backup.spec.copies or ()]
+    effect += "".join(f" So is its copy in bank/{name}." for name in names)
+    effect += after_deletion("The backup", status.locked_until, now)
+    for copy in (each for each in status.copies or () if each.bank in names):
+        effect += after_deletion(f"The copy in bank/{copy.bank}", copy.locked_until, now)
+    return Deletion(raw, effect + _of_copy(cluster, bank, backup_id, now), erases=True)
 
 
 def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> Deletion:
@@ -89,6 +97,7 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
     if keeps_data:
         raise InvalidSpec(f"{title(raw)} only shows a backup of the bank, and comes back while that exists")
     bank = BackupBank(cluster.bank(spec.bank_ref.name))
+    _refuse_past(bank.metadata.name, bank.spec)
     if bank.spec.site != spec.site or is_read_only(bank.spec):
         why = "is read-only" if bank.spec.site == spec.site else f"is of site {bank.spec.site}"
         raise InvalidSpec(
@@ -98,11 +107,32 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
         )
     maker = namespace_of(point)
     foreign = f" It was made in namespace {maker}, which may still hold it." * (maker not in ("", cluster.namespace))
-    foreign += _of_copies(cluster, spec.bank_ref.name)
-    volume = point.status.volume_name or spec.volume_id
-    return Deletion(
-        raw, f"Backup {spec.backup_id} of volume {volume!r} is deleted from the bank for ever.{foreign}", True
-    )
+    until, now = point.status.locked_until, datetime.now(UTC)
+    effect = _erased(spec.backup_id, point.status.volume_name or spec.volume_id, until, now)
+    effect += foreign + after_deletion("The backup", until, now)
+    return Deletion(raw, effect + _of_copy(cluster, bank.spec, spec.backup_id, now), True)
+
+
+def _erased(backup_id: str, volume: str, locked_until: datetime | None, now: datetime) -> str:
+    for_ever = "" if is_locked(locked_until, now) else " for ever"
+    return f"Backup {backup_id} of volume {volume!r} is deleted from the bank{for_ever}."
+
+
+def _spec_of(cluster: Cluster, bank: str) -> BackupBankSpec:
+    """Without fields if the BackupBank is missing, or may not be read."""
+    raw = None
+    with suppress(Forbidden):
+        raw = cluster.get(BACKUP_BANK, bank)
+    return BackupBank(raw).spec
+
+
+def _refuse_past(name: str, bank: BackupBankSpec, way_out: str = "") -> None:
+    if bank.at is not None:
+        raise InvalidSpec(
+            f"bank/{name} is read-only: it shows the bank as it was at {shown_time(bank.at)}. Delete the backup through a"
+            f" BackupBank without spec.at{way_out}",
+            reason="BankReadOnly",
+        )
 
 
 def namespace_of(point: RecoveryPoint) -> str:
@@ -110,12 +140,17 @@ def namespace_of(point: RecoveryPoint) -> str:
     return (point.status.tags.get(OBJECT_TAG) or point.status.claim or "").partition("/")[0]
 
 
-def _of_copies(cluster: Cluster, bank: str, own: Iterable[str] = ()) -> str:
-    target = None
+def _of_copy(cluster: Cluster, bank: BackupBankSpec, backup_id: str, now: datetime) -> str:
+    """What happens to the copy of spec.copyTo. Only its RecoveryPoint knows its lock."""
+    if bank.copy_to is None:
+        return ""
+    name, until = bank.copy_to.name, None
+    if is_read_only(_spec_of(cluster, name)):
+        return f" A copy in bank/{name} stays, as that bank is read-only."
     with suppress(Forbidden):
-        target = BackupBank(cluster.get(BACKUP_BANK, bank)).spec.copy_to
-    later = f" Its copy in bank/{target.name} follows after 7 days." if target else ""
-    return "".join(f" So is its copy in bank/{name}." for name in own) + later
+        points = map(RecoveryPoint, cluster.all(RECOVERY_POINT, f"{BANK_LABEL}={name},{BACKUP_ID_LABEL}={backup_id}"))
+        until = next((each.status.locked_until for each in points if each.spec.site == bank.site), None)
+    return f" Its copy in bank/{name} follows after 7 days." + after_deletion("That copy", until, now)
 
 
 def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:

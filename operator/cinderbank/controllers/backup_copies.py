@@ -20,7 +20,7 @@ from cinderbank.bank.layout import SealKey
 from cinderbank.controllers.bank import NEXT_SECONDS, NOT_STARTED, POLL_SECONDS, not_started
 from cinderbank.controllers.bank_copies import LONGEST_STALL, RETRIES, STALLS, transfer_of
 from cinderbank.controllers.context import Context, merged
-from cinderbank.controllers.policy_proofs import holds_backup
+from cinderbank.controllers.policy_proofs import holds_backup, present
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, SourceGone
 from cinderbank.facts import BackupId, Condition, JobAbsent, JobFailed, JobRunning, TransferSucceeded, VolumeId
 from cinderbank.kube.client import is_torn_down
@@ -143,14 +143,15 @@ class BackupCopies:
         context, key, seal = self._context, backup.key, backup.seal
         try:
             first, other = (context.open_bank(key.namespace, each) for each in (backup.spec.bank_ref.name, copy.bank))
-            refuse_wrong_pair(seal.site, first.bank, other.bank)
+            refuse_wrong_pair(seal.site, present(first.bank), other.bank)
             transfer = transfer_of(first.bank, other.bank, seal, allow_plain=target.plain_copy is PlainCopy.ALLOWED)
             if transfer is None:
                 raise SourceGone(f"backup {seal.backup_id} is not in its bank any more", reason="BackupGone")
             copy = copy.model_copy(update={"backup_id": transfer.copy_id})
             if _is_whole(other.bank, seal.site, transfer.copy_id):
                 progress = copy.progress and at_rest(copy.progress, completed=True)
-                done = {"failures": 0, "completion_time": backup.now, "progress": progress}
+                until = other.bank.observe(seal.site, transfer.copy_id).locked_until
+                done = {"failures": 0, "completion_time": backup.now, "progress": progress, "locked_until": until}
                 return backup.moved(copy, "Completed", "Copied", "the copy is committed to its bank", **done)
             if self._copied_by_bank(backup) == copy.bank:
                 return backup.moved(copy, "Pending", "Pending", "spec.copyTo of its BackupBank makes the copy")

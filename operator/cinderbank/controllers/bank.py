@@ -117,6 +117,8 @@ class BankReconciler:
 
     def _follow(self, key: Key, raw: Raw, spec: BackupBankSpec, why_gone: str = "") -> float:
         """Compares the bank with its VolumeBackups, whatever spec.catalog selects or suspends."""
+        if spec.at is not None:
+            return float("inf")  # the past says nothing about what the bank has now
         try:
             interval = parse_duration(spec.catalog.interval, "spec.catalog.interval")
         except InvalidSpec:  # the catalogue reports it, unless it is suspended

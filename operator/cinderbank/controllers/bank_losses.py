@@ -5,7 +5,7 @@
 | its place is empty, or holds another bank | BankGone |
 | has no seal of the backup, or has its tombstone | BackupGone |
 | has a report that it is damaged; or has it again, but not all of its data | BackupDamaged |
-| cannot be read | stays as it is |
+| cannot be read, or is opened with spec.at | stays as it is |
 
 The inventory is compared with a listing of the bank, so a VolumeBackup that agrees with it costs no request. Both may
 be out of date: they only choose the backups about which the bank is asked.

@@ -19,6 +19,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.makers import Survey
 from cinderbank.controllers.context import Cloud, Context
 from cinderbank.controllers.policy_objects import PolicyObjects
+from cinderbank.controllers.policy_proofs import present
 from cinderbank.controllers.policy_status import Recalled, Tick
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId, VolumeFacts, VolumeId
@@ -48,7 +49,7 @@ def recall(
     """Finds the backups of the policy that have no object, and adopts some if it asks for that. Errors are returned."""
     found, asked = Recalled(), tick.spec.retention
     try:
-        bank = context.open_bank(tick.key.namespace, tick.spec.template.spec.bank_ref.name).bank
+        bank = present(context.open_bank(tick.key.namespace, tick.spec.template.spec.bank_ref.name).bank)
         quiet_at = silent_at(rules, tick.children) if asked.adopt == "Prune" else None
         since = max(tick.since, quiet_at) if quiet_at is not None and quiet_at <= tick.now else tick.since
         seen = context.surveys.of(bank, context.inventory, tick.now, since)

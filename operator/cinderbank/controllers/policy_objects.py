@@ -17,7 +17,7 @@ from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.backup.server import Server
 from cinderbank.bank.bank import StoredBank
 from cinderbank.controllers.context import Context
-from cinderbank.controllers.policy_proofs import Proofs
+from cinderbank.controllers.policy_proofs import Proofs, present
 from cinderbank.controllers.policy_proofs import holds_backup as holds_backup
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
@@ -248,7 +248,7 @@ class PolicyObjects:
             damaged = frozenset() if last is None else last.damaged
             try:
                 with suppress(DataCorrupt, Unsupported):  # a BankCheck tells of a report that cannot be read
-                    damaged = self._context.open_bank(namespace, bank).bank.damaged_backups()
+                    damaged = present(self._context.open_bank(namespace, bank).bank).damaged_backups()
             except CinderbankError as error:
                 return _BankState(version, damaged, error, self._clock() + MAX_AGE_SECONDS)
             return _BankState(version, damaged)
@@ -258,7 +258,7 @@ class PolicyObjects:
         )
 
     def _opener(self, namespace: str) -> Callable[[str], StoredBank]:
-        return cache(lambda name: self._context.open_bank(namespace, name).bank)
+        return cache(lambda name: present(self._context.open_bank(namespace, name).bank))
 
     def standing(self, key: Key, children: Sequence[Child], lines: Lines) -> Standing:
         """Looks up the newest backups of the volumes in their banks. One that is missing, or that the BackupBank cannot

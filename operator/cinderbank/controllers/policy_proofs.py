@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.controllers.context import Context
-from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
+from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, Unsupported
 from cinderbank.facts import NOT_ENCRYPTED, BackupId
 from cinderbank.policy.selection import Child
 
@@ -66,6 +66,17 @@ class Proofs:
 
     def _version(self, namespace: str, child: Child) -> str:
         return self._context.inventory.bank_version(namespace, child.bank)
+
+
+def present(bank: StoredBank) -> StoredBank:
+    """Returns the bank. Raises Forbidden (BankReadOnly) if it has `at`: what the past lacks is not lost, and what it has
+    may be gone, so nothing may be concluded from it."""
+    if bank.at is not None:
+        raise Forbidden(
+            f"the bank at {bank.store.where()} has spec.at, so it only restores; name a BackupBank without spec.at",
+            reason="BankReadOnly",
+        )
+    return bank
 
 
 def holds_backup(bank: StoredBank, site: str, backup_id: BackupId) -> bool:

@@ -15,6 +15,7 @@ from cinderbank.api.backup_bank import MAX_ENTRIES, BackupBankSpec, BackupBankSt
 from cinderbank.api.recovery_point import (
     BANK_LABEL,
     DAMAGE_FOUND,
+    REVISION,
     Plan,
     PointState,
     Present,
@@ -402,8 +403,8 @@ def _state(status: Mapping[str, Any]) -> PointState:
     found = [each for each in status.get("conditions") or () if each.get("type") == "Ready"]
     if not found or "lastReadTime" not in status:
         return PointState.UNSEEN
-    if "snapshotTime" in status and "lineage" not in status:  # an earlier version wrote it, without claim and lineage
-        return PointState.UNSEEN
+    if "snapshotTime" in status and ("lineage" not in status or status.get("revision") != REVISION):
+        return PointState.UNSEEN  # another version wrote it, and may have left out fields such as lockedUntil
     if found[0].get("status") == "True":
         return PointState.READABLE
     degraded = found[0].get("reason") == DAMAGE_FOUND

@@ -25,6 +25,7 @@ from cinderbank.api.volume_backup_policy import Unprotected
 from cinderbank.bank.choice import Point, bounded, passed_over, superseded
 from cinderbank.client.advice import activity, problems, word_for
 from cinderbank.client.cluster import WORDS
+from cinderbank.client.locks import shown_setting
 from cinderbank.facts import Warned
 from cinderbank.kube.known import rpo_seconds
 from cinderbank.kube.objects import (
@@ -95,7 +96,7 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
     for item in items:
         if not (item.kind == VOLUME_RESTORE and VolumeRestore(item.raw).spec.dry_run):
             of[item.kind].append(item)
-    backups, points = _backups(of)
+    backups, points = _backups(of, now)
     warnings = dict(_warnings(points))
     known = dict(_volumes(of, backups, now))
     volumes = [_volume_row(key, volume, now) for key, volume in known.items()]
@@ -128,7 +129,7 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
 # Backups
 
 
-def _backups(of: Mapping[str, list[Item]]) -> tuple[list[Row], dict[Name, list[Point]]]:
+def _backups(of: Mapping[str, list[Item]], now: float) -> tuple[list[Row], dict[Name, list[Point]]]:
     """One row for each backup in each bank, the newest first, and the backups by bank. A VolumeBackup says how it was
     made; only its RecoveryPoint says whether it is still intact."""
 
@@ -138,6 +139,7 @@ def _backups(of: Mapping[str, list[Item]]) -> tuple[list[Row], dict[Name, list[P
     made = by_place(item for item in of[VOLUME_BACKUP] if (item.ready or item.point) and item.phase != "Deleting")
     points = by_place(item for item in of[RECOVERY_POINT] if item.reason != "Pending")
     own_sites = {(bank.namespace, bank.site) for bank in of[BACKUP_BANK]}
+    past = {(bank.namespace, bank.name) for bank in of[BACKUP_BANK] if BackupBank(bank.raw).spec.at}
     catalogued_until = dict(_complete_catalogues(of[BACKUP_BANK], points.values()))
     rows, by_bank = [], defaultdict(list)
     for key, item in (points | made).items():
@@ -150,6 +152,7 @@ def _backups(of: Mapping[str, list[Item]]) -> tuple[list[Row], dict[Name, list[P
             fault = "BackupLost" if 0 < item.ended_at < catalogued_until.get((item.namespace, item.bank), 0) else ""
         if shown := (point or item).point:
             by_bank[item.namespace, item.bank].append(replace(shown, fault=shown.fault or fault))
+        locked_until = (point and point.locked_until) or item.locked_until
         rows.append(
             {
                 "namespace": item.namespace,
@@ -169,6 +172,9 @@ def _backups(of: Mapping[str, list[Item]]) -> tuple[list[Row], dict[Name, list[P
                 "run": (point or item).run,
                 "consistent": item.consistent,
                 "storedBytes": (point or item).stored_bytes,
+                "lockedUntil": locked_until or None,
+                "locked": locked_until > now,
+                "past": (item.namespace, item.bank) in past,
                 "inBankAt": item.ended_at if key in made else item.created_at,
             }
         )
@@ -192,7 +198,7 @@ def _complete_catalogues(banks: Sequence[Item], points: Iterable[Item]) -> Itera
     for bank in banks:
         name, found = (bank.namespace, bank.name), BackupBank(bank.raw)
         spec, status = found.spec.catalog, or_empty(found.status.catalog, CatalogStatus)
-        is_limited = spec.max_entries == 0 or any(stored(spec.selector).values())
+        is_limited = spec.max_entries == 0 or any(stored(spec.selector).values()) or found.spec.at is not None
         is_current = status.observed_generation == found.metadata.generation
         if is_current and not is_limited and status.backups == seen[name]:
             yield name, unix_time(status.last_sync_time) - LATE_SECONDS
@@ -467,6 +473,8 @@ def _bank_row(item: Item) -> Row:
         "name": item.name,
         "site": item.site,
         "readOnly": is_read_only(bank.spec),
+        "lock": shown_setting(bank.spec),
+        "at": unix_time(bank.spec.at) or None,
         "fault": "" if item.ready else item.reason,
         "backups": counts.backups if counts else None,
         "stored": counts.stored if counts else None,

@@ -79,6 +79,7 @@ class Item:
     """None for a backup without hooks."""
     stored_bytes: int | None = None
     """What the backup has added to the bank."""
+    locked_until: float = 0
 
 
 def unix_time(value: object) -> float:
@@ -125,6 +126,7 @@ class _Subject(NamedTuple):
     policy: str = ""
     consistent: bool | None = None
     stored_bytes: int | None = None
+    locked_until: float = 0
 
 
 def _subject_of(found: Ours) -> _Subject:
@@ -145,6 +147,7 @@ def _subject_of(found: Ours) -> _Subject:
                 backup_id=spec.backup_id,
                 consistent={"true": True, "false": False}.get(status.tags.get(CONSISTENT_TAG, "")),
                 stored_bytes=status.stored_bytes,
+                locked_until=unix_time(status.locked_until),
             )
         case BankCheck():
             ended_at = unix_time(found.status.completed_time)
@@ -179,6 +182,7 @@ def _of_backup(backup: VolumeBackup) -> _Subject:
         policy=backup.metadata.labels[POLICY_LABEL] if child else "",
         consistent=backup.holds("Consistent"),
         stored_bytes=progress.bytes_stored if (progress := backup.status.progress) else None,
+        locked_until=unix_time(backup.status.locked_until),
     )
 
 

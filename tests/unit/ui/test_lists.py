@@ -182,3 +182,23 @@ def test_an_object_with_junk_in_any_field_is_listed(case):
             if name != "problems" or raw["status"] == good["status"]:
                 assert good["metadata"]["name"] in [row["name"] for row in rows[name]], raw
             assert known_of(raw).generation == 1
+
+
+@pytest.mark.parametrize("make", [backup, point])
+@pytest.mark.parametrize(("hours", "is_locked"), [(-1, True), (1, False), (None, False)])
+def test_a_lock_protects_only_until_it_ends(make, hours: int | None, is_locked: bool) -> None:
+    found = make("db", 2)
+    found["status"] |= {} if hours is None else {"lockedUntil": ago(hours)}
+    [row] = lists(found).rows["backups"]
+    assert (row["locked"], row["lockedUntil"]) == (is_locked, hours and NOW.timestamp() - hours * 3600)
+
+
+def test_a_bank_shows_its_lock_and_one_of_the_past_loses_no_backup() -> None:
+    main = synced(1, 0)
+    main["spec"]["lock"] = {"mode": "Governance", "days": 1}
+    [row] = lists(main).rows["banks"]
+    assert (row["lock"], row["at"], row["readOnly"]) == ("Governance, 1 day", None, False)
+    main["spec"]["at"] = ago(5)
+    rows = lists(main, GOOD).rows
+    assert [(it["lock"], it["at"], it["readOnly"]) for it in rows["banks"]] == [("", NOW.timestamp() - 5 * 3600, True)]
+    assert [(it["fault"], it["past"]) for it in rows["backups"]] == [("", True)]

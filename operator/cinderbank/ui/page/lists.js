@@ -84,6 +84,9 @@ function problem(group) {
     whatToDo(group));
 }
 
+const lock = (row) => row.lockedUntil && el("small", `${row.locked ? "Locked until" : "Lock ended"} ${date(row.lockedUntil)}`);
+const access = (bank) => joined(bank.readOnly && "Read-only", bank.at && `as it was on ${date(bank.at)}`, bank.lock && `Lock: ${bank.lock}`);
+
 const whereItIs = (row) => joined(claim(row), row.namespace, row.site, row.volumeID.slice(0, 8));
 const backedUpBy = (row) => joined(`${number(row.backups)} backup${row.backups === 1 ? "" : "s"}`, row.policy && `policy ${row.policy}`);
 
@@ -122,13 +125,13 @@ export const LISTS = {
     show: table({
       Volume: (row) => lines(volumeLink(row, joined(row.bank, row.backupID)), joined(claim(row), row.namespace, row.backupID)),
       State: (row) => lines(health(row.fault, "Ready"), inWords(row.proofs)),
-      Snapshot: (row) => when(row.time),
+      Snapshot: (row) => [when(row.time), el("div", lock(row))],
       Bank: (row) => lines(joined(row.bank, row.site),
         joined(row.sizeGiB && size(row.sizeGiB * 2 ** 30), row.storedBytes !== null && `${size(row.storedBytes)} stored`)),
       Action: (row) => buttons(
         !row.fault && row.claim.startsWith(`${row.namespace}/`) && backupButton("Roll back", "rollback", row),
         backupButton("Restore", "restore", row),
-        row.own && objectButton("Delete", { ...row, what: row.name ? "backup" : "point", name: row.name || row.point })),
+        row.own && !row.past && objectButton("Delete", { ...row, what: row.name ? "backup" : "point", name: row.name || row.point })),
     }),
   },
   policies: {
@@ -147,7 +150,7 @@ export const LISTS = {
     empty: "There is no bank. `cinderbank init` creates one.",
     show: table({
       Bank: (row) => lines(el("b", row.name), joined(row.namespace, row.site)),
-      State: (row) => health(row.fault, "Ready"),
+      State: (row) => lines(health(row.fault, "Ready"), access(row)),
       Backups: (row) => lines(number(row.backups), row.stored),
       "Copies in": (row) => lines(row.copyTo ?? "–", row.uncopied && `${number(row.uncopied)} not copied yet`),
       Action: ({ namespace, name, readOnly }) => !readOnly && buttons(

@@ -1,0 +1,40 @@
+"""Says until when a backup is locked, and what that means for its deletion. Pure functions."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from cinderbank.api.backup_bank import BackupBankSpec
+
+
+def shown_time(moment: datetime) -> str:
+    """`moment` is in UTC, as a view returns it."""
+    return f"{moment:%Y-%m-%d %H:%M:%S}Z"
+
+
+def is_locked(until: datetime | None, now: datetime) -> bool:
+    return until is not None and until > now
+
+
+def shown_lock(until: datetime | None, now: datetime) -> str:
+    """Empty for a backup that never had a lock. One that has ended says so."""
+    if until is None:
+        return ""
+    return shown_time(until) if is_locked(until, now) else f"ended {shown_time(until)}"
+
+
+def shown_setting(spec: BackupBankSpec) -> str:
+    """The lock that new backups of a bank get; empty for none. With `at` there are no new backups."""
+    if spec.lock is None or spec.at is not None:
+        return ""
+    return f"{spec.lock.mode}, {spec.lock.days} day{'s' * (spec.lock.days != 1)}"
+
+
+def after_deletion(whose: str, until: datetime | None, now: datetime) -> str:
+    """What is left of a backup or a copy that is deleted, as sentences behind others; empty if nothing is."""
+    if until is None or not is_locked(until, now):
+        return ""
+    return (
+        f" {whose} is locked: its data stays in the bucket, and is paid for, until {shown_time(until)}. Until then `--at`"
+        " with a time before the deletion can still read it."
+    )
