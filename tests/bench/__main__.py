@@ -15,7 +15,22 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from tests.bench import backups, far, fleet, growth, jobs, memory, nights, page, path, peers, policies, report, search
+from tests.bench import (
+    backups,
+    far,
+    fleet,
+    growth,
+    jobs,
+    locks,
+    memory,
+    nights,
+    page,
+    path,
+    peers,
+    policies,
+    report,
+    search,
+)
 from tests.bench.bench import Bench
 from tests.bench.ground import ground
 from tests.bench.measurement import PartResult
@@ -27,6 +42,7 @@ QUICK_RESULTS = CLONE / ".bench" / "quick"
 DOCS = CLONE / "docs"
 RUN: dict[str, Callable[[Bench, Any], None]] = {
     "nights": nights.run,
+    "locks": locks.run,
     "far": far.run,
     "fleet": fleet.run,
     "peers": peers.run,

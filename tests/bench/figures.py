@@ -91,6 +91,10 @@ def _figures() -> dict[str, Figure]:
         },
         "restore_after_365_nights_requests_times_first": partial(_after_a_year, names.REQUESTS),
         "restore_after_365_nights_bytes_times_first": partial(_after_a_year, names.FETCHED_BYTES),
+        "lock_requests_for_one_object_in_a_generation": partial(_of_locks, most_for_one_object, max),
+        "lock_requests_per_needed_object": partial(_of_locks, per_needed_object, max),
+        "lock_night_requests_times_without": partial(_of_locks, times_without_lock, max),
+        "lock_requests_vs_extending_each_night": partial(_of_locks, vs_each_night, min),
         **{name: partial(_ratio, ratio) for name, ratio in RATIOS.items()},
         PEAK_RSS: partial(_peak_rss, "memory"),
         "night_job_peak_rss_mib": partial(_peak_rss, "nights"),
@@ -145,6 +149,62 @@ def _after_a_year(counted: str, results: Results) -> float | str:
             return f"{workload}: night {names.YEAR_NIGHTS} was not reached"
         found.append(times)
     return round(max(found), DIGITS)
+
+
+Counts = Mapping[str, int]
+
+
+@dataclass(frozen=True, slots=True)
+class LockedMonth:
+    """What part `locks` has counted in one case."""
+
+    nights: list[Counts]
+    """Those after the first backup."""
+    generations: list[Counts]
+
+
+def locked_month(rows: Iterable[Measurement], case: str) -> LockedMonth | None:
+    """None unless the month came to its end, where its locks are checked."""
+    own = [row for row in rows if row.case == case and not row.error]
+    generations = [row.counts for row in own if row.action == names.GENERATION]
+    nights = [row.counts for row in own if row.action == names.NIGHT and row.round]
+    return LockedMonth(nights, generations) if generations else None
+
+
+def retention_requests(counts: Counts) -> int:
+    return counts[names.RETENTION_PUTS] + counts[names.RETENTION_GETS]
+
+
+def most_for_one_object(month: LockedMonth) -> float:
+    return max(each[names.MOST_OF_ONE] for each in month.generations)
+
+
+def per_needed_object(month: LockedMonth) -> float:
+    """In the worst generation."""
+    return max(retention_requests(each) / each[names.NEEDED] for each in month.generations)
+
+
+def times_without_lock(month: LockedMonth) -> float:
+    return sum(each[names.REQUESTS] for each in month.nights) / sum(each[names.WITHOUT_LOCK] for each in month.nights)
+
+
+def vs_each_night(month: LockedMonth) -> float:
+    """One request for each object of each night's backup, by our retention requests and LISTs of versions."""
+    ours = sum(retention_requests(each) + each[names.VERSION_LISTS] for each in month.nights)
+    return sum(each[names.NEEDED] for each in month.nights) / ours
+
+
+def _of_locks(
+    figure: Callable[[LockedMonth], float], worst: Callable[[list[float]], float], results: Results
+) -> float | str:
+    if "locks" not in results:
+        return NOT_RUN.format("locks")
+    found = []
+    for case in names.LOCK_CASES:
+        if (month := locked_month(results["locks"].measurements, case)) is None:
+            return why_missing(results["locks"].measurements, names.GENERATION, names.OWN, case)
+        found.append(figure(month))
+    return round(worst(found), DIGITS)
 
 
 def _ratio(ratio: Ratio, results: Results) -> float | str:

@@ -18,6 +18,7 @@ from tests.stage.site import Site, Stage
 SITE = "a"
 GROUPS = {
     "nights": (),
+    "locks": (),
     "far": (),
     "fleet": ("openstack", "kubernetes", "s3", "peers"),
     "peers": ("openstack", "kubernetes", "s3", "peers"),

@@ -57,6 +57,13 @@ YEAR_NIGHTS, YEAR_WORKLOADS = 365, (PG_LIGHT, PG_ZIPF, PG_HEAVY)
 CHANGED_BYTES, STORED_BYTES, OBJECTS = "bytes changed", "bytes stored", "objects stored"
 REQUESTS, FETCHED_BYTES = "requests", "bytes fetched"
 """What part `nights` counts."""
+LOCK_CASES = ("plain", "encrypted")
+PLAIN, ENCRYPTED = LOCK_CASES
+"""The cases of part `locks`. The `round` of a measurement is its NIGHT or its GENERATION, from 0."""
+GENERATION, NIGHTS, CHUNKS, PATCHED = "generation", "nights", "chunks", "chunks with patches"
+RETENTION_PUTS, RETENTION_GETS, VERSION_LISTS = "retention PUTs", "retention GETs", "LISTs of versions"
+NEEDED, MOST_OF_ONE, WITHOUT_LOCK = "needed objects", "most for one object", "requests without lock"
+"""What part `locks` counts, beside REQUESTS."""
 FLEET = "twelve volumes"
 """The case of part `fleet`."""
 

@@ -9,7 +9,10 @@ from pathlib import Path
 
 from tests.bench.names import WORKLOADS
 
-PARTS = ("nights", "far", "fleet", "peers", "path", "growth", "memory", "policies", "backups", "jobs", "search", "page")
+PARTS = (
+    "nights", "locks", "far", "fleet", "peers", "path", "growth", "memory", "policies", "backups", "jobs", "search",
+    "page",
+)  # fmt: skip
 """In the order in which they run."""
 
 ONLY = (*WORKLOADS, "own", "encrypted", "rclone", "restic", "first")

@@ -71,6 +71,27 @@ Device has a fixed cost, mostly waits for the kubelet, which looks at its volume
 
 {fixed}
 """,
+    "locks": """
+## What object lock costs
+
+A volume of {chunks} chunks goes into a MinIO bucket with object lock, with `lock: {{mode: Compliance, days: 30}}`: a first backup,
+then {count} nights by a simulated clock. Each night 8 chunks get a patch and 2 are rewritten. The chunks have only 16 KiB, as
+requests are counted and not bytes. A relay in front of the store counts them. At the end the store is asked for the lock of
+each object that the last backup needs.
+
+The backups of a volume within 10 days, a *generation*, share the end of their lock. The target: **extensions cost at most
+one request for each needed object in a generation**. It is {verdict}.{why}
+
+{generations}
+
+New objects are written with their lock, and need no such request. The run may cut its first and its last
+generation short. The same nights, into a bank without `lock`, with all requests of session, transfer and seal:
+
+{nights}
+
+Extending every needed object each night, as Kopia's maintenance would, takes **{each_night}** times as many requests as our
+retention requests and LISTs of versions together. That is calculated for our objects; Kopia was not run.
+""",
     "far": """
 ## A bank that is far away
 

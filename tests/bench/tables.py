@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise, product
 from statistics import mean, median
 
-from tests.bench import names
+from tests.bench import figures, names
 from tests.bench.figures import aging, nightly
 from tests.bench.measurement import Measurement, summary
 
@@ -84,6 +84,48 @@ def _nights(rows: Rows) -> Blanks:
         else "",
         "year": table(("after 365 nights (worst seen)", "requests", "bytes"), year) or "This has not been run.",
         "peak_mib": _peak_mib(rows),
+    }
+
+
+def _locks(rows: Rows) -> Blanks:
+    months = {case: month for case in names.LOCK_CASES if (month := figures.locked_month(rows, case))}
+    counted = (names.NIGHTS, names.NEEDED, names.RETENTION_PUTS, names.RETENTION_GETS, names.VERSION_LISTS)
+    generations, nights = [], []
+    for case, month in months.items():
+        for number, each in enumerate(month.generations, 1):
+            share = _number(figures.retention_requests(each) / each[names.NEEDED], 3)
+            counts = (_number(each[name], 0) for name in counted)
+            generations.append((f"{case}, {number}", *counts, share, f"**{each[names.MOST_OF_ONE]}**"))
+        numbers = [0, *(each[names.GENERATION] for each in month.nights)]
+        begins = [before != now for before, now in pairwise(numbers)]
+        for title, wanted in (
+            ("within a generation", {False}),
+            ("first of a generation", {True}),
+            ("all", {False, True}),
+        ):
+            if some := [each for each, is_first in zip(month.nights, begins, strict=True) if is_first in wanted]:
+                ours, without = (mean(each[name] for each in some) for name in (names.REQUESTS, names.WITHOUT_LOCK))
+                nights.append((f"{case}, {title}", _number(without, 0), _number(ours, 0), _number(ours / without, 2)))
+    first = next((month.nights for month in months.values()), [])
+    most = max(map(figures.most_for_one_object, months.values()), default=None)
+    over = [
+        (case, number, each[names.RETENTION_GETS], each[names.MOST_OF_ONE])
+        for case, month in months.items()
+        for number, each in enumerate(month.generations)
+        if each[names.MOST_OF_ONE] > 1
+    ]
+    why = (
+        " The exception is one object, once: when an encrypted bank creates its data key, it reads the lock of bank.json for"
+        " each of the key's two copies, before the first backup extends that lock."
+    )
+    return {
+        "why": why if over == [(names.ENCRYPTED, 0, 2, 3)] else "",
+        "chunks": _number(first[0][names.CHUNKS] if first else None, 0),
+        "count": _number(len(first) or None, 0),
+        "verdict": "not measured" if most is None else "met" if most <= 1 else "missed",
+        "generations": table(("generation", *counted, "per needed object", names.MOST_OF_ONE), generations),
+        "nights": table(("requests of a night, mean", "without lock", "with lock", "times"), nights),
+        "each_night": _number(min(map(figures.vs_each_night, months.values()), default=None)),
     }
 
 
@@ -232,6 +274,7 @@ def _page(rows: Rows) -> Blanks:
 
 OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "nights": _nights,
+    "locks": _locks,
     "fleet": _fleet,
     "peers": _peers,
     "far": _far,
