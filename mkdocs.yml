@@ -29,6 +29,7 @@ nav:
   - Set up a bank: banks.md
   - Choose an S3 store: stores.md
   - Encrypt a bank: encryption.md
+  - Lock backups: locks.md
   - Keep copies: copies.md
   - Use Argo CD or Flux: gitops.md
   - Size an installation: sizing.md
@@ -41,6 +42,7 @@ nav:
   - Restore a volume: restore.md
   - Take an application back in time: rollback.md
   - Recover a lost site: disaster-recovery.md
+  - Recover from stolen keys: stolen-keys.md
 - Operate:
   - Use the web page: ui.md
   - Troubleshoot: troubleshooting.md
@@ -100,3 +102,4 @@ nav:
     - adr/0035-auto-takes-the-faster-transport.md
     - adr/0036-requests-in-flight.md
     - adr/0037-the-users-own-credentials.md
+    - adr/0038-locks.md

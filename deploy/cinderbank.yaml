@@ -483,6 +483,16 @@ spec:
       description: True if every backup has a copy
       jsonPath: .status.conditions[?(@.type=="Copied")].status
       priority: 1
+    - name: Lock-Days
+      type: integer
+      description: Days for which each backup is locked
+      jsonPath: .spec.lock.days
+      priority: 1
+    - name: At
+      type: string
+      description: It shows the bank as it was then, read-only
+      jsonPath: .spec.at
+      priority: 1
     - name: Bank-ID
       type: string
       description: Id of the bank

@@ -586,6 +586,8 @@ BACKUP_BANK = Resource(
         Column("Own", ".status.siteCounts.backups", "Backups of spec.site", type="integer", wide=True),
         Column("Own-Newest", _NEWEST.format("siteCounts"), "Newest backup of spec.site", type="date", wide=True),
         Column("Copied", _COPIED, "True if every backup has a copy", wide=True),
+        Column("Lock-Days", ".spec.lock.days", "Days for which each backup is locked", type="integer", wide=True),
+        Column("At", ".spec.at", "It shows the bank as it was then, read-only", wide=True),
         Column("Bank-ID", ".status.bankID", "Id of the bank", wide=True),
         MESSAGE,
     ),

@@ -29,7 +29,7 @@ from cinderbank.bank.chunk import is_envelope
 from cinderbank.bank.commit import Beats, choose_base, previous_backup
 from cinderbank.bank.crypto import KeyEncryptionKey, WrappedKey, key_missing, list_keys
 from cinderbank.bank.keyring import BackupKeys, Keyring
-from cinderbank.bank.locks import Lock, keys_store, require_locking
+from cinderbank.bank.locks import Lock, LockingKeys, require_locking
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES
 from cinderbank.bank.marks import BankHeader, BaseRef, Intent
 from cinderbank.bank.past import AsOf
@@ -250,7 +250,7 @@ class StoredBank:
 
     def keyring_of(self, keks: Sequence[KeyEncryptionKey], bank_id: str) -> Keyring:
         return Keyring(
-            keys_store(self.store, None if self.read_only else self.lock, self.now),
+            LockingKeys(versioned(self.store), self.lock, self.now) if self.lock and not self.read_only else self.store,
             bank_id,
             keks,
             accepts_plain=self.accepts_plain,
@@ -376,6 +376,8 @@ class StoredBank:
         return Search(store, self.site, selector, self.keys, look, self.now(), self._recall).select()
 
     def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
+        if self.at is not None:
+            return f"{self.store.where()} does not show younger backups"
         if (found := self.open().bank_id) != bank_id:
             return f"{self.store.where()} holds bank {found}, not {bank_id}"
         store, keys = self.within(LOOK_SECONDS), self.keys

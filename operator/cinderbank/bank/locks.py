@@ -24,12 +24,14 @@ from functools import partial
 from itertools import islice
 
 from cinderbank.bank import layout, twice
+from cinderbank.bank.crypto import WrappedKey
 from cinderbank.bank.index import Entry
 from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
 from cinderbank.bank.manifest import Manifest
 from cinderbank.bank.marks import LockClaim
-from cinderbank.bank.store import Body, Listed, ObjectStore, deleted_at_the_end, side_by_side
+from cinderbank.bank.store import Body, Listed, ObjectStore, deleted_at_the_end, joined, side_by_side
 from cinderbank.bank.versions import (
+    SKEW,
     Forwarding,
     LockMode,
     Retention,
@@ -86,12 +88,28 @@ class Lock:
 class Locking(Forwarding):
     """Writes each object with a lock."""
 
-    def __init__(self, store: VersionedStore, retention: Callable[[], Retention]) -> None:
+    def __init__(self, store: VersionedStore, retention: Retention) -> None:
         super().__init__(store)
         self._retention = retention
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
-        return self.inner.put_locked(key, body, self._retention(), if_absent)
+        return self.inner.put_locked(key, body, self._retention, if_absent)
+
+
+class LockingKeys(Forwarding):
+    """The store through which keys/ is written. A KEK that is added must open every backup as long as that is locked, as
+    the other KEKs may be removed afterwards. bank.json tells how long that is, also if `days` was lowered."""
+
+    def __init__(self, store: VersionedStore, lock: Lock, now: Callable[[], datetime]) -> None:
+        super().__init__(store)
+        self._lock, self._now = lock, now
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        wanted, name = self._lock.of_shared(self._now()), layout.first(key)
+        is_added = layout.parse_wrapped_key(name) is not None and WrappedKey.parse(joined(body), name).reads_only
+        if is_added and (of_header := self.inner.retention(layout.BANK)):
+            wanted = Retention(wanted.mode, max(wanted.until, of_header.until))
+        return self.inner.put_locked(key, body, wanted, if_absent)
 
 
 class Unchanged(Forwarding):
@@ -112,20 +130,7 @@ def under(store: ObjectStore, claim: LockClaim | None, now: datetime) -> ObjectS
     """Return the store through which the objects of a backup with this claim are written."""
     if claim is None or claim.retention.until <= now + timedelta(hours=1):  # S3 refuses a lock that has ended
         return store
-    return Locking(versioned(store), lambda: claim.retention)
-
-
-def keys_store(store: ObjectStore, lock: Lock | None, now: Callable[[], datetime]) -> ObjectStore:
-    """Return the store through which keys/ is written. A key that is added must last as long as every backup, as the
-    other keys may be removed afterwards. bank.json tells how long that is, also if `days` was lowered."""
-    if lock is None:
-        return store
-
-    def retention() -> Retention:
-        wanted, of_header = lock.of_shared(now()), versioned(store).retention(layout.BANK)
-        return Retention(wanted.mode, max(wanted.until, of_header.until)) if of_header else wanted
-
-    return Locking(versioned(store), retention)
+    return Locking(versioned(store), claim.retention)
 
 
 def named_objects(
@@ -241,7 +246,7 @@ class AttemptLocks:
         self._store, self._lock, self._ref, self._now = versioned(store), lock, ref, now
         self._retention = lock.of_backup(volume_id, now())
         self._of_base: LockClaim | None = None
-        self.writing = Locking(self._store, lambda: self._retention)
+        self.writing = Locking(self._store, self._retention)
         """For chunks, index and manifest."""
         self.lending = Unchanged(self._store)
         """For finding the objects that need not be stored again."""
@@ -271,9 +276,10 @@ class AttemptLocks:
         """Lock the rest, after `lock_part` of each part. The manifest must then be written through `writing`."""
         extend_objects(self._store, both_copies(*index_parts(manifest, self._ref.attempt)), self._retention)
         digest = _digest(shared := shared_versions(self._store))
-        if self._of_base is None or self._of_base.shared != digest:
-            wanted = self._lock.of_shared(self._now())
-            extend_versions(self._store, shared, wanted if wanted.covers(self._retention) else self._retention)
+        if base := self._of_base:  # it has locked those that it knew
+            shared = [each for each in shared if base.shared != digest and each.last_modified >= base.since - SKEW]
+        wanted = self._lock.of_shared(self._now())
+        extend_versions(self._store, shared, wanted if wanted.covers(self._retention) else self._retention)
         return LockClaim(self._retention, self._now(), digest)
 
 

@@ -15,7 +15,7 @@ from collections import OrderedDict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from functools import cached_property, lru_cache
 from itertools import islice
 from operator import attrgetter
@@ -25,11 +25,9 @@ from cinderbank.bank.catalog import begun_at
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.marks import BankHeader, Seal
 from cinderbank.bank.store import MAX_CONTROL_BYTES, Body, DeleteFailure, Listed, Peeked
-from cinderbank.bank.versions import PAGE_VERSIONS, Forwarding, Version, VersionedStore, by_key, folder_of, of_key
+from cinderbank.bank.versions import PAGE_VERSIONS, SKEW, Forwarding, Version, VersionedStore, by_key, folder_of, of_key
 from cinderbank.errors import Forbidden, InvalidSpec
 
-SKEW = timedelta(minutes=15)
-"""S3 refuses the requests of a site whose clock is further from its own."""
 KEPT_VERSIONS = 50_000
 """Of chunks, so that reading one takes one request: some 20 MiB."""
 
@@ -203,9 +201,17 @@ class AsOf(View):
             if each.last_modified <= self.at:
                 return None if each.is_marker else each
             first = first if each.is_marker else each
-        if first is None or not self._originals.has_moved_times(self.at) or not self._existed(layout.first(first.key)):
+        if first is None:
             return None
-        return replace(first, last_modified=self.at)
+        key = layout.first(first.key)
+        is_shown = self._opens_older_key(key) or (self._originals.has_moved_times(self.at) and self._existed(key))
+        return replace(first, last_modified=self.at) if is_shown else None
+
+    def _opens_older_key(self, key: str) -> bool:
+        """A KEK that was added later must open the past too: those of that time may have been destroyed since."""
+        if layout.parse_wrapped_key(key) is None:
+            return False
+        return any(each.last_modified <= self.at for each in self.inner.list_versions(folder_of(key)))
 
     def _existed(self, key: str) -> bool:
         """For an object whose versions all seem to be younger."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import StrEnum
 from itertools import groupby, takewhile
 from operator import attrgetter
@@ -18,6 +18,8 @@ from cinderbank.errors import Unsupported
 
 PAGE_VERSIONS = 1000
 """S3 lists so many versions with one request."""
+SKEW = timedelta(minutes=15)
+"""S3 refuses the requests of a site whose clock is further from its own."""
 SEE_THE_PAST = (
     "If somebody has deleted or overwritten objects in a bucket with versions, `cinderbank bank history` shows when, and"
     " --at (spec.at of a new BackupBank) opens the bank as it was before"

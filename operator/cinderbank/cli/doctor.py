@@ -3,22 +3,49 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterable
-from dataclasses import asdict
+from collections.abc import Iterable, Iterator
+from dataclasses import asdict, replace
+from itertools import chain
 
 from cinderbank import moved
+from cinderbank.api.view import BackupBank
 from cinderbank.cli.answers import print_json
+from cinderbank.cli.bank_file import open_store
+from cinderbank.cli.bank_place import ClusterBank
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, cluster_of, print_labeled
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.client import exposure
+from cinderbank.client.advice import is_ready
+from cinderbank.client.cluster import Cluster
 from cinderbank.client.doctor import Finding, examine
+from cinderbank.client.findings import tried
+from cinderbank.kube.objects import BACKUP_BANK
 
 
 @options(BANK_NAME, CREDENTIALS, *CLUSTER, OUTPUT)
 def doctor(arguments: argparse.Namespace) -> int:
-    """Check the installation, the objects of the namespace, and the cloud.
+    """Check the installation, the objects of the namespace, the cloud, and whether the S3 keys could destroy a backup.
     Changes nothing. The exit code is 1 if it finds a problem."""
-    return print_findings(examine(cluster_of(arguments), arguments.bank, arguments.credentials), arguments.output)
+    cluster = cluster_of(arguments)
+    found = chain(examine(cluster, arguments.bank, arguments.credentials), _of_banks(cluster, arguments))
+    return print_findings(found, arguments.output)
+
+
+def _of_banks(cluster: Cluster, arguments: argparse.Namespace) -> Iterator[Finding]:
+    """What keeps a bank from being ready is reported already."""
+    for raw in filter(is_ready, cluster.all(BACKUP_BANK)):
+        if arguments.bank in (None, name := BackupBank(raw).metadata.name):
+            place = ClusterBank(name, cluster.namespace, *(vars(arguments).get(it) for it in ("context", "kubeconfig")))
+            # The operator can use the bank, so an error here stops no backup.
+            found = tried(exposure.TOPIC, _of_keys(place))
+            yield from (replace(each, level="warning") if each.level == "problem" else each for each in found)
+
+
+def _of_keys(place: ClusterBank) -> Iterator[Finding]:
+    with open_store(place) as (file, store):
+        found = exposure.exposure_of(file.bank(store, writes=True), store)
+    yield from exposure.findings(found, str(place))
 
 
 def print_findings(findings: Iterable[Finding], output: str) -> int:

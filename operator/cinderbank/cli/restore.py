@@ -20,7 +20,7 @@ from cinderbank.cli.in_cluster import InCluster
 from cinderbank.cli.replace import replace
 from cinderbank.cli.reserve import reserve
 from cinderbank.cli.undo import undo
-from cinderbank.cli.where import SHARED, backend_of, is_local
+from cinderbank.cli.where import SHARED, backend_of, is_local, refuse_at_in_cluster
 from cinderbank.client.plan import Planned
 from cinderbank.client.run_specs import restore_spec, restore_specs, selected
 from cinderbank.client.servers import Member, members_of
@@ -101,6 +101,7 @@ def restore(arguments: argparse.Namespace) -> int:
     """
     _check_server_options(arguments)
     check_claim_options(arguments)
+    refuse_at_in_cluster(arguments)
     if is_local(arguments) and (found := given(arguments, *NEED_CLUSTER)):
         raise InvalidSpec(f"{found[0]} needs a cluster, and cannot be used with a bank file")
     for option, job in _JOBS.items():

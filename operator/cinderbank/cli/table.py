@@ -55,6 +55,7 @@ COMMANDS = {
     "bank key add": Command("bank.key_add", "add a key that opens the bank"),
     "bank key remove": Command("bank.key_remove", "remove a key"),
     "bank key rotate": Command("bank.key_rotate", "add a key, then remove another (deprecated)"),
+    "bank policy": Command("bank.policy", "print the least rights of a site's S3 keys, or the lifecycle rule"),
     "bank verify-store": Command("bank.verify_store", "test whether the S3 store is fit for a bank"),
     "completion": Command("completion", "print the completion script for a shell"),
     "operator": Command(

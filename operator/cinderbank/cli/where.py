@@ -61,6 +61,15 @@ def is_local(arguments: argparse.Namespace) -> bool:
     return not arguments.has_backup_bank
 
 
+def refuse_at_in_cluster(arguments: argparse.Namespace) -> None:
+    """Raises InvalidSpec."""
+    if (at := vars(arguments).get("at")) and not is_local(arguments):
+        raise InvalidSpec(
+            "in a cluster, --at belongs to the BackupBank. Create a second one for the bucket with `cinderbank init --bank"
+            f" before --at {shown(at)} ...`, and give --bank before here (docs/stolen-keys.md). --as-of selects an older backup"
+        )
+
+
 def _has_backup_bank(arguments: argparse.Namespace) -> bool:
     try:
         found = any((cluster := cluster_of(arguments)).all(BACKUP_BANK))
@@ -77,15 +86,11 @@ def _has_backup_bank(arguments: argparse.Namespace) -> bool:
 @contextmanager
 def backend_of(arguments: argparse.Namespace) -> Iterator[Backend]:
     """Raises InvalidSpec."""
+    refuse_at_in_cluster(arguments)
     if is_local(arguments):
         from cinderbank.cli.local import Local  # its SDKs take a second to load
 
         with closing(Local(arguments)) as local:
             yield local
-    elif at := vars(arguments).get("at"):
-        raise InvalidSpec(
-            "in a cluster, --at belongs to the BackupBank. Create a second one for the bucket with `cinderbank init --bank"
-            f" before --at {shown(at)} ...`, and give --bank before here (docs/stolen-keys.md). --as-of selects an older backup"
-        )
     else:
         yield InCluster(cluster_of(arguments), arguments)

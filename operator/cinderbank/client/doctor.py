@@ -4,20 +4,23 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import timedelta
 from operator import call
-from typing import Literal
 
-from cinderbank.api.backup_bank import AccessMode
+from cinderbank.api.backup_bank import AccessMode, is_read_only
 from cinderbank.api.crds import HASH_ANNOTATION, schema_hash
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import BackupBank
-from cinderbank.client.advice import Problem, explained, is_ready, is_reserved, problems
+from cinderbank.client.advice import Problem, is_ready, is_reserved, problems
 from cinderbank.client.clouds import connected
 from cinderbank.client.cluster import WORDS, Cluster, at, is_over, title
+from cinderbank.client.findings import Finding as Finding
+from cinderbank.client.findings import Level as Level
+from cinderbank.client.findings import is_out_of_reach as is_out_of_reach
+from cinderbank.client.findings import text_of, tried
 from cinderbank.client.operators import absence, has_worked_lately, operators, setting
-from cinderbank.errors import CinderbankError, Forbidden, Permanent, Unavailable, needs_human
+from cinderbank.errors import Forbidden, Permanent
 from cinderbank.facts import QuotaLeft, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
@@ -40,44 +43,14 @@ NOTHING = "cinderbank-doctor"
 SLOW_GIB_PER_HOUR = 180
 """50 MiB/s: what is assumed of a cloud that converts a volume."""
 
-Level = Literal["ok", "note", "warning", "problem"]
-
-
-@dataclass(frozen=True, slots=True)
-class Finding:
-    """A problem stops backups now. A warning concerns some of them. A note is a hint, or could not be checked."""
-
-    level: Level
-    topic: str
-    text: str
-
 
 def examine(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
     """Yields the findings of all checks. Raises only if the banks cannot be listed: then nothing can be checked."""
     list(cluster.all(BACKUP_BANK))
-    yield from _tried("CRDs", _definitions(cluster))
-    yield from _tried("operator", _operator(cluster))
-    yield from _tried("objects", _objects(cluster))
-    yield from _tried("cloud", _clouds(cluster, bank, credentials))
-
-
-def _tried(topic: str, check: Iterator[Finding]) -> Iterator[Finding]:
-    """The operator may have rights and routes that the user does not have, so a lack of these is only a note."""
-    try:
-        yield from check
-    except CinderbankError as error:
-        if is_out_of_reach(error) or (isinstance(error, Forbidden) and error.message.startswith("Kubernetes")):
-            yield Finding("note", topic, f"Could not be checked from here: {error.message}")
-        else:
-            yield Finding("problem", topic, _text(explained(error.reason, error.message)))
-
-
-def is_out_of_reach(error: CinderbankError) -> bool:
-    return isinstance(error, Unavailable) and not needs_human(error.reason, retryable=True)
-
-
-def _text(problem: Problem) -> str:
-    return f"{problem.reason}: {problem.message.rstrip('.')}. {problem.action}".strip()
+    yield from tried("CRDs", _definitions(cluster))
+    yield from tried("operator", _operator(cluster))
+    yield from tried("objects", _objects(cluster))
+    yield from tried("cloud", _clouds(cluster, bank, credentials))
 
 
 def _some(names: Sequence[str]) -> str:
@@ -132,12 +105,9 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
         if raw["kind"] == BACKUP_BANK and is_ready(raw):
             bank = BackupBank(raw)
             how = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
-            yield Finding("ok", "bank", f"{title(raw)} is ready: {bank.spec.access_mode}, {how}.")
-            if (
-                bank.status.patches is False
-                and bank.spec.patches is None
-                and bank.spec.access_mode != AccessMode.READ_ONLY
-            ):
+            mode = AccessMode.READ_ONLY if is_read_only(bank.spec) else bank.spec.access_mode
+            yield Finding("ok", "bank", f"{title(raw)} is ready: {mode}, {how}.")
+            if bank.status.patches is False and bank.spec.patches is None and not is_read_only(bank.spec):
                 text = (
                     f"{title(raw)} stores whole chunks, which for a database is most of a full backup each night. Once every"
                     " site that uses this bank runs this release, set spec.patches: true (docs/banks.md#patches)."
@@ -146,7 +116,7 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
     if reserved := [title(raw) for raw in objects if is_reserved(raw)]:
         yield Finding("note", "restore", f"{_some(reserved)}: the volume is reserved, and waits for its claim.")
     for (level, word, _), found in by_reason.items():
-        yield Finding(level, word, f"{_some([name for name, _ in found])}: {_text(found[0][1])}")
+        yield Finding(level, word, f"{_some([name for name, _ in found])}: {text_of(found[0][1])}")
 
 
 # The cloud.
@@ -160,7 +130,7 @@ def _clouds(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] |
 
 
 def examine_cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
-    return _tried("cloud", _cloud(cluster, credentials))
+    return tried("cloud", _cloud(cluster, credentials))
 
 
 def _cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
@@ -169,7 +139,7 @@ def _cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding
         entry = parse_cloud(cloud.clouds_yaml, cloud.name)
         yield from examine_project(connection, entry.auth_url)
     of_nodes = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
-    yield from _tried("devices", _devices(cluster, of_nodes, entry.auth_url, bool(entry.endpoint_overrides)))
+    yield from tried("devices", _devices(cluster, of_nodes, entry.auth_url, bool(entry.endpoint_overrides)))
 
 
 def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:
@@ -188,7 +158,7 @@ def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:
         "tokens": lambda: token_finding(limits.token_lifetime(connection), volumes),
     }
     for topic, check in checks.items():
-        yield from _tried(topic, map(call, [check]))
+        yield from tried(topic, map(call, [check]))
 
 
 def versions_finding(newest: Mapping[str, tuple[int, ...]]) -> Finding:

@@ -122,15 +122,18 @@ def start_radosgw(rig: Rig, access_key: str, secret_key: str) -> str:
     rig.supervisor.add(_radosgw(rig))
     rig.supervisor.start(RADOSGW)
     rig.wait_ready(RADOSGW)
-    admin = ("radosgw-admin", "--conf", settings(rig))
     try:
-        run(*admin, "user", "info", "--uid", RADOSGW_USER, timeout_seconds=240)
+        run("radosgw-admin", "--conf", settings(rig), "user", "info", "--uid", RADOSGW_USER, timeout_seconds=240)
     except CommandFailed:
-        run(
-            *admin, "user", "create", "--uid", RADOSGW_USER, "--display-name", RADOSGW_USER,
-            "--access-key", access_key, "--secret-key", secret_key, timeout_seconds=60,
-        )  # fmt: skip
+        add_radosgw_user(rig, RADOSGW_USER, access_key, secret_key)
     return f"http://127.0.0.1:{rig.ports['ceph-radosgw']}"
+
+
+def add_radosgw_user(rig: Rig, name: str, access_key: str, secret_key: str) -> None:
+    run(
+        "radosgw-admin", "--conf", settings(rig), "user", "create", "--uid", name, "--display-name", name,
+        "--access-key", access_key, "--secret-key", secret_key, timeout_seconds=60,
+    )  # fmt: skip
 
 
 def _fill_etc_ceph(rig: Rig) -> None:

@@ -21,9 +21,9 @@ from tests.unit.bank.test_round_trip import read_all
 from tests.unit.bank.test_upgrade import Golden
 
 GOLDEN = Path(__file__).parents[2] / "golden"
-BANKS = sorted(
-    path.parent for path in (*GOLDEN.glob("format-*/*/expected.json"), *GOLDEN.glob("patches/*/expected.json"))
-)
+BANKS = [
+    path.parent for kind in ("format-*", "patches", "locks") for path in sorted(GOLDEN.glob(f"{kind}/*/expected.json"))
+]
 
 
 @pytest.fixture(params=BANKS, ids=lambda path: f"{path.parent.name}-{path.name}")
@@ -42,7 +42,15 @@ def expected(golden: Path) -> list[dict[str, str]]:
 
 
 def test_all_are_there() -> None:
-    assert [path.name for path in BANKS] == ["encrypted", "incremental", "plain", "base", "encrypted", "plain"]
+    assert [path.name for path in BANKS] == [
+        "encrypted",
+        "incremental",
+        "plain",
+        "base",
+        "encrypted",
+        "plain",
+        "claims",
+    ]
 
 
 def test_a_golden_bank_restores(golden: Path) -> None:
@@ -76,3 +84,12 @@ def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(na
     volume.back_up(last + 1)
     assert volume.read(last + 1) == volume.content
     assert len(volume.objects(last + 1)[0]) in objects
+
+
+def test_the_claims_of_locks_are_read() -> None:
+    store = Golden("locks/claims").store
+    assert [str(each.locked_until) for each in catalog.oldest_first(store)] == [
+        "None",
+        "2027-01-16 11:19:49+00:00",
+        "2027-01-26 11:19:49+00:00",
+    ]

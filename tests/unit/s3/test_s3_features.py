@@ -114,9 +114,17 @@ def test_a_full_store_is_read_and_deleted_from(server: S3Server, status: int, co
 
 
 def test_a_right_that_is_missing_is_no_missing_feature(server: S3Server) -> None:
-    server.rules.append(on(error(403, "AccessDenied"), "POST", "PUT"))
-    store = server.client()
-    for use in (lambda: store.put("k", b"", if_absent=True), lambda: store.delete_many(["k"])):
-        with pytest.raises(Forbidden):
-            use()
-    assert [request.method for request in server.requests] == ["PUT", "POST"]
+    server.rules.append(on(error(403, "AccessDenied"), "PUT"))
+    with pytest.raises(Forbidden):
+        server.client().put("k", b"", if_absent=True)
+    assert [request.method for request in server.requests] == ["PUT"]
+
+
+def test_keys_that_may_delete_only_below_a_prefix_delete_one_at_a_time(server: S3Server) -> None:
+    denied = error(403, "AccessDenied")
+    server.rules += [on(denied, "POST"), on(denied, "DELETE", key="theirs")]
+    server.store.objects |= {"ours": b"", "theirs": b""}
+    assert [(each.key, each.code) for each in server.client().delete_many(["ours", "theirs"])] == [
+        ("theirs", "AccessDenied")
+    ]
+    assert list(server.store.objects) == ["theirs"]

@@ -10,19 +10,23 @@ from typing import Any
 from cinderbank.bank.health import validate
 from cinderbank.cli import answers
 from cinderbank.cli.answers import camel
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.bank_file import open_store, opened_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK, UNFIT
+from cinderbank.client.exposure import exposure_of, findings
 
 
 @options(*BANK_AND_OUTPUT)
 def verify_store(arguments: argparse.Namespace) -> int:
-    """Test whether the S3 store is fit for a bank; writes and deletes a few small objects.
+    """Test whether the S3 store is fit for a bank; writes and deletes a few small objects. Also says whether
+    the S3 keys could destroy a backup.
 
     Exit code 69 when the store returns stale reads or listings: a bank is not safe there.
     """
-    with open_bank(arguments.bank, writes=True) as bank:
+    with open_store(arguments.bank) as (file, store):
+        bank = opened_bank(file, store, writes=True, creates=False)
         health = validate(bank)
+        keys = [each.text for each in findings(exposure_of(bank, store), "this bank")]
         document: dict[str, Any] = {
             "bankID": bank.open().bank_id,
             "where": bank.store.where(),
@@ -33,11 +37,12 @@ def verify_store(arguments: argparse.Namespace) -> int:
     if arguments.output == "json":
         # A key of JSON never goes away. A bank does not depend on range requests, so they are not tested.
         capabilities = proven and {**document["capabilities"], "rangeReads": None}
-        answers.print_json({**document, "capabilities": capabilities, "problems": list(health.problems)})
+        answers.print_json({**document, "capabilities": capabilities, "problems": list(health.problems), "keys": keys})
     else:
         answers.print_fields(document)
         if proven is None:
             print("the bank is read-only here: nothing was written, so the store was not tested")
+        print(*keys, sep="\n")
         for problem in health.problems:
             print(problem, file=sys.stderr)
     return UNFIT if health.capabilities is not None and not health.capabilities.fit else OK

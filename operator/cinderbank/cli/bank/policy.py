@@ -1,0 +1,61 @@
+"""The command `cinderbank bank policy`."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import sys
+
+from cinderbank.bank.locks import Lock
+from cinderbank.cli.bank_file import BankFile
+from cinderbank.cli.bank_place import ClusterBank
+from cinderbank.cli.command import BANK, CLUSTER, Option, options
+from cinderbank.cli.exit_codes import OK
+from cinderbank.s3.policy import lifecycle, rights
+
+
+@options(
+    [
+        Option("--read-only", action="store_true", help="the rights of a site that only restores"),
+        Option("--lifecycle", action="store_true", help="print the lifecycle rule that frees deleted versions instead"),
+    ],
+    Option(
+        "--principal",
+        metavar="ARN",
+        help="print a bucket policy for this user, as Ceph needs it, such as arn:aws:iam:::user/paris-1",
+    ),
+    BANK,
+    *CLUSTER,
+)
+def policy(arguments: argparse.Namespace) -> int:
+    """Print the least rights that the S3 keys of this site need, as a policy document. Needs no keys and sends no request.
+
+    With these rights nobody can delete a version of an object, or change the bucket.
+
+    Examples:
+      cinderbank bank policy > policy.json
+      cinderbank bank policy --bank 's3://backups/team-a?site=paris-1&lock.mode=Compliance&lock.days=30'
+    """
+    if isinstance(arguments.bank, ClusterBank):
+        from cinderbank.api.backup_bank import (  # the Kubernetes client takes a second to load
+            BackupBankSpec,
+            is_read_only,
+        )
+        from cinderbank.cli.cluster import cluster_of
+
+        spec = BackupBankSpec.read(cluster_of(arguments).bank(arguments.bank.name)["spec"], "spec")
+        bucket, prefix, site, reads = spec.s3.bucket, spec.s3.prefix or "", spec.site, is_read_only(spec)
+        lock = Lock(spec.lock.mode, spec.lock.days) if spec.lock else None
+    else:
+        file = BankFile.read(arguments.bank)
+        bucket, prefix, site, reads = file.bucket, file.prefix, file.site, file.read_only or file.at is not None
+        lock = Lock(file.lock.mode, file.lock.days) if file.lock else None
+    folder, writer = prefix.strip("/"), None if reads or arguments.read_only else site
+    if arguments.lifecycle:
+        document = lifecycle(folder)
+    else:
+        document = rights(bucket, folder, writer, lock, arguments.principal)
+        locks = f", with locks of {lock.days} days" if lock else ", without locks"
+        print(f"These rights {f'back up as site {writer}{locks}' if writer else 'only restore'}.", file=sys.stderr)
+    print(json.dumps(document, indent=2))
+    return OK

@@ -1,0 +1,40 @@
+"""What the checks of `cinderbank doctor` report, and how an error becomes such a finding."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Literal
+
+from cinderbank.client.advice import Problem, explained
+from cinderbank.errors import CinderbankError, Forbidden, Unavailable, needs_human
+
+Level = Literal["ok", "note", "warning", "problem"]
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """A problem stops backups now. A warning concerns some of them. A note is a hint, or could not be checked."""
+
+    level: Level
+    topic: str
+    text: str
+
+
+def tried(topic: str, check: Iterator[Finding]) -> Iterator[Finding]:
+    """The operator may have rights and routes that the user does not have, so a lack of these is only a note."""
+    try:
+        yield from check
+    except CinderbankError as error:
+        if is_out_of_reach(error) or (isinstance(error, Forbidden) and error.message.startswith("Kubernetes")):
+            yield Finding("note", topic, f"Could not be checked from here: {error.message}")
+        else:
+            yield Finding("problem", topic, text_of(explained(error.reason, error.message)))
+
+
+def is_out_of_reach(error: CinderbankError) -> bool:
+    return isinstance(error, Unavailable) and not needs_human(error.reason, retryable=True)
+
+
+def text_of(problem: Problem) -> str:
+    return f"{problem.reason}: {problem.message.rstrip('.')}. {problem.action}".strip()

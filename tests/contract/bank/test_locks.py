@@ -1,0 +1,230 @@
+"""Tests versions, locks and the printed rights on real stores. The first tests also hold for the store in memory."""
+
+from __future__ import annotations
+
+import json
+import uuid
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from minio import S3Error
+from minio.lifecycleconfig import LifecycleConfig
+from minio.objectlockconfig import ObjectLockConfig
+from minio.versioningconfig import VersioningConfig
+from minio.xml import unmarshal
+
+from cinderbank import cli
+from cinderbank.bank import layout
+from cinderbank.bank.crypto import encoded_kek
+from cinderbank.bank.health import validate
+from cinderbank.bank.locks import Lock
+from cinderbank.bank.past import AsOf
+from cinderbank.bank.store import for_each
+from cinderbank.bank.versions import LockMode, Retention
+from cinderbank.client.exposure import exposure_of, findings
+from cinderbank.errors import CinderbankError, Forbidden
+from cinderbank.s3.policy import lifecycle
+from cinderbank.s3.store import S3Store
+from cinderbank.s3.writing import Writing
+from tests.contract.bank.conftest import credentials_of, emptied, location_of, ready
+from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, sample
+from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite
+from tests.fakes.versioned_store import VersionedMemoryStore
+from tests.rig import s3 as rig_s3
+from tests.stage.locked_bucket import PREFIX, LockedBucket, aged_bank
+
+SERVERS = (rig_s3.MINIO, rig_s3.RADOSGW)
+HOUR = timedelta(hours=1)
+
+
+def now():
+    return datetime.now(UTC).replace(microsecond=0)
+
+
+@pytest.fixture(params=SERVERS)
+def server(request):
+    return ready(request.param)
+
+
+@pytest.mark.parametrize("name", SERVERS)
+@pytest.mark.parametrize("is_real", [True, False], ids=["real", "memory"])
+def test_versions_and_locks(name, is_real):
+    moves_times = name == rig_s3.RADOSGW
+    bucket = LockedBucket(ready(name)) if is_real else None
+    store = bucket.store() if bucket else VersionedMemoryStore(moves_times=moves_times)
+    short, long = (Retention(LockMode.COMPLIANCE, now() + each * HOUR) for each in (1, 2))
+    assert store.put_locked("a/k", (b"fir", b"st"), short, if_absent=True)
+    [first] = store.list_versions("a/")
+    assert store.retain(first, long) and store.retain(first, long)
+    assert not store.retain(first, short)
+    assert not store.retain(first, Retention(LockMode.GOVERNANCE, long.until + HOUR))
+    [extended] = store.list_versions("a/")
+    assert (extended.id, extended.last_modified > first.last_modified) == (first.id, moves_times)
+
+    store.put("a/k", b"wrong")
+    assert store.retention("a/k") is None
+    store.delete_many(["a/k"])
+    store.put("a/l", b"first")
+    marker, second, oldest, other = store.list_versions("a/")
+    assert (marker.is_marker, oldest.id, second.looks_like(first), other.looks_like(first)) == (
+        True,
+        first.id,
+        False,
+        True,
+    )
+    assert list(store.list_versions("a/", "a/k")) == [other]
+    assert (store.get("a/k", 9), store.retention("a/k"), store.retention("a/none")) == (None, None, None)
+    for each in (first, second):
+        (bucket or store).destroy(each)
+    assert (store.get_version(first, 9), store.retention("a/k", first.id)) == (b"first", long)
+    assert (store.get_version(second, 9), store.retain(second, long)) == (None, False)
+    assert store.peek_version(first, 2).first_bytes == b"fi"
+    assert store.bucket_lock().is_enabled and store.has_named_version
+
+
+def test_a_listing_of_more_than_a_thousand_versions(server):
+    """The end of the first page lies among the versions of one key."""
+    store = LockedBucket(server).store()
+    keys = [layout.chunk(SITE, BACKUP, 1, number) for number in range(340)]
+    for_each(lambda key: store.put(key, key.encode()), keys)
+    at = max(each.last_modified for each in store.list_versions(""))
+    for_each(lambda key: store.put(key, b"?"), keys)
+    store.delete_many(keys)
+    assert [(each.key, each.is_marker) for each in store.list_versions("")] == [
+        (key, is_marker) for key in keys for is_marker in (True, False, False)
+    ]
+    view = AsOf(store, at, now())
+    assert [row.key for row in view.list_keys("sites/")] == keys
+    assert [view.get(key, 200) for key in keys[330:]] == [key.encode() for key in keys[330:]]
+
+
+@pytest.mark.parametrize(("name", "is_encrypted"), [(rig_s3.MINIO, True), (rig_s3.RADOSGW, False)])
+def test_no_keys_can_take_a_backup_away(name, is_encrypted, tmp_path, monkeypatch, capsys):
+    bucket, keys, site, young = aged_bank(ready(name), chunks=6, old=2, young=2, is_encrypted=is_encrypted, seconds=5)
+    (tmp_path / "key").write_bytes(encoded_kek(KEK))
+    fields = {"site": SITE, **({"keyFiles": tmp_path / "key"} if is_encrypted else {})}
+
+    def run(keys, *words, code=0, **more):
+        monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys.access_key)
+        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys.secret_key)
+        capsys.readouterr()
+        found = cli.main(["bank", *map(str, words), "--bank", bucket.url(**fields, **more)])
+        said = capsys.readouterr()
+        assert found == code, said
+        return json.loads(said.out) if "json" in words else said.out + said.err
+
+    locks = {"lock.mode": "compliance", "lock.days": LOCK.days}
+    assert "cannot destroy a backup" in run(keys, "verify-store", **locks)
+    run(keys, "delete", next(iter(site.contents)), "--yes", **locks)
+    run(keys, "gc", "--run", "--max-delete-percent", 100, **locks)
+    run(keys, "check", "--level", "full", **locks)
+    assert "LOCKED" in run(keys, "ls")
+    reader = bucket.keys("--read-only")
+    bucket.ravage()
+
+    assert "cinderbank bank history" in run(reader, "ls", code=66)
+    at = run(reader, "history", "-o", "json", code=1)["at"]
+    assert sorted(each["backupID"] for each in run(reader, "ls", "--at", at, "-o", "json")["backups"]) == young
+    for each in young:
+        run(reader, "export", each, tmp_path / each, "--at", at)
+        assert (tmp_path / each).read_bytes() == site.contents[each]
+        run(reader, "check", each, "--level", "full", at=at)
+
+
+def test_what_the_printed_rights_refuse(server):
+    bucket = LockedBucket(server)
+    keys, own = bucket.keys(), layout.probe(SITE, str(uuid.uuid4()))
+    store, client = bucket.store(keys), bucket.client(keys)
+    store.put(own, b"not locked")
+    bucket.destroy(version := next(store.list_versions(own)), keys)
+    assert list(store.list_versions(own)) == [version]
+    with pytest.raises(Forbidden):
+        store.put(layout.probe("site-b", str(uuid.uuid4())), b"")
+    with pytest.raises(Forbidden):
+        bucket.store(bucket.keys("--read-only")).put(own, b"")
+    for change in (
+        lambda: client.set_bucket_versioning(bucket.name, VersioningConfig("Enabled")),
+        lambda: client.set_object_lock_config(bucket.name, ObjectLockConfig("COMPLIANCE", 1, "Days")),
+        lambda: client.delete_bucket_lifecycle(bucket.name),
+        lambda: client.delete_bucket_policy(bucket.name),
+    ):
+        with pytest.raises(S3Error, match="AccessDenied"):
+            change()
+    if server.server == rig_s3.MINIO:  # radosgw 16.2 ignores the condition
+        assert not store.retain(next(store.list_versions(own)), Retention(LockMode.COMPLIANCE, now() + 100 * DAY))
+
+
+def test_the_printed_lifecycle_rule_is_accepted(server):
+    def xml(name, value):
+        inner = (
+            "".join(map(xml, value, value.values())) if isinstance(value, dict) else str(value).replace("True", "true")
+        )
+        return f"<{name}>{inner}</{name}>"
+
+    bucket, [rule] = LockedBucket(server), lifecycle(PREFIX)["Rules"]
+    bucket.owner.set_bucket_lifecycle(
+        bucket.name, unmarshal(LifecycleConfig, xml("LifecycleConfiguration", {"Rule": rule}))
+    )
+    [found] = bucket.owner.get_bucket_lifecycle(bucket.name).rules
+    assert (found.noncurrent_version_expiration.noncurrent_days, found.expiration.days) == (7, None)
+
+
+def test_whether_keys_can_destroy_a_backup(server):
+    bucket = LockedBucket(server)
+    LockedSite(bucket.store(), now=now, lock=None).back_up()
+
+    def said(keys, lock):
+        store, before = bucket.store(keys), list(bucket.store().list_versions(""))
+        found = findings(exposure_of(bank_on(store, lock=lock), store), "it")
+        assert list(bucket.store().list_versions("")) == before
+        return " ".join(f"{each.level}: {each.text}" for each in found)
+
+    least, governance = bucket.keys(), Lock(LockMode.GOVERNANCE, 30)
+    assert said(least, LOCK) == "ok: The keys of it cannot destroy a backup while it is locked, for 30 days or more."
+    assert said(least, governance).startswith("ok:")
+    assert "can destroy all others" in said(None, LOCK)
+    assert said(None, governance).startswith("warning:")
+    assert "can destroy every backup: they may delete versions" in said(None, None)
+    bucket.owner.set_object_lock_config(bucket.name, ObjectLockConfig("GOVERNANCE", 3, "Days"))
+    assert "warning: The bucket of it has a default retention of 3 days" in said(least, None)
+
+
+def test_a_bucket_without_object_lock_is_refused(s3_store):
+    with pytest.raises(CinderbankError, match="object lock is not enabled") as refused:
+        validate(bank_on(s3_store, lock=LOCK, now=now), 4096)
+    assert refused.value.reason == "BankCannotLock"
+    assert "keeps no versions" in next(findings(exposure_of(bank_on(s3_store), s3_store), "it")).text
+
+
+def test_rights_without_locks_are_refused_for_a_bank_with_lock(server):
+    bucket = LockedBucket(server)
+    store = bucket.store(bucket.keys(lock=None))
+    found = validate(bank_on(store), 4096).capabilities
+    assert (found.fit, found.conditional_put) == (True, server.server == rig_s3.MINIO)
+    with pytest.raises(CinderbankError, match="bank policy") as refused:
+        validate(bank_on(store, lock=LOCK, now=now), 4096)
+    assert refused.value.reason == "BankCannotLock"
+
+
+def test_the_storage_class_is_that_of_chunks_only():
+    server = ready(rig_s3.MINIO)
+    location = location_of(server)
+    with emptied(location, credentials_of(server)) as plain:
+        back_up(
+            S3Store(replace(location, writing=Writing(storage_class="REDUCED_REDUNDANCY")), credentials_of(server)),
+            sample("tr"),
+        )
+        found = {(layout.is_chunk(row.key), row.storage_class) for row in plain.list_keys("")}
+    assert found == {(True, "REDUCED_REDUNDANCY"), (False, "STANDARD")}
+
+
+@pytest.mark.parametrize(
+    "writing", [Writing(storage_class="NO_SUCH_CLASS"), Writing("AES256"), Writing("aws:kms", "key")]
+)
+def test_a_store_that_cannot_write_as_asked_is_refused(writing):
+    server = ready(rig_s3.MINIO)
+    location = replace(location_of(server), writing=writing)
+    with emptied(location, credentials_of(server)) as store, pytest.raises(CinderbankError) as refused:
+        validate(bank_on(store))
+    assert refused.value.reason == "BankWritingRefused"

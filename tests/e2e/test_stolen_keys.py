@@ -1,0 +1,115 @@
+"""A thief destroys a locked bank: the commands of docs/stolen-keys.md restore every backup at site B."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import sys
+from datetime import UTC, datetime
+
+import pytest
+
+from cinderbank.bank.crypto import encoded_kek
+from tests.contract.bank.conftest import ready
+from tests.fakes.backups import SITE
+from tests.fakes.locked_site import DAY, KEK, LOCK
+from tests.rig import s3 as rig_s3
+from tests.stage.cloud import Content, until
+from tests.stage.docs import blocks, shell
+from tests.stage.locked_bucket import PREFIX, LockedBucket, aged_bank
+from tests.stage.operator_process import ROOT
+from tests.stage.person import Person
+
+pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3600)]
+GIB = 1 << 30
+
+
+def is_locked(status):
+    return datetime.fromisoformat(status["lockedUntil"]) > datetime.now(UTC) + LOCK.days * DAY
+
+
+def back_up_by_the_operator(here, bucket, keys, volume_id, more):
+    """A policy makes two backups with a copy each, under the printed rights. Returns their ids."""
+    copies = LockedBucket(bucket.server)
+    for name, place, its_keys in (("copies", copies, copies.keys()), ("main", bucket, keys)):
+        (here.folder / "access-key-id").write_text(its_keys.access_key)
+        (here.folder / "secret-access-key").write_text(its_keys.secret_key)
+        words = ["--bank", name, "--endpoint", place.server.endpoint, "--bucket", place.name, "--prefix", PREFIX, *more]
+        words += ["--lock", "compliance", "--lock-days", LOCK.days, "--set", "catalog.interval=2s"]
+        here.inits(*words, code=1)
+        assert "Nobody can end or shorten" in here.stderr and here.namespace.get("bank", name) is None
+        here.inits(*words, "--yes", *(["--set", "copyTo.name=copies"] if name == "main" else []))
+    assert "cannot destroy a backup while it is locked" in " ".join(here.runs("doctor").split())
+    here.runs("schedule", volume_id, "--now", "--yes")
+    until(lambda: here.items("get", "backups"), 120, "the run of the policy")
+    made = [
+        *here.items("wait", here.items("get", "backups")[0]["metadata"]["name"]),
+        *here.items("backup", volume_id, "--wait"),
+    ]
+    assert all(is_locked(each["status"]) for each in made) and made[1]["status"]["progress"]["bytesReused"]
+
+    def copied():
+        return json.loads(here.runs("bank", "ls", "--bank", "copies", "--volume", volume_id, "-o", "json"))["backups"]
+
+    until(lambda: len(copied()) == 2, 900, "the copies")
+    assert all(map(is_locked, copied()))
+    for name in ("main", "copies"):
+        here.runs("bank", "check", made[1]["status"]["backupID"], "--bank", name, "--level", "full")
+    return [each["status"]["backupID"] for each in made]
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
+@pytest.mark.parametrize("name", [rig_s3.MINIO, rig_s3.RADOSGW])
+def test_the_runbook_as_written(a, b, name, is_encrypted, tmp_path):
+    bucket, keys, site, young = aged_bank(
+        ready(name), chunks=1020, old=8, young=3, is_encrypted=is_encrypted, seconds=60
+    )
+    here = Person(a.site, a.namespace("stolen"), tmp_path / "a")
+    there = Person(b.site, b.namespace(here.namespace.name), tmp_path / "b")
+    (key_file := tmp_path / "key").write_bytes(encoded_kek(KEK))
+    volume_id = a.site.make_volume("db", Content(size_gib=1, used_mib=9))
+    wanted = {each: hashlib.sha256(site.contents[each].ljust(GIB, b"\0")).hexdigest() for each in young}
+    made = back_up_by_the_operator(here, bucket, keys, volume_id, ["--key-file", key_file] * is_encrypted)
+    wanted |= dict.fromkeys(made, a.site.volume_sha256(volume_id))
+    a.site.cloud.delete_volume(volume_id)
+    for each in ("main", "copies"):
+        here.namespace.delete("bank", each)
+
+    bucket.ravage(keys)
+    bucket.ravage()
+
+    reader, program, new = bucket.keys("--read-only"), there.folder / "cinderbank", LockedBucket(bucket.server)
+    program.write_text(f'#!/bin/sh\nPYTHONPATH={ROOT}/operator exec {sys.executable} -m cinderbank "$@"\n')
+    program.chmod(0o755)
+    (there.folder / "new.yaml").write_text(
+        f"endpoint: {new.server.endpoint}\nbucket: {new.name}\nprefix: {PREFIX}\nsite: {SITE}\nkeyFiles: {key_file}\n"
+        "accessKeyIDFile: access-key-id\nsecretAccessKeyFile: secret-access-key\nlock: {mode: Governance, days: 1}\n"
+    )
+    variables = {
+        "KUBECONFIG": str(there.kubeconfig),
+        "AWS_ACCESS_KEY_ID": reader.access_key,
+        "AWS_SECRET_ACCESS_KEY": reader.secret_key,
+        "S3_ENDPOINT": bucket.server.endpoint,
+        "S3_BUCKET": bucket.name,
+        "S3_PREFIX": PREFIX,
+        "KEY_FILE": str(key_file) * is_encrypted,
+        "NAMESPACE": there.namespace.name,
+        "SITE": SITE,
+        "BACKUP_IDS": made[1],
+    }
+    first, *rest = blocks("docs/stolen-keys.md")
+    for block in rest:
+        said = shell(first + block, there.folder, program, **variables)
+        variables |= {"AT": at for at in re.findall(r"whole with --at (\S+):", said)}
+    assert {each["status"]["source"]["backupID"] for each in there.items("get", "restores")} == {young[-1], made[-1]}
+    there.runs("restore", *young[:-1], made[0], "--bank", "before", "--yes", "--wait")
+
+    found = {}
+    for each in (it["status"] for it in there.items("get", "restores")):
+        found[each["source"]["backupID"]] = b.site.volume_sha256(each["volumeID"])
+        b.site.cloud.delete_volume(each["volumeID"])
+    assert found == wanted
+    assert all(is_locked(each["status"]) for each in there.namespace.items("recoverypoints"))
+    there.runs("bank", "check", "--level", "full", "--bank", there.folder / "new.yaml")
+    there.namespace.delete("bank", "before")

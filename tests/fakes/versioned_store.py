@@ -1,0 +1,121 @@
+"""A store in memory with versions and object lock. tests/contract/bank/test_versions.py compares it with real ones."""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from itertools import count
+
+from cinderbank.bank.store import Peeked, joined
+from cinderbank.bank.versions import BucketLock, Retention, Version
+from cinderbank.errors import DataCorrupt, Retryable
+from tests.fakes.object_store import MemoryStore
+
+
+@dataclass
+class Kept:
+    version: Version
+    body: bytes = b""
+    retention: Retention | None = None
+
+
+class VersionedMemoryStore(MemoryStore):
+    """`bank.versions.VersionedStore`. With `moves_times` it is like Ceph, else like MinIO. Each write takes 10 ms."""
+
+    has_named_version = True
+
+    def __init__(self, *, moves_times=False, has_own_etags=False):
+        super().__init__()
+        self.kept: dict[str, list[Kept]] = {}
+        """Newest first."""
+        self.moves_times, self.has_own_etags = moves_times, has_own_etags
+        self._ids = count()
+
+    def _add(self, key, body, retention=None):
+        self.now += timedelta(milliseconds=10)
+        version = Version(key, f"v{next(self._ids)}", self.now, is_marker=body is None)
+        if body is not None:
+            etag = version.id if self.has_own_etags else hashlib.md5(body, usedforsecurity=False).hexdigest()
+            version = replace(version, size_bytes=len(body), etag=etag, storage_class="STANDARD")
+        self.kept.setdefault(key, []).insert(0, Kept(version, body or b"", retention))
+        self._show(key)
+
+    def _show(self, key):
+        current = next(iter(self.kept[key]), None)
+        if current is None or current.version.is_marker:
+            self.objects.pop(key, None)
+        else:
+            self.objects[key], self.modified[key] = current.body, current.version.last_modified
+
+    def _find(self, key, version_id):
+        return next((each for each in self.kept.get(key, ()) if version_id in ("", each.version.id)), None)
+
+    def put(self, key, body, if_absent=False):
+        return self.put_locked(key, body, None, if_absent)
+
+    def put_locked(self, key, body, retention, if_absent=False):
+        def act():
+            if retention and retention.until <= self.now:
+                raise Retryable("the date must be in the future", reason="BankRefused")
+            if if_absent and key in self.objects:
+                return False
+            self._add(key, joined(body), retention)
+            return True
+
+        return self._do("PUT", key, act)
+
+    def delete_many(self, keys):
+        self._do("DELETE", keys[0] if keys else "", lambda: [self._add(key, None) for key in keys])
+        return []
+
+    def list_versions(self, prefix, start_after=""):
+        def act():
+            keys = sorted(key for key in self.kept if key.startswith(prefix) and key > start_after)
+            return [each.version for key in keys for each in self.kept[key]]
+
+        yield from self._do("VERSIONS", prefix, act)
+
+    def get_version(self, version, max_bytes):
+        found = self._do("GET", version.key, lambda: self._find(version.key, version.id))
+        if found is not None and len(found.body) > max_bytes:
+            raise DataCorrupt(f"{version.key} has {len(found.body)} bytes, at most {max_bytes} were expected")
+        return found and found.body
+
+    def peek_version(self, version, count_bytes):
+        body = self.get_version(version, version.size_bytes)
+        return None if body is None else Peeked(body[:count_bytes])
+
+    def retention(self, key, version_id=""):
+        found = self._do("GET RETENTION", key, lambda: self._find(key, version_id))
+        return found and found.retention
+
+    def retain(self, version, retention):
+        def act():
+            found = self._find(version.key, version.id)
+            if found is None or found.version.is_marker:
+                return False
+            old = found.retention
+            if self.is_locked(found) and (old.mode != retention.mode or old.until > retention.until):
+                return False
+            self.now += timedelta(milliseconds=10)
+            found.retention = retention
+            if self.moves_times:
+                found.version = replace(found.version, last_modified=self.now)
+                self._show(version.key)
+            return True
+
+        return self._do("PUT RETENTION", version.key, act)
+
+    def bucket_lock(self):
+        return self._do("GET LOCK", "", lambda: BucketLock(True))
+
+    def is_locked(self, kept):
+        return kept.retention is not None and kept.retention.until > self.now
+
+    def destroy(self, version):
+        """Delete a version, unless it is locked."""
+        self.kept[version.key] = [
+            it for it in self.kept[version.key] if it.version.id != version.id or self.is_locked(it)
+        ]
+        self._show(version.key)

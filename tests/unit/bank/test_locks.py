@@ -1,0 +1,335 @@
+"""Tests that a backup has the lock that it claims, whatever came before it."""
+
+from __future__ import annotations
+
+import math
+import random
+import uuid
+from collections import Counter
+from copy import deepcopy
+from datetime import timedelta
+from itertools import count
+
+import pytest
+
+from cinderbank.bank import layout, state
+from cinderbank.bank.check import Checker, Level, Plan
+from cinderbank.bank.collect import CollectRules, collect
+from cinderbank.bank.commit import Beats
+from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
+from cinderbank.bank.health import sign, validate
+from cinderbank.bank.locks import Lock, lock_whole
+from cinderbank.bank.marks import Seal, with_sum
+from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.repair import Kind, Repair
+from cinderbank.bank.versions import LockMode, Retention
+from cinderbank.errors import Forbidden, Unsupported
+from cinderbank.ports.jobs import CopyTransfer
+from cinderbank.transfer.copy import run_copy
+from cinderbank.transfer.progress import ProgressMeter
+from tests.fakes.backups import BACKUP, NOW, READER, SITE, VOLUME, bank_on, rotate_kek
+from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, ravage
+from tests.fakes.object_store import Crash, MemoryStore
+from tests.fakes.versioned_store import VersionedMemoryStore
+
+both_ways = pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
+GOVERNANCE = Lock(LockMode.GOVERNANCE, 30)
+
+
+def new_site(**options):
+    return LockedSite(VersionedMemoryStore(), **options)
+
+
+def lacking(site, backup_id):
+    """The objects whose current version lacks what the seal claims."""
+    wanted, kept = site.claim(backup_id).retention, site.store.kept
+    return {
+        key for key in site.needs(backup_id) if not (kept[key][0].retention and kept[key][0].retention.covers(wanted))
+    }
+
+
+def assert_locked(site, backup_id, lock=LOCK):
+    if lock is None:
+        assert site.claim(backup_id) is None
+        return
+    claim = site.claim(backup_id).retention
+    assert claim.mode == lock.mode and lock.days * DAY <= claim.until - site.store.now <= lock.most_days * DAY
+    assert lacking(site, backup_id) == set()
+
+
+def kill_from(store, requests):
+    """The process dies after so many more requests."""
+    last = len(store.requests) + requests
+
+    def kill(number, *_):
+        if number >= last:
+            raise Crash
+
+    store.before_request = kill
+
+
+def flaws_of(site, level=Level.EXISTENCE, **options):
+    flaws = []
+    Checker(site.bank(**options), Plan(level), lambda _: None, flaws.append).run()
+    return flaws
+
+
+def test_a_generation_has_one_end_which_is_late_enough():
+    rng = random.Random(1)
+    for days in (1, 2, 9, 10, 30, 3650):
+        lock, volume = Lock(LockMode.COMPLIANCE, days), str(uuid.UUID(int=rng.getrandbits(128)))
+        hours = [NOW + timedelta(hours=each, microseconds=rng.randrange(10**6)) for each in range(24 * 40)]
+        ends = [lock.of_backup(volume, now).until for now in hours]
+        assert all(now + days * DAY < end <= lock.of_shared(now).until for now, end in zip(hours, ends, strict=True))
+        assert len(set(ends)) <= 40 // lock.generation_days + 1
+
+
+def test_volumes_do_not_extend_on_the_same_day():
+    rng = random.Random(1)
+    days = Counter(LOCK.of_backup(str(uuid.UUID(int=rng.getrandbits(128))), NOW).until.date() for _ in range(1000))
+    assert max(days.values()) < 140
+
+
+@both_ways
+def test_each_night_is_locked_with_one_request_for_an_object_in_a_generation(is_encrypted):
+    site, asked = new_site(is_encrypted=is_encrypted, part_entries=64), Counter()
+    for night in range(45):
+        if is_encrypted and night == 23:
+            keys = site.bank().keys
+            keys.new_data_key(list_keys(keys.store))
+        site.store.requests.clear()
+        [made] = site.nights(1)
+        asked.update((site.claim(made).retention, key) for verb, key in site.store.requests if "RETENTION" in verb)
+        assert_locked(site, made)
+        if len(site.contents) > 3:
+            site.bank().delete(SITE, oldest := next(iter(site.contents)))
+            del site.contents[oldest]
+            collect(site.store, SITE, site.bank().keys, CollectRules(max_delete_percent=100))
+    assert set(asked.values()) == {1}
+    assert len({generation for generation, _ in asked}) in (5, 6)
+    assert flaws_of(site, Level.FULL) == []
+    needed = set().union(*map(site.needs, site.contents))
+    left = filter(layout.is_chunk, site.store.objects.keys() - needed)
+    assert {key[-8:] for key in left} == {"00000006"}, "only block hashes are left"
+
+
+def test_markers_and_journals_get_no_lock():
+    site = new_site()
+    first, _ = site.nights(2)
+    site.bank().heartbeat(READER)
+    site.bank().delete(SITE, first)
+    locked = {layout.first(key) for key, kept in site.store.kept.items() if any(each.retention for each in kept)}
+    assert {key.split("/")[2] for key in locked - {layout.BANK}} == {"backups", "chunks", "seals"}
+
+
+@pytest.mark.parametrize(
+    ("is_encrypted", "before", "seal_after_days"),
+    [
+        (True, "nothing", 0),
+        (False, "no lock", 0),
+        (False, "this generation", 0),
+        (True, "this generation", 12),
+        (True, "an older generation", 0),
+        (False, "governance", 0),
+    ],
+)
+def test_a_kill_between_any_two_requests_leaves_no_false_claim(is_encrypted, before, seal_after_days):
+    start = new_site(
+        is_encrypted=is_encrypted, chunks=5, lock={"no lock": None, "governance": GOVERNANCE}.get(before, LOCK)
+    )
+    start.nights(0 if before == "nothing" else 2)
+    start.store.now += 10 * DAY * (before != "this generation")
+    start.change()
+    backup_id, sealed = start.new_id(), 0
+    for kill_at in count():
+        site = new_site(is_encrypted=is_encrypted)
+        site.content, site.store.now = start.content, start.store.now
+        for name in ("kept", "objects", "modified", "_ids"):
+            setattr(site.store, name, deepcopy(getattr(start.store, name)))
+        kill_from(site.store, kill_at)
+        try:
+            site.transfer(backup_id)
+            site.store.now += seal_after_days * DAY
+            site.seal(backup_id)
+            break
+        except Crash:
+            kill_from(site.store, math.inf)
+        if state.committed(site.store, SITE, backup_id):
+            sealed += 1
+            assert_locked(site, backup_id)
+        else:
+            site.transfer(backup_id, attempt=2)
+        assert_locked(site, site.seal(backup_id))
+        assert site.read(backup_id) == site.content
+    assert kill_at > 30 and sealed > 3
+
+
+@both_ways
+def test_a_copy_is_locked_as_its_own_bank_says_also_after_a_kill(is_encrypted):
+    source, target = (
+        LockedSite(MemoryStore(), lock=None, is_encrypted=is_encrypted),
+        new_site(is_encrypted=is_encrypted),
+    )
+    for made in source.nights(12):
+        target.store.now, size = source.store.now, len(source.content)
+        for kill_at in count(3, 5):
+            kill_from(target.store, kill_at)
+            try:
+                transfer, meter = CopyTransfer(SITE, made, made, size), ProgressMeter(size, lambda _: None)
+                run_copy(transfer, source.bank(), target.bank(), meter)
+                break
+            except Crash:
+                kill_from(target.store, math.inf)
+                if state.committed(target.store, SITE, made):
+                    assert_locked(target, made)
+        kill_from(target.store, math.inf)
+        assert_locked(target, made)
+        assert (target.read(made), source.claim(made)) == (source.contents[made], None)
+
+
+@pytest.mark.parametrize("has_own_etags", [False, True])
+@pytest.mark.parametrize(
+    "locks",
+    [
+        (LOCK, GOVERNANCE, LOCK),
+        (None, LOCK, None, LOCK),
+        (Lock(LockMode.COMPLIANCE, 300), Lock(LockMode.COMPLIANCE, 2)),
+    ],
+)
+def test_the_setting_can_be_changed(locks, has_own_etags):
+    site = LockedSite(VersionedMemoryStore(has_own_etags=has_own_etags), is_encrypted=True)
+    for lock in locks:
+        site.options["lock"] = lock
+        for _ in range(11):
+            [made] = site.nights(1)
+            assert_locked(site, made, lock)
+    site.store.now += timedelta(seconds=1)
+    at, live = (
+        site.store.now,
+        [it for it in site.contents if site.claim(it) and site.claim(it).retention.until > site.store.now],
+    )
+    ravage(site.store, site.store.destroy, at)
+    assert live and all(site.read(each, at=at) == site.contents[each] for each in live)
+
+
+def test_a_chunk_that_was_overwritten_is_stored_again_and_not_locked_for_ever():
+    site = new_site()
+    [first] = site.nights(1)
+    victim = layout.chunk(SITE, first, 1, 0)
+    site.store.put(victim, b"?" * len(site.store.objects[victim]))
+    [second] = site.nights(1)
+    assert victim not in site.needs(second) and site.read(second) == site.content
+    assert [(flaw.kind, flaw.key) for flaw in flaws_of(site)] == [(Kind.LOCK, victim)]
+
+
+def test_a_key_that_replaces_another_lasts_as_long_as_every_backup():
+    site, new = new_site(is_encrypted=True, lock=Lock(LockMode.COMPLIANCE, 300)), KeyEncryptionKey(bytes(32))
+    [made] = site.nights(1)
+    site.options["lock"] = LOCK
+    rotate_kek(site.bank().keys, KEK.id, new)
+    site.options["keks"] = [new]
+    at = site.store.now = site.store.now + 200 * DAY
+    ravage(site.store, site.store.destroy, at)
+    assert site.read(made, at=at) == site.content
+
+
+def test_a_key_that_was_added_without_the_setting_is_locked_by_the_next_backup():
+    site, new = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
+    site.nights(1)
+    rotate_kek(site.bank(lock=None).keys, KEK.id, new)
+    site.options["keks"] = [new]
+    assert [flaw.kind for flaw in flaws_of(site)] == [Kind.LOCK]
+    assert_locked(site, site.back_up())
+    assert flaws_of(site) == []
+
+
+@both_ways
+def test_the_claims_of_a_bucket_that_was_copied_are_not_believed(is_encrypted):
+    old, site = new_site(is_encrypted=is_encrypted), new_site(is_encrypted=is_encrypted)
+    made = old.nights(2)
+    site.store.now, site.content, site.rng = old.store.now, old.content, old.rng
+    site.store.put("other ids than those of the old bucket", b"")
+    for key, body in sorted(old.store.objects.items(), reverse=True):
+        site.store.put(key, body)
+    assert [(flaw.kind, flaw.backup.backup_id) for flaw in flaws_of(site)] == [(Kind.LOCK, each) for each in made]
+    assert_locked(site, site.back_up())
+    for each in made:
+        reader = BackupReader.open(site.store, SITE, each, site.bank().keys)
+        lock_whole(site.store, reader.manifest, reader.entries(), reader.lock.retention)
+    assert flaws_of(site, Level.FULL) == []
+
+
+@both_ways
+def test_a_check_finds_each_object_whose_lock_was_ended(is_encrypted):
+    site = new_site(is_encrypted=is_encrypted)
+    *_, made = site.nights(3)
+    for key in {layout.first(each) for each in site.needs(made)}:
+        copies = [site.store.kept[each][0] for each in (key, layout.second(key)) if each in site.store.kept]
+        locks = [each.retention for each in copies]
+        for each in copies:
+            each.retention = Retention(LockMode.COMPLIANCE, site.store.now + DAY)
+        assert (key, made) in [(flaw.key, flaw.backup.backup_id) for flaw in flaws_of(site)]
+        assert bool(flaws_of(site, Level.MANIFEST)) is not layout.is_chunk(key)
+        for each, lock in zip(copies, locks, strict=True):
+            each.retention = lock
+    site.store.kept[layout.seal(SITE, made, VOLUME)][0].retention = None
+    assert flaws_of(site) == [], "one copy is enough"
+
+
+def test_a_check_passes_over_locks_that_have_ended_and_says_if_it_may_not_ask():
+    site = new_site()
+    site.nights(2)
+    site.store.fail_next("GET RETENTION", Forbidden("access denied", reason="BankAccessDenied"))
+    assert [flaw.kind for flaw in flaws_of(site)] == [Kind.UNCHECKED]
+    site.store.now += 50 * DAY
+    site.store.requests.clear()
+    assert flaws_of(site) == [] and not any("RETENTION" in verb for verb, _ in site.store.requests)
+
+
+@pytest.mark.parametrize("lock", [LOCK, None])
+def test_a_repair_claims_only_what_it_locks(lock):
+    site = new_site()
+    site.nights(2)
+    site.transfer(made := site.new_id())
+    site.store.now += 20 * DAY
+    assert [flaw.kind for flaw in Repair(site.store, None, site.store.now, mends=True, lock=lock).run()] == [Kind.SEAL]
+    assert_locked(site, made, lock)
+
+
+def test_a_store_that_cannot_lock_is_refused_before_anything_is_stored():
+    bank = bank_on(store := MemoryStore(), lock=LOCK)
+    with pytest.raises(Unsupported, match="object lock is not enabled") as refused:
+        bank.open_session(SITE, BACKUP, VOLUME)
+    assert refused.value.reason == "BankCannotLock" and not any(key.startswith("sites/") for key in store.objects)
+
+
+def test_a_store_that_forgets_locks_is_refused():
+    class Forgetful(VersionedMemoryStore):
+        def put_locked(self, key, body, retention, if_absent=False):
+            return super().put_locked(key, body, None, if_absent)
+
+    assert validate(new_site().bank(), 4096).problems == ()
+    with pytest.raises(Unsupported, match="written with a lock has none"):
+        validate(LockedSite(Forgetful()).bank(), 4096)
+
+
+@pytest.mark.parametrize("lock", [7, {}, {"mode": "Forever", "until": "x"}, {"mode": "Compliance", "until": "2026"}])
+def test_a_claim_that_is_not_understood_is_none(lock):
+    stamp = {"name": Seal.NAME, "major": 1, "required": [], "optional": []}
+    fields = {"state": "OK", "manifest": "sha256:" + "0" * 64, "size_bytes": 1, "stored_bytes": 1}
+    assert Seal.parse(with_sum({"format": stamp, "lock": lock, **fields}), "seal").lock is None
+
+
+def test_routine_markers_leave_few_versions():
+    store, other, seconds = VersionedMemoryStore(), str(uuid.uuid4()), 0
+    beats = Beats(store, lambda: seconds)
+    for seconds in range(0, 2 * 86400, 300):
+        store.now = NOW + timedelta(seconds=seconds)
+        beats.heartbeat(SITE, BACKUP)
+        assert sign(store, SITE, READER, store.now).beside_us == ()
+    assert [len(store.kept[key]) for key in (layout.writer(SITE, READER), layout.heartbeat(SITE, BACKUP))] == [4, 48]
+    seen = set()
+    for _ in range(14):
+        store.now += timedelta(minutes=5)
+        seen |= {it for writer in (other, READER) for it in sign(store, SITE, writer, store.now).beside_us}
+    assert seen == {other, READER}

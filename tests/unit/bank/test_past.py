@@ -1,0 +1,190 @@
+"""Tests the view of a bank as it was, and the history that finds its time."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from cinderbank.bank import catalog, layout
+from cinderbank.bank.check import Checker, Level, Plan
+from cinderbank.bank.collect import CollectRules, collect
+from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.history import Fate, History, best_time, first_damage
+from cinderbank.bank.keyring import Keyring
+from cinderbank.bank.marks import LockClaim, Seal
+from cinderbank.bank.past import AsOf, Originals
+from cinderbank.bank.versions import versions_of
+from cinderbank.errors import Forbidden, InvalidSpec
+from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, rotate_kek
+from tests.fakes.locked_site import DAY, KEK, LockedSite, ravage
+from tests.fakes.versioned_store import VersionedMemoryStore
+
+HOUR = timedelta(hours=1)
+both_ways = pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
+
+
+@pytest.fixture(params=[False, True], ids=["keeps-times", "moves-times"])
+def store(request):
+    return VersionedMemoryStore(moves_times=request.param)
+
+
+def lives_of(site):
+    originals, keks = Originals(site.store), site.options["keks"]
+    history = History(originals, Keyring(originals, site.bank_id, keks) if keks else None)
+    return list(history.lives(history.backups()))
+
+
+def aged(store, nights=15, keeps=100, **options):
+    site = LockedSite(store, **options)
+    for _ in range(nights):
+        site.nights(1)
+        if len(site.contents) > keeps:
+            site.bank().delete(SITE, list(site.contents)[-keeps - 1])
+    collect(store, SITE, site.bank().keys, CollectRules(max_delete_percent=100))
+    site.bank_id = site.bank().open().bank_id
+    store.now += HOUR
+    return site
+
+
+def listed(bank):
+    return [key.backup_id for key in catalog.sealed_keys(bank.store)]
+
+
+def test_the_view_is_what_the_store_showed_at_each_time():
+    store, rng, states = VersionedMemoryStore(), random.Random(1), []
+    chunks = [layout.chunk(SITE, BACKUP, attempt, number) for attempt in (1, 2) for number in range(0, 600, 40)]
+    keys = [*chunks, "a", "a/b", "a/b/c", "a/b0", "ab", "c/d"]
+    asked = [("", "", ""), ("", "/", ""), ("a/", "/", ""), ("a", "", "a/b"), (chunks[0][:-13], "/", "")]
+
+    def state(of):
+        return (
+            [of.get(key, 99) for key in keys],
+            [of.head(key) for key in keys],
+            [list(of.list_keys(*it)) for it in asked],
+        )
+
+    for _ in range(150):
+        key = rng.choice(keys)
+        store.put(key, rng.randbytes(rng.randrange(9))) if rng.random() < 0.6 else store.delete_many([key])
+        states.append((store.now, state(store)))
+    for at, then in states:
+        assert state(AsOf(store, at, store.now)) == then
+
+
+def test_many_versions_cost_few_listings():
+    store = VersionedMemoryStore()
+    keys = [layout.chunk(SITE, BACKUP, 1, number) for number in range(4000)]
+    for key in (*keys, "sites/site-b/x"):
+        store.put(key, key.encode())
+    view = AsOf(store, store.now, store.now)
+    store.delete_many(keys[:1000])
+    store.requests.clear()
+    assert all(view.get(key, 200) == key.encode() for key in keys)
+    assert [row.key for row in view.list_keys("sites/", "/")] == ["sites/site-a/", "sites/site-b/"]
+    wanted = [keys[0], keys[1], keys[3500], layout.chunk(SITE, BACKUP, 1, 5000), layout.chunk(SITE, BACKUP, 2, 0)]
+    assert [len(list(versions)) for _, versions in versions_of(store, wanted)] == [2, 2, 1, 0, 0]
+    assert sum(verb == "VERSIONS" for verb, _ in store.requests) <= 12
+
+
+def test_nothing_is_written_and_the_future_is_refused(store):
+    site = aged(store, 1)
+    bank, before = site.bank(at=store.now), len(store.requests)
+    with pytest.raises(Forbidden, match="with `at` nothing can be changed"):
+        bank.delete(SITE, listed(bank)[0])
+    with pytest.raises(Forbidden):
+        bank.store.put("x", b"")
+    assert {verb for verb, _ in store.requests[before:]} == {"GET", "VERSIONS"}
+    assert bank.doubt_about(("shop", "data"), site.bank_id), "the past proves no absence"
+    with pytest.raises(InvalidSpec, match="in the future"):
+        site.bank(at=store.now + HOUR)
+    with pytest.raises(InvalidSpec, match="holds no bank"):
+        site.bank(at=NOW).open()
+
+
+@both_ways
+def test_each_earlier_time_shows_its_backups_although_locks_were_extended_since(store, is_encrypted):
+    site, times = LockedSite(store, is_encrypted=is_encrypted), []
+    for _ in range(23):
+        site.nights(1)
+        times.append(store.now + HOUR)
+    for count, at in list(enumerate(times, 1))[:-1:4]:
+        bank, flaws = site.bank(at=at), []
+        assert listed(bank) == list(site.contents)[:count]
+        tally = Checker(bank, Plan(Level.FULL), lambda _: None, flaws.append).run()
+        assert (tally.ok, flaws) == (count, [])
+
+
+@pytest.mark.parametrize(("is_encrypted", "keeps"), [(False, 100), (True, 5)])
+def test_after_the_worst_every_backup_within_its_days_comes_back(store, is_encrypted, keeps):
+    site = aged(store, 50, keeps, is_encrypted=is_encrypted)
+    began = store.now
+    ravage(store, store.destroy, began)
+    with pytest.raises(InvalidSpec, match="cinderbank bank history"):
+        site.bank().open()
+    lives = lives_of(site)
+    at = best_time(lives)
+    assert began < first_damage(lives).ended_at <= store.now and at < first_damage(lives).ended_at
+    young = list(site.contents)[-30:]
+    assert set(young) <= set(listed(site.bank(at=at)))
+    assert all(site.read(each, at=at) == site.contents[each] for each in young)
+    assert not set(list(site.contents)[:8]) & {life.key.backup_id for life in lives}, "their locks had ended"
+
+
+@both_ways
+def test_what_cinderbank_does_is_no_damage(store, is_encrypted):
+    store.has_own_etags = True
+    site = aged(store, 12, 3, is_encrypted=is_encrypted)
+    if is_encrypted:
+        rotate_kek(site.bank().keys, KEK.id, new := KeyEncryptionKey(bytes(32)))
+        site.options["keks"] = [new]
+    for key in filter(layout.is_chunk, list(store.objects)):  # as a request that is sent twice
+        store.put(key, store.objects[key])
+    lives = lives_of(site)
+    assert [life.fate for life in lives] == [Fate.DELETED] * 9 + [Fate.WHOLE] * 3
+    assert first_damage(lives) is None
+    assert all(site.read(it.key.backup_id, at=it.whole_at) == site.contents[it.key.backup_id] for it in lives[:9])
+
+
+def test_a_thief_who_deletes_as_retention_does_and_then_destroys_the_rest(store):
+    site = aged(store, 4)
+    for each in site.contents:
+        site.bank().delete(SITE, each)
+    assert listed(site.bank(at=best_time(lives_of(site)))) == list(site.contents)
+    store.now += HOUR
+    store.delete_many(list(store.objects))
+    assert listed(site.bank(at=best_time(lives_of(site)))) == list(site.contents)
+
+
+@both_ways
+def test_each_object_that_is_overwritten_is_named_with_its_time(store, is_encrypted):
+    site = aged(store, 3, is_encrypted=is_encrypted)
+    made = list(site.contents)[-1]
+    for key in sorted({layout.first(each) for each in site.needs(made)}):
+        good = {each: store.objects[each] for each in (key, layout.second(key)) if each in store.objects}
+        began = store.now = store.now + HOUR
+        for each, body in good.items():
+            store.put(each, b"?" * len(body))
+        life = lives_of(site)[-1]
+        assert (life.fate, life.object_key, life.ended_at) == (Fate.DAMAGED, key, began + timedelta(milliseconds=10))
+        assert site.read(made, at=life.whole_at) == site.content
+        for each, body in good.items():
+            store.put(each, body)
+    assert {life.fate for life in lives_of(site)} == {Fate.WHOLE}
+
+
+def test_a_backup_whose_chunk_has_no_version_is_lost(store):
+    site = aged(store, 1, lock=None)
+    store.destroy(next(store.list_versions(layout.folder(SITE, "chunks"))))
+    assert [(life.fate, life.whole_at) for life in lives_of(site)] == [(Fate.LOST, None)]
+
+
+def test_no_backup_can_be_forged_into_the_past_of_a_store_that_keeps_times():
+    site = aged(store := VersionedMemoryStore(), 2)
+    at, name = store.now, layout.seal(SITE, list(site.contents)[-1], VOLUME)
+    seal = Seal.parse(store.objects[name], name)
+    forged = replace(seal, lock=LockClaim(seal.lock.retention, at - DAY))
+    store.put(layout.seal(SITE, BACKUP, VOLUME), forged.dump())
+    assert listed(site.bank(at=at)) == list(site.contents)
