@@ -46,7 +46,7 @@ SIDE_BY_SIDE = {
     "two-sites": pytest("-s", "tests/e2e/test_two_sites.py"),
     "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
     "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
-    "locks": pytest("tests/e2e/test_stolen_keys.py"),
+    "locks": pytest("-n", "2", "tests/e2e/test_stolen_keys.py"),
     "shell": pytest("tests/e2e/test_without_kubernetes.py"),
     "ui": pytest("-s", "tests/e2e/test_ui.py"),
     "quota": pytest("tests/crash/test_quota.py", "tests/e2e/test_quota.py"),

@@ -80,7 +80,7 @@ requests are counted and not bytes. A relay in front of the store counts them. A
 each object that the last backup needs.
 
 The backups of a volume within 10 days, a *generation*, share the end of their lock. The target: **extensions cost at most
-one request for each needed object in a generation**. It is {verdict}.{why}
+one request for each needed object in a generation**. It is {verdict}.
 
 {generations}
 

@@ -108,18 +108,7 @@ def _locks(rows: Rows) -> Blanks:
                 nights.append((f"{case}, {title}", _number(without, 0), _number(ours, 0), _number(ours / without, 2)))
     first = next((month.nights for month in months.values()), [])
     most = max(map(figures.most_for_one_object, months.values()), default=None)
-    over = [
-        (case, number, each[names.RETENTION_GETS], each[names.MOST_OF_ONE])
-        for case, month in months.items()
-        for number, each in enumerate(month.generations)
-        if each[names.MOST_OF_ONE] > 1
-    ]
-    why = (
-        " The exception is one object, once: when an encrypted bank creates its data key, it reads the lock of bank.json for"
-        " each of the key's two copies, before the first backup extends that lock."
-    )
     return {
-        "why": why if over == [(names.ENCRYPTED, 0, 2, 3)] else "",
         "chunks": _number(first[0][names.CHUNKS] if first else None, 0),
         "count": _number(len(first) or None, 0),
         "verdict": "not measured" if most is None else "met" if most <= 1 else "missed",

@@ -39,7 +39,7 @@ def back_up_by_the_operator(here, bucket, keys, volume_id, more):
         words += ["--lock", "compliance", "--lock-days", LOCK.days, "--set", "catalog.interval=2s"]
         here.inits(*words, code=1)
         assert "Nobody can end or shorten" in here.stderr and here.namespace.get("bank", name) is None
-        here.inits(*words, "--yes", *(["--set", "copyTo.name=copies"] if name == "main" else []))
+        here.inits(*words, "--yes")
     assert "cannot destroy a backup while it is locked" in " ".join(here.runs("doctor").split())
     here.runs("schedule", volume_id, "--now", "--yes")
     until(lambda: here.items("get", "backups"), 120, "the run of the policy")
@@ -48,6 +48,8 @@ def back_up_by_the_operator(here, bucket, keys, volume_id, more):
         *here.items("backup", volume_id, "--wait"),
     ]
     assert all(is_locked(each["status"]) for each in made) and made[1]["status"]["progress"]["bytesReused"]
+
+    here.namespace.patch("bank", "main", {"spec": {"copyTo": {"name": "copies"}}})
 
     def copied():
         return json.loads(here.runs("bank", "ls", "--bank", "copies", "--volume", volume_id, "-o", "json"))["backups"]
@@ -63,7 +65,7 @@ def back_up_by_the_operator(here, bucket, keys, volume_id, more):
 @pytest.mark.parametrize("name", [rig_s3.MINIO, rig_s3.RADOSGW])
 def test_the_runbook_as_written(a, b, name, is_encrypted, tmp_path):
     bucket, keys, site, young = aged_bank(
-        ready(name), chunks=1020, old=8, young=3, is_encrypted=is_encrypted, seconds=60
+        ready(name), chunks=1020, old=8, young=3, is_encrypted=is_encrypted, seconds=45
     )
     here = Person(a.site, a.namespace("stolen"), tmp_path / "a")
     there = Person(b.site, b.namespace(here.namespace.name), tmp_path / "b")
@@ -101,13 +103,14 @@ def test_the_runbook_as_written(a, b, name, is_encrypted, tmp_path):
     first, *rest = blocks("docs/stolen-keys.md")
     for block in rest:
         said = shell(first + block, there.folder, program, **variables)
-        variables |= {"AT": at for at in re.findall(r"whole with --at (\S+):", said)}
-    assert {each["status"]["source"]["backupID"] for each in there.items("get", "restores")} == {young[-1], made[-1]}
+        if found := re.search(r"whole with --at (\S+):", said):
+            variables["AT"] = found[1]
+    assert {each["status"]["resolved"]["backupID"] for each in there.items("get", "restores")} == {young[-1], made[-1]}
     there.runs("restore", *young[:-1], made[0], "--bank", "before", "--yes", "--wait")
 
     found = {}
     for each in (it["status"] for it in there.items("get", "restores")):
-        found[each["source"]["backupID"]] = b.site.volume_sha256(each["volumeID"])
+        found[each["resolved"]["backupID"]] = b.site.volume_sha256(each["volumeID"])
         b.site.cloud.delete_volume(each["volumeID"])
     assert found == wanted
     assert all(is_locked(each["status"]) for each in there.namespace.items("recoverypoints"))

@@ -15,21 +15,22 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
+from functools import partial
 from itertools import groupby
 from typing import NamedTuple
 
 from cinderbank.bank import layout, state, twice
 from cinderbank.bank.catalog import both_copies
+from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.index import StoredObject
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import AttemptRef, SealKey
 from cinderbank.bank.locks import index_parts
-from cinderbank.bank.marks import SEAL_OK, BankHeader, Seal
+from cinderbank.bank.marks import SEAL_OK, Seal
 from cinderbank.bank.past import Originals, oldest
 from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import MAX_CONTROL_BYTES
 from cinderbank.bank.versions import Version, by_key, of_key
-from cinderbank.errors import DataCorrupt
+from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
 
 NEVER, ALWAYS = math.inf, -math.inf
 """The times of an object that was not lost, and of one that has no version at all."""
@@ -43,12 +44,17 @@ class Fate(StrEnum):
     """An object that it needs was deleted or overwritten, which cinderbank never does."""
     LOST = "Lost"
     """An object that it needs has no version any more."""
+    UNREADABLE = "Unreadable"
+    """It needs a key that we lack, or a newer cinderbank."""
 
 
 class Loss(NamedTuple):
     seconds: float
     """Since 1970."""
     key: str = ""
+
+
+WHOLE = Loss(NEVER)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,19 +65,24 @@ class Life:
     sealed_at: datetime
     locked_until: datetime | None
     fate: Fate
-    ended_at: datetime | None = None
+    hit_at: datetime | None = None
     object_key: str = ""
     """The first object that was hit."""
-    is_complete: bool = True
-    """False if one of its objects has no version any more."""
+    until: datetime | None = None
+    """A view of the bank can restore it from `sealed_at` until before this time. None: without an end."""
+    problem: str = ""
+    """Why it is unreadable."""
 
     @property
     def whole_at(self) -> datetime | None:
-        """A time at which it is whole, if it is not whole now."""
-        return just_before(self.ended_at, self.sealed_at) if self.ended_at and self.is_complete else None
+        """A time at which it can be restored, if it is not whole now."""
+        if self.hit_at is None:
+            return None
+        # Without an end, its chunks were hit before its seal.
+        return just_before(self.until or self.sealed_at + timedelta(seconds=1), self.sealed_at)
 
     def is_whole_at(self, moment: datetime) -> bool:
-        return self.is_complete and self.sealed_at <= moment and (self.ended_at is None or moment < self.ended_at)
+        return not self.problem and self.sealed_at <= moment and (self.until is None or moment < self.until)
 
 
 def just_before(end: datetime, start: datetime) -> datetime | None:
@@ -81,21 +92,33 @@ def just_before(end: datetime, start: datetime) -> datetime | None:
 
 
 def first_damage(lives: Iterable[Life]) -> Life | None:
-    damaged = ((life.ended_at, life) for life in lives if life.fate is Fate.DAMAGED and life.ended_at)
+    damaged = ((life.hit_at, life) for life in lives if life.fate is Fate.DAMAGED and life.hit_at)
     return min(damaged, key=lambda each: each[0], default=(None, None))[1]
 
 
-def best_time(lives: Sequence[Life]) -> datetime | None:
-    """Return the time at which to open the bank: after the newest backup that is older than any damage, and before the
-    next loss, which may be a thief's deletion. None if no backup was lost since."""
-    damage = first_damage(lives)
-    limit = damage.ended_at if damage else None
-    sealed = [life.sealed_at for life in lives if life.is_complete and (limit is None or life.sealed_at < limit)]
-    if not sealed:
+def best_time(lives: Sequence[Life], before: datetime | None = None) -> datetime | None:
+    """Return the time at which to open the bank: after the newest backup, or the newest one `before` a time, and before
+    the next loss, which may be a thief's deletion. None if the bank as it is now is as good."""
+    usable = [life for life in lives if life.is_whole_at(life.sealed_at) and not (before and life.sealed_at >= before)]
+    if not usable:
         return None
-    newest = max(sealed)
-    ends = [life.ended_at for life in lives if life.ended_at and life.ended_at > newest]
-    return just_before(min(ends), newest) if ends else None
+    newest = max(usable, key=lambda life: life.sealed_at)
+    ends = [life.until for life in lives if life.until and life.until > newest.sealed_at]
+    return just_before(min(ends), newest.sealed_at) if ends else newest.whole_at
+
+
+def _time(seconds: float) -> datetime | None:
+    return datetime.fromtimestamp(seconds, UTC) if math.isfinite(seconds) else None
+
+
+def _since(newest_first: Iterable[Version], is_good: Callable[[Version], bool]) -> float:
+    """Return since when an object has not been good."""
+    since = NEVER
+    for each in newest_first:
+        if not each.is_marker and is_good(each):
+            break
+        since = min(since, each.last_modified.timestamp())
+    return since
 
 
 def _loss_of(versions: Iterator[Version], is_same: Callable[[Version, Version], bool]) -> float:
@@ -103,12 +126,7 @@ def _loss_of(versions: Iterator[Version], is_same: Callable[[Version, Version], 
     newest_first = list(_changes(versions))
     if (first := oldest(iter(newest_first))) is None:
         return ALWAYS
-    since = NEVER
-    for each in newest_first:
-        if not each.is_marker and (each.looks_like(first) or is_same(each, first)):
-            break
-        since = min(since, each.last_modified.timestamp())
-    return since
+    return _since(newest_first, lambda each: each.looks_like(first) or is_same(each, first))
 
 
 KEPT_CHANGES = 64
@@ -126,10 +144,17 @@ def _changes(versions: Iterator[Version]) -> Iterator[Version]:
 
 
 class History:
-    """`keys` must read from `originals`. NOT thread-safe."""
+    """NOT thread-safe."""
 
-    def __init__(self, originals: Originals, keys: Keyring | None) -> None:
-        self._originals, self._store, self._keys = originals, originals.inner, keys
+    def __init__(self, originals: Originals, keks: Sequence[KeyEncryptionKey]) -> None:
+        self._originals, self._store, self._keks = originals, originals.inner, keks
+        self._headers = [list(_changes(self._versions(each))) for each in twice.both(layout.BANK)]
+        headers = {it: originals.header_of(it) for copy in self._headers for it in copy if not it.is_marker}
+        self._ids = {version: header.bank_id for version, header in headers.items() if header}
+        self.bank_ids = list(dict.fromkeys(reversed(self._ids.values())))
+        """Of the banks that this place has had."""
+        # Each backup counts here, whether or not it may be restored.
+        self._rings = [Keyring(originals, each, keks, accepts_plain=True) for each in self.bank_ids if keks]
         self._chunks: dict[AttemptRef, tuple[array[int], array[float]]] = {}
         """When each object of an attempt seems to have been lost."""
         self._exact: set[StoredObject] = set()
@@ -143,16 +168,17 @@ class History:
         return sorted(keys, key=lambda key: (key.site, key.volume_id, key.backup_id))
 
     def lives(self, backups: Iterable[SealKey]) -> Iterator[Life]:
-        """Raises InvalidSpec without the key of an encrypted backup, and what the store raises."""
-        of_header, of_keys = self._of_header(), self._of_data_keys()
+        """Raises what the store raises."""
+        of_keys = self._of_data_keys()
         for _, of_volume in groupby(backups, key=lambda key: (key.site, key.volume_id)):
             self._chunks.clear()
             self._exact.clear()
             for key in of_volume:
                 if (found := self._seal(key)) is not None:
                     sealed_at, seal = found
-                    older = (loss for made, loss in of_keys if seal.encrypted and made <= sealed_at.timestamp())
-                    yield self._life(key, sealed_at, seal, min([of_header, *older]))
+                    # Keys that were lost before are those of another bank at this place.
+                    its = (loss for made, loss in of_keys if made <= sealed_at.timestamp() <= loss.seconds)
+                    yield self._life(key, sealed_at, seal, min(its, default=WHOLE) if seal.encrypted else WHOLE)
 
     def _seal(self, key: SealKey) -> tuple[datetime, Seal] | None:
         for version in filter(None, map(self._originals.version, twice.both(layout.seal(*key)))):
@@ -160,32 +186,54 @@ class History:
                 return self._originals.sealed_at(version, seal), seal
         return None
 
-    def _life(self, key: SealKey, sealed_at: datetime, seal: Seal, of_bank: Loss) -> Life:
-        damage, is_complete = min(of_bank, self._of_copies(layout.manifest(*key))), True
+    def _life(self, key: SealKey, sealed_at: datetime, seal: Seal, of_keys: Loss) -> Life:
+        life = partial(Life, key, sealed_at, seal.locked_until)
         try:
-            reader = BackupReader.of_seal(self._originals, *key.session, state.Sealed(key, seal), self._keys)
-            damage = min([damage, *map(self._of_copies, index_parts(reader.manifest))])
-            for entry in reader.entries():
-                for each in () if entry.is_hole else reader.manifest.objects(entry):
-                    if (seconds := self._of_chunk(each, damage.seconds)) == ALWAYS:
-                        raise DataCorrupt(each.key)
-                    if seconds < damage.seconds:
-                        damage = Loss(seconds, each.key)
+            reader = self._reader(key, seal)
+            of_bank = min(of_keys, self._of_header(reader.manifest.bank_id), self._of_copies(layout.manifest(*key)))
+            of_data = self._of_data(reader, of_bank.seconds)
         except DataCorrupt:
-            is_complete = False
-        of_seal = self._of_copies(layout.seal(*key))
+            of_bank = of_data = Loss(ALWAYS)
+        except (InvalidSpec, Unsupported) as error:
+            return life(Fate.UNREADABLE, problem=error.message)
+        of_seal = self._of_copies(layout.seal(*key), self._name_one_manifest)
         current = (next(self._versions(each), None) for each in twice.both(of_seal.key))
         is_marked = of_seal.seconds != NEVER and all(each is None or each.is_marker for each in current)
-        deletion = min(self._of_tomb(key), of_seal if is_marked else Loss(NEVER))
-        first = min(deletion, damage, of_seal)
-        if deletion.seconds == first.seconds != NEVER:
-            fate = Fate.DELETED
-        elif not is_complete or first.seconds < sealed_at.timestamp():
-            return Life(key, sealed_at, seal.locked_until, Fate.LOST, is_complete=False)
-        else:
-            fate = Fate.WHOLE if first.seconds == NEVER else Fate.DAMAGED
-        ended_at = datetime.fromtimestamp(first.seconds, UTC) if math.isfinite(first.seconds) else None
-        return Life(key, sealed_at, seal.locked_until, fate, ended_at, first.key if ended_at else "", is_complete)
+        damage = min(of_bank, of_data, WHOLE if is_marked else of_seal)
+        tombs = list(_changes(self._versions(name := layout.tomb(*key.session))))
+        was_undone = min(damage, of_seal).seconds == NEVER and (not tombs or tombs[0].is_marker)
+        written = (each.last_modified.timestamp() for each in tombs if not (each.is_marker or was_undone))
+        deletion = min(Loss(min(written, default=NEVER), name), of_seal if is_marked else WHOLE)
+        first = min(damage, deletion)
+        if first.seconds == NEVER:
+            return life(Fate.WHOLE)
+        if first.seconds == ALWAYS:  # a lifecycle rule does that to a deleted backup
+            return life(Fate.LOST if deletion.seconds == NEVER else Fate.DELETED, until=sealed_at)
+        # A view takes chunks that were hit before the seal from their first versions.
+        end = min(of_bank, of_seal, deletion, of_data if of_data.seconds > sealed_at.timestamp() else WHOLE)
+        fate = Fate.DELETED if deletion.seconds <= damage.seconds else Fate.DAMAGED
+        return life(fate, _time(first.seconds), first.key, _time(end.seconds))
+
+    def _reader(self, key: SealKey, seal: Seal) -> BackupReader:
+        open_with = partial(BackupReader.of_seal, self._originals, *key.session, state.Sealed(key, seal))
+        for ring in self._rings[:-1]:
+            with suppress(DataCorrupt, InvalidSpec):
+                return open_with(ring)
+        return open_with(self._rings[-1] if self._rings else None)
+
+    def _of_data(self, reader: BackupReader, before_seconds: float) -> Loss:
+        """Of index and chunks. It is exact only if it is less than `before_seconds`."""
+        first = min(map(self._of_copies, index_parts(reader.manifest)))
+        for entry in reader.entries():
+            for each in () if entry.is_hole else reader.manifest.objects(entry):
+                if (seconds := self._of_chunk(each, min(first.seconds, before_seconds))) < first.seconds:
+                    first = Loss(seconds, each.key)
+        return first
+
+    def _name_one_manifest(self, *versions: Version) -> bool:
+        """A seal that was repaired may claim another lock."""
+        one, other = map(self._originals.seal_of, versions)
+        return one is not None and other is not None and one.manifest_digest == other.manifest_digest
 
     def _versions(self, key: str) -> Iterator[Version]:
         return of_key(self._store, key)
@@ -200,29 +248,24 @@ class History:
         both = [_loss_of(self._versions(each), is_same or self._is_same) for each in twice.both(key)]
         return Loss(NEVER if NEVER in both else min((it for it in both if it != ALWAYS), default=ALWAYS), key)
 
-    def _of_tomb(self, key: SealKey) -> Loss:
-        name, since = layout.tomb(*key.session), NEVER
-        for each in self._versions(name):
-            if each.is_marker:
-                break
-            since = each.last_modified.timestamp()
-        return Loss(since, name)
-
-    def _of_header(self) -> Loss:
-        def bank_id(version: Version) -> str | None:
-            with suppress(*twice.DAMAGE):
-                return BankHeader.parse(self._store.get_version(version, MAX_CONTROL_BYTES) or b"", layout.BANK).bank_id
-            return None
-
-        # One that was rebuilt has other bytes.
-        return self._of_copies(layout.BANK, lambda one, other: bank_id(one) == bank_id(other))
+    def _of_header(self, bank_id: str) -> Loss:
+        """Since when bank.json has not named the bank of a backup. One that was rebuilt has other bytes."""
+        if bank_id not in self.bank_ids:  # the backup was merged into this bank
+            bank_id = next(iter(self.bank_ids), "")
+        # Readers take the first copy that can be read.
+        if next((self._ids[copy[0]] for copy in self._headers if copy and copy[0] in self._ids), None) == bank_id:
+            return WHOLE
+        since = (_since(copy, lambda each: self._ids.get(each) == bank_id) for copy in self._headers if copy)
+        return Loss(min(since, default=ALWAYS), layout.BANK)
 
     def _of_data_keys(self) -> list[tuple[float, Loss]]:
-        """Return when each data key was made, and when the last KEK stopped to open it."""
+        """Return when each data key was made, and when the last KEK of ours stopped to open it."""
         found: dict[str, Loss] = {}
         for name in twice.names(self._originals, layout.KEYS):
-            if wrapped := layout.parse_wrapped_key(name):
-                found[wrapped[0]] = max(found.get(wrapped[0], Loss(ALWAYS)), self._of_copies(name))
+            if (wrapped := layout.parse_wrapped_key(name)) and any(wrapped[1] == kek.id for kek in self._keks):
+                marks = map(self._originals.version, twice.both(layout.retired_key(wrapped[1])))
+                loss = min([self._of_copies(name), *(Loss(it.last_modified.timestamp(), it.key) for it in marks if it)])
+                found[wrapped[0]] = max(found.get(wrapped[0], Loss(ALWAYS)), loss)
         return [(int(data_key[:12], 16) / 1000, loss) for data_key, loss in found.items()]
 
     def _of_chunk(self, stored: StoredObject, before_seconds: float) -> float:

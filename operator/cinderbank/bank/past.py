@@ -25,7 +25,17 @@ from cinderbank.bank.catalog import begun_at
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.marks import BankHeader, Seal
 from cinderbank.bank.store import MAX_CONTROL_BYTES, Body, DeleteFailure, Listed, Peeked
-from cinderbank.bank.versions import PAGE_VERSIONS, SKEW, Forwarding, Version, VersionedStore, by_key, folder_of, of_key
+from cinderbank.bank.versions import (
+    PAGE_VERSIONS,
+    SKEW,
+    Forwarding,
+    Version,
+    VersionedStore,
+    by_key,
+    folder_of,
+    moves_times,
+    of_key,
+)
 from cinderbank.errors import Forbidden, InvalidSpec
 
 KEPT_VERSIONS = 50_000
@@ -144,27 +154,34 @@ class Originals(View):
     def choose(self, versions: Iterator[Version]) -> Version | None:
         return oldest(versions)
 
+    def header_of(self, version: Version) -> BankHeader | None:
+        """None if it cannot be read."""
+        with suppress(*twice.DAMAGE):
+            return BankHeader.parse(self.inner.get_version(version, MAX_CONTROL_BYTES) or b"", version.key)
+        return None
+
+    def created_at(self, version: Version) -> datetime | None:
+        """What a version of bank.json says of its age."""
+        with suppress(ValueError, OverflowError):
+            return (
+                datetime.fromisoformat(header.created).astimezone(UTC) if (header := self.header_of(version)) else None
+            )
+        return None
+
     @cached_property
     def _header(self) -> tuple[datetime, datetime | None] | None:
         """When bank.json was first written, by the store and by its own words."""
-        if (version := self.version(layout.BANK) or self.version(layout.second(layout.BANK))) is None:
-            return None
-        with suppress(*twice.DAMAGE, ValueError):
-            header = BankHeader.parse(self.inner.get_version(version, MAX_CONTROL_BYTES) or b"", layout.BANK)
-            return version.last_modified, datetime.fromisoformat(header.created).astimezone(UTC)
-        return version.last_modified, None
-
-    def was_created(self, at: datetime) -> bool:
-        """True unless bank.json says that it is younger."""
-        return self._header is not None and (self._header[1] or at) <= at
+        version = self.version(layout.BANK) or self.version(layout.second(layout.BANK))
+        return None if version is None else (version.last_modified, self.created_at(version))
 
     def has_moved_times(self, at: datetime) -> bool:
-        """True if bank.json, the first object of a bank, seems younger than it is or than `at`. Nobody can make it so
-        in a store that keeps times, as long as it is locked: so no backup can be forged into the past there."""
+        """True if the store is known to move times, or if bank.json, the first object of a bank, seems younger than it is
+        or than `at`. Nobody can make it so in another store, as long as it is locked: so no backup can be forged into the
+        past there."""
         if self._header is None:
             return False
         written, created = self._header
-        return written > at or created is None or written > created + SKEW
+        return moves_times(self.inner) or written > at or created is None or written > created + SKEW
 
     def seal_of(self, version: Version) -> Seal | None:
         """None if it cannot be read."""
@@ -189,7 +206,7 @@ class AsOf(View):
         if at > now + SKEW:
             raise InvalidSpec(f"at: {shown(at)} is in the future; give a time before the damage, in UTC or with a zone")
         self.at = at
-        self._originals = Originals(store)
+        self.originals = Originals(store)
         self._was_sealed = lru_cache(maxsize=4096)(self._look_for_seal)
 
     def where(self) -> str:
@@ -199,12 +216,17 @@ class AsOf(View):
         first = None
         for each in versions:
             if each.last_modified <= self.at:
-                return None if each.is_marker else each
+                if not each.is_marker:
+                    return each
+                if layout.first(each.key) != layout.BANK:  # which a new bank at the same place writes again
+                    return None
+                break
             first = first if each.is_marker else each
         if first is None:
             return None
-        key = layout.first(first.key)
-        is_shown = self._opens_older_key(key) or (self._originals.has_moved_times(self.at) and self._existed(key))
+        is_shown = self._opens_older_key(layout.first(first.key)) or (
+            self.originals.has_moved_times(self.at) and self._existed(first)
+        )
         return replace(first, last_modified=self.at) if is_shown else None
 
     def _opens_older_key(self, key: str) -> bool:
@@ -213,10 +235,10 @@ class AsOf(View):
             return False
         return any(each.last_modified <= self.at for each in self.inner.list_versions(folder_of(key)))
 
-    def _existed(self, key: str) -> bool:
+    def _existed(self, first: Version) -> bool:
         """For an object whose versions all seem to be younger."""
-        if key == layout.BANK:
-            return self._originals.was_created(self.at)
+        if (key := layout.first(first.key)) == layout.BANK:
+            return (created := self.originals.created_at(first)) is not None and created <= self.at
         if wrapped := layout.parse_wrapped_key(key):
             return int(wrapped[0][:12], 16) <= (self.at + SKEW).timestamp() * 1000
         if lender := layout.parse_chunk_session(key):
@@ -233,7 +255,7 @@ class AsOf(View):
         for first in filter(None, (oldest(versions) for _, versions in islice(listed, 4))):
             if first.last_modified <= self.at:
                 return True
-            seal = self._originals.seal_of(first)
+            seal = self.originals.seal_of(first)
             if seal and seal.lock and seal.lock.since <= self.at:
                 return True
         return False

@@ -23,7 +23,7 @@ from cinderbank.bank.marks import LockClaim
 from cinderbank.bank.pace import most_chunks
 from cinderbank.bank.packs import Pack, PackCache
 from cinderbank.bank.patch import Below, Patch, decode_pack, patched
-from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, ObjectStore, OutOfTime
+from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, ObjectStore, OutOfTime, first_versions
 from cinderbank.bank.writer import read_part_body
 from cinderbank.errors import DataCorrupt, InvalidSpec, Permanent, SourceGone, Unsupported
 from cinderbank.facts import BackupId, ChunksFound, VolumeId
@@ -99,6 +99,8 @@ class BackupReader:
         self.geometry = manifest.geometry
         self._packs = PackCache(self.geometry.chunk_bytes)
         self.lines = lines_of(store)
+        originals = first_versions(store)
+        self._of_originals = None if originals is None else BackupReader(originals, site, manifest, keys)
         self._decoders = max(1, min(os.cpu_count() or 1, DECODING_BYTES // self.geometry.chunk_bytes))
         self._envelopes: SimpleQueue[Envelope | None] = SimpleQueue()
         for _ in range(self._decoders):
@@ -232,11 +234,24 @@ class BackupReader:
         about, ref = self.manifest.description, self.manifest.parts[number]
         key = layout.index_part(self._site, about.backup_id, about.volume_id, ref.attempt, number)
         entries = self.geometry.part_length(number)
-        return read_part_body(self._store, key, entries, ref, self._keys, self.geometry.entry_bytes), key
+        try:
+            return read_part_body(self._store, key, entries, ref, self._keys, self.geometry.entry_bytes), key
+        except DataCorrupt:
+            if self._of_originals is None:
+                raise
+        return self._of_originals._body(number)
 
     def read_chunk(self, entry: Entry) -> Buffer:
         """Return the plain bytes of a chunk that is not a hole. Thread-safe. Raises DataCorrupt, naming backup, chunk and
         byte range."""
+        try:
+            return self._read_chunk(entry)
+        except DataCorrupt:
+            if self._of_originals is None:
+                raise
+        return self._of_originals.read_chunk(entry)
+
+    def _read_chunk(self, entry: Entry) -> Buffer:
         full, *packs = self.manifest.objects(entry)
         key, length = full.key, self.geometry.chunk_length(entry.index)
         with self._packs.fetching(packs, self._fetch_pack) as fetched:

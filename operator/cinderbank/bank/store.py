@@ -132,6 +132,13 @@ def peek(store: ObjectStore, row: Listed, count_bytes: int) -> Peeked | None:
     return None if body is None else Peeked(body[:count_bytes])
 
 
+def first_versions(store: ObjectStore) -> ObjectStore | None:
+    """For a view of the past (`bank.past`): each object as it was first written. What a hash protects may be taken from
+    there, so a backup can be read even if a thief had overwritten its chunks before it was sealed."""
+    found: ObjectStore | None = getattr(store, "originals", None)
+    return found
+
+
 def is_empty(store: ObjectStore, *prefixes: str) -> bool:
     """Return True when no object exists under any of these prefixes. Sends one LIST for each."""
     return all(next(iter(store.list_keys(prefix)), None) is None for prefix in prefixes)
@@ -205,6 +212,7 @@ class TimedStore:
 
     def __init__(self, store: ObjectStore, now: Callable[[], datetime], seconds: float) -> None:
         self._store = store
+        self.originals = first_versions(store)
         self._now = now
         self._seconds = seconds
         self._ends_at = now() + timedelta(seconds=seconds)

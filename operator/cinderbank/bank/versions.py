@@ -117,6 +117,11 @@ def keeps_versions(store: ObjectStore) -> bool:
     return bool(getattr(store, "has_named_version", False))
 
 
+def moves_times(store: ObjectStore) -> bool:
+    """True once a listing of versions has come from a store that sets their time when it extends a lock."""
+    return bool(getattr(store, "moves_times", False))
+
+
 def by_key(store: VersionedStore, prefix: str, start_after: str = "") -> Iterator[tuple[str, Iterator[Version]]]:
     """Yield each key below the prefix with its versions, newest first. Read these before you ask for the next key."""
     return groupby(store.list_versions(prefix, start_after), key=attrgetter("key"))

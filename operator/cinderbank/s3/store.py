@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import math
 import random
+import re
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -67,6 +68,8 @@ from cinderbank.s3.writing import Checksum, lock_headers
 T = TypeVar("T")
 Row = TypeVar("Row", bound=Listed | Version)
 ABSENT = ("NoSuchKey", "NoSuchVersion")
+MOVES_TIMES = re.compile(r"SeaweedFS|Ceph|tx[0-9a-f]{21}-[0-9a-f]{10}-")
+"""The names of these two servers, and the request ids of radosgw, which may not send its name."""
 NOT_LOCKED = ("NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError")
 
 
@@ -132,7 +135,7 @@ class S3Store:
         self._takes_conditions = True
         self._deletes_many = True
         self._checksum = Checksum.NONE
-        self.has_named_version = False
+        self.has_named_version = self.moves_times = False
 
     def close(self) -> None:
         self._http.close()
@@ -370,6 +373,8 @@ class S3Store:
                 if answer.status != 200:
                     raise refusal_of(answer)
                 found, further = parse(whole(answer))
+                signs = (answer.headers.get(name, "") for name in ("Server", "x-amz-request-id"))
+                self.moves_times |= any(map(MOVES_TIMES.match, signs))
             if any(not row.key.startswith(asked["prefix"]) for row in found):
                 raise S3Problem.retryable("the listing contains a key that was not requested")
             if found and name_of(found[0]) in been:

@@ -80,6 +80,7 @@ def test_versions_and_locks(name, is_real):
     assert (store.get_version(first, 9), store.retention("a/k", first.id)) == (b"first", long)
     assert (store.get_version(second, 9), store.retain(second, long)) == (None, False)
     assert store.peek_version(first, 2).first_bytes == b"fi"
+    assert store.moves_times == moves_times
     assert store.bucket_lock().is_enabled and store.has_named_version
 
 

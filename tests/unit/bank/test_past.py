@@ -13,13 +13,13 @@ from cinderbank.bank.check import Checker, Level, Plan
 from cinderbank.bank.collect import CollectRules, collect
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.history import Fate, History, best_time, first_damage
-from cinderbank.bank.keyring import Keyring
-from cinderbank.bank.marks import LockClaim, Seal
+from cinderbank.bank.marks import BankHeader, LockClaim, Seal
 from cinderbank.bank.past import AsOf, Originals
-from cinderbank.bank.versions import versions_of
+from cinderbank.bank.repair import Repair
+from cinderbank.bank.versions import Retention, versions_of
 from cinderbank.errors import Forbidden, InvalidSpec
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, rotate_kek
-from tests.fakes.locked_site import DAY, KEK, LockedSite, ravage
+from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, ravage
 from tests.fakes.versioned_store import VersionedMemoryStore
 
 HOUR = timedelta(hours=1)
@@ -32,8 +32,7 @@ def store(request):
 
 
 def lives_of(site):
-    originals, keks = Originals(site.store), site.options["keks"]
-    history = History(originals, Keyring(originals, site.bank_id, keks) if keks else None)
+    history = History(Originals(site.store), site.options["keks"])
     return list(history.lives(history.backups()))
 
 
@@ -126,7 +125,7 @@ def test_after_the_worst_every_backup_within_its_days_comes_back(store, is_encry
         site.bank().open()
     lives = lives_of(site)
     at = best_time(lives)
-    assert began < first_damage(lives).ended_at <= store.now and at < first_damage(lives).ended_at
+    assert began < first_damage(lives).hit_at <= store.now and at < first_damage(lives).hit_at
     young = list(site.contents)[-30:]
     assert set(young) <= set(listed(site.bank(at=at)))
     assert all(site.read(each, at=at) == site.contents[each] for each in young)
@@ -168,7 +167,7 @@ def test_each_object_that_is_overwritten_is_named_with_its_time(store, is_encryp
         for each, body in good.items():
             store.put(each, b"?" * len(body))
         life = lives_of(site)[-1]
-        assert (life.fate, life.object_key, life.ended_at) == (Fate.DAMAGED, key, began + timedelta(milliseconds=10))
+        assert (life.fate, life.object_key, life.hit_at) == (Fate.DAMAGED, key, began + timedelta(milliseconds=10))
         assert site.read(made, at=life.whole_at) == site.content
         for each, body in good.items():
             store.put(each, body)
@@ -188,3 +187,88 @@ def test_no_backup_can_be_forged_into_the_past_of_a_store_that_keeps_times():
     forged = replace(seal, lock=LockClaim(seal.lock.retention, at - DAY))
     store.put(layout.seal(SITE, BACKUP, VOLUME), forged.dump())
     assert listed(site.bank(at=at)) == list(site.contents)
+
+
+def assert_all_come_back(site, ids=None):
+    site.store.now += HOUR
+    at = best_time(lives_of(site))
+    for each in ids or site.contents:
+        assert site.read(each, at=at) == site.contents[each]
+        assert site.bank(at=at).find_chunks(SITE, each).missing == 0
+
+
+@pytest.mark.parametrize("part", ["sites/", "/chunks/", "seals/"])
+def test_a_thief_who_moves_the_times_of_a_young_bank_but_not_of_its_header(store, part):
+    site = aged(store, 1)
+    for key in sorted(key for key in store.objects if part in key):
+        lock = (kept := store.kept[key][0]).retention
+        store.retain(kept.version, Retention(lock.mode, lock.until + HOUR))
+        store.delete_many([key])
+        store.now += timedelta(seconds=1)
+    assert_all_come_back(site)
+
+
+@pytest.mark.parametrize("part", ["/chunks/", "/index/"])
+@pytest.mark.parametrize("deletes", [False, True])
+def test_objects_that_are_hit_before_the_seal(store, part, deletes):
+    site = aged(store, 2)
+    site.change()
+    site.transfer(made := site.new_id())
+    for key in [key for key in store.objects if part in key]:
+        store.delete_many([key]) if deletes else store.put(key, b"?" * len(store.objects[key]))
+    site.seal(made)
+    assert [life.fate for life in lives_of(site)] == [Fate.DAMAGED] * 3
+    assert_all_come_back(site)
+
+
+@pytest.mark.parametrize("attack", ["another key", "another header", "tombstones"])
+def test_attacks_that_leave_valid_objects(store, attack):
+    site = aged(store, 3, is_encrypted=True)
+    if attack == "another key":
+        rotate_kek(site.bank().keys, KEK.id, KeyEncryptionKey(bytes(32)))
+    elif attack == "another header":
+        store.put(layout.BANK, BankHeader.new(store.now).dump())
+    else:
+        for each in site.contents:
+            store.put(layout.tomb(SITE, each), b"?")
+        store.now += HOUR
+        store.delete_many(list(store.objects))
+    assert Fate.WHOLE not in {life.fate for life in lives_of(site)}
+    assert_all_come_back(site)
+
+
+def test_old_damage_does_not_hold_the_time_back(store):
+    site = aged(store, 1)
+    [first] = site.contents
+    store.delete_many([layout.chunk(SITE, first, 1, 0)])
+    later = site.nights(5)
+    store.now += HOUR
+    store.delete_many(list(store.objects))
+    assert_all_come_back(site, later)
+    lives = lives_of(site)
+    assert listed(site.bank(at=best_time(lives, first_damage(lives).hit_at))) == [first]
+
+
+def test_a_backup_that_cannot_be_read_does_not_hide_the_others(store):
+    site, other = aged(store, 1), aged(VersionedMemoryStore(), 2, is_encrypted=True)
+    for key in (key for key in other.store.objects if list(other.contents)[-1] in key):
+        store.put(key, other.store.objects[key])
+    assert [life.fate for life in lives_of(site)] == [Fate.WHOLE, Fate.UNREADABLE]
+
+
+def test_a_backup_whose_seal_was_repaired_is_whole(store):
+    site = aged(store, 1)
+    store.delete_many([key for key in store.objects if "seals/" in key])
+    store.now += 12 * DAY
+    list(Repair(store, None, store.now, mends=True, lock=LOCK).run())
+    assert [life.fate for life in lives_of(site)] == [Fate.WHOLE]
+
+
+@both_ways
+def test_a_new_bank_at_the_place_of_an_old_one(store, is_encrypted):
+    aged(store, 1, is_encrypted=is_encrypted)
+    store.delete_many(list(store.objects))
+    site = aged(store, 12, is_encrypted=is_encrypted)
+    assert [life.fate for life in lives_of(site)][1:] == [Fate.WHOLE] * 12
+    ravage(store, lambda _: None, store.now)
+    assert_all_come_back(site)

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from typing import Any
 
-from cinderbank.bank.bank import find_header
 from cinderbank.bank.history import Fate, History, Life, best_time, first_damage
-from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.past import Originals, shown
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import FILTER
 from cinderbank.cli.bank_file import open_store
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
-from cinderbank.cli.exit_codes import DAMAGED, OK
+from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.errors import InvalidSpec
 
 
@@ -26,40 +25,44 @@ def history(arguments: argparse.Namespace) -> int:
       Deleted  as retention and `bank delete` do it, and a thief can
       Damaged  an object that it needs was deleted or overwritten, which cinderbank never does
       Lost     an object that it needs has no version any more
-    AT is a time at which that backup was whole. Exit code 1 when a backup is Damaged or Lost.
+      Unreadable  it needs another key, or a newer cinderbank
+    AT is a time at which that backup can be restored. Exit code 1 when a backup is Damaged or Lost, else 2 when one is
+    Unreadable.
     """
     with answers.Bar() as bar, open_store(arguments.bank) as (file, store):
-        originals = Originals(store)
-        if (header := find_header(originals)) is None:
+        found = History(Originals(store), file.keks())
+        if not found.bank_ids:
             raise InvalidSpec(
                 f"{store.where()} has no version of a bank: correct endpoint, bucket and prefix. If they are right, the"
                 " bucket has kept no versions, and only a copy in another bank can help",
                 reason="BankNotFound",
             )
-        keks = file.keks()
-        # Each backup counts here, whether or not it may be restored.
-        found = History(originals, Keyring(originals, header.bank_id, keks, accepts_plain=True) if keks else None)
         backups, lives = [key for key in found.backups() if arguments.site in (None, key.site)], list[Life]()
         for life in found.lives(backups):
             lives.append(life)
             bar.tell(100 * len(lives) / len(backups), f"{len(lives)} backups")
     hit = sorted((life for life in lives if life.fate is not Fate.WHOLE), key=lambda life: life.key.backup_id)
     damage, at = first_damage(lives), best_time(lives)
+    began = damage.hit_at if damage else None
+    earlier = best_time(lives, began) if began else None
     summary = {
-        "damageBegan": damage and damage.ended_at and shown(damage.ended_at),
+        "damageBegan": began and shown(began),
         "firstObject": damage and damage.object_key,
         "wholeNow": len(lives) - len(hit),
         "at": at and shown(at),
         "wholeThen": at and sum(life.is_whole_at(at) for life in lives),
+        "beforeDamage": earlier and shown(earlier),
         "wholeAtOtherTimes": sum(bool(life.whole_at and not (at and life.is_whole_at(at))) for life in hit),
     }
+    if problems := [life.problem for life in hit if life.problem]:
+        print(answers.clean(f"{len(problems)} backups could not be read: {problems[0]}"), file=sys.stderr)
     if arguments.output == "json":
         answers.print_json({"backups": [_row(life) for life in hit], **summary})
     else:
         if answers.print_table("backupID site volumeID sealed lockedUntil state since at", map(_row, hit)):
             print()
         _print_summary(summary)
-    return DAMAGED if any(life.fate in (Fate.DAMAGED, Fate.LOST) for life in hit) else OK
+    return DAMAGED if any(life.fate in (Fate.DAMAGED, Fate.LOST) for life in hit) else UNCHECKED if problems else OK
 
 
 def _row(life: Life) -> dict[str, Any]:
@@ -70,8 +73,9 @@ def _row(life: Life) -> dict[str, Any]:
         "sealed": life.sealed_at,
         "lockedUntil": life.locked_until,
         "state": life.fate.value,
-        "since": life.ended_at,
+        "since": life.hit_at,
         "object": life.object_key or None,
+        "problem": life.problem or None,
         "at": life.whole_at and shown(life.whole_at),
     }
 
@@ -81,8 +85,10 @@ def _print_summary(summary: dict[str, Any]) -> None:
         print(answers.clean("The damage began at {damageBegan}, with {firstObject}.".format(**summary)))
     else:
         print("No version shows that an object of a backup was overwritten, or deleted before the backup was.")
+    if summary["beforeDamage"] not in (None, summary["at"]):
+        print("Backups were still made after that. For those from before, use --at {beforeDamage}.".format(**summary))
     print("Backups that are whole now: {wholeNow}.".format(**summary))
     if summary["at"]:
-        print("Backups that are whole with --at {at}: {wholeThen}.".format(**summary))
+        print("Backups that are whole with --at {at}: {wholeThen}, with the newest one.".format(**summary))
     if summary["wholeAtOtherTimes"]:
         print("Backups that need the time in their column AT: {wholeAtOtherTimes}.".format(**summary))
