@@ -40,6 +40,7 @@ nav:
   - Test your backups: verification.md
 - Restore:
   - Restore a volume: restore.md
+  - Get single files back: files.md
   - Take an application back in time: rollback.md
   - Recover a lost site: disaster-recovery.md
   - Recover from stolen keys: stolen-keys.md
@@ -103,3 +104,4 @@ nav:
     - adr/0036-requests-in-flight.md
     - adr/0037-the-users-own-credentials.md
     - adr/0038-locks.md
+    - adr/0039-files.md

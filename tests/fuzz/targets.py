@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import tempfile
 from collections.abc import Callable
@@ -19,15 +20,19 @@ from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.marks import BankHeader, Intent, Seal, Tomb
 from cinderbank.bank.patch import decode_pack, patched
 from cinderbank.bank.patching import patch_for
+from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.scrub import Damage, Ranges, Report
 from cinderbank.bank.store import MAX_CONTROL_BYTES, joined
 from cinderbank.bank.writer import JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES, Journal, Resumption, SourceIdentity
 from cinderbank.cli.bank_file import BankFile
+from cinderbank.disk.cached import CachedDisk
+from cinderbank.disk.nbd import Session
 from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.jobs import job
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.transfer.image import decode_vdi
+from tests.fakes import nbd_client as nbd
 from tests.fakes.backups import BACKUP, CHUNK, NOW, READER, SITE, VOLUME, back_up, backup_transfer, sample
 from tests.fakes.disk_images import cut, vdi_of
 from tests.fakes.object_store import MemoryStore
@@ -310,7 +315,27 @@ _BANK_FILE = json.dumps(
      "readOnly": True, "site": SITE, "bankID": READER}
 ).encode()  # fmt: skip
 
+_SERVED = back_up(MemoryStore(), sample("tzrs", tail=9)).store
+_DISK = CachedDisk(BackupReader.open(_SERVED, SITE, BACKUP))
+_REQUESTS = b"".join(
+    (nbd.request(nbd.READ, 5, 3 * CHUNK), nbd.request(nbd.STATUS, 0, 4 * CHUNK), nbd.request(nbd.WRITE, 0, 2), b"no")
+) + b"".join(map(nbd.request, (nbd.FLUSH, nbd.TRIM, nbd.DISCONNECT)))
+_NBD_SAMPLES = (
+    nbd.STRUCTURED + _REQUESTS,
+    nbd.FLAGS + nbd.option(3) + nbd.option(8) + nbd.context(9, b"base:") + nbd.option(1, b"name") + _REQUESTS,
+    nbd.SIMPLE + _REQUESTS,
+)
+
+
+def read_nbd(body: bytes) -> None:
+    """No input is an error of the disk, and the answers are dropped."""
+    errors: list[CinderbankError] = []
+    Session(_DISK, io.BytesIO(body).read, len, errors.append).run()
+    assert not errors
+
+
 TARGETS = {
+    "nbd": Target(read_nbd, _NBD_SAMPLES, _json_bytes),
     "manifest": Target(read_manifest, _MANIFESTS + tuple(map(_without_sum, _MANIFESTS)), _json_bytes),
     "pack": Target(
         read_pack, _plain_samples(Holds.PATCHES, HASH_BYTES), lambda body: _json_bytes(body) + 2 * MAX_CHUNK_BYTES

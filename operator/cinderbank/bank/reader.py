@@ -172,7 +172,7 @@ class BackupReader:
         """
         summary = ContentSummary(self.geometry)
         for number in range(len(self.manifest.parts)):
-            body, key = self._body(number)
+            body, key = self.part_body(number)
             summary.add(body)
             if number + 1 == len(self.manifest.parts):
                 self._compare(summary)
@@ -208,7 +208,7 @@ class BackupReader:
         for number in range(len(self.manifest.parts)):
             first = number * self.geometry.part_entries
             try:
-                body, _ = self._body(number)
+                body, _ = self.part_body(number)
             except DataCorrupt:
                 if not salvage:
                     raise
@@ -221,14 +221,14 @@ class BackupReader:
         """Read the index now, for its next use, if it is one part of at most this size. Raises outages only."""
         if len(self.manifest.parts) == 1 and self.geometry.chunk_count * self.geometry.entry_bytes <= most_bytes:
             with suppress(DataCorrupt, Unsupported, InvalidSpec):  # its user meets them again
-                self._read_ahead[0] = self._body(0)
+                self._read_ahead[0] = self.part_body(0)
 
     def _part(self, number: int) -> Iterator[Entry]:
-        body, key = self._body(number)
+        body, key = self.part_body(number)
         yield from index.read_part(body, self.geometry, number, len(self.manifest.sessions), key)
 
-    def _body(self, number: int) -> tuple[Buffer, str]:
-        """Return the plain bytes of an index part, and its key."""
+    def part_body(self, number: int) -> tuple[Buffer, str]:
+        """Return the plain bytes of an index part, whose hash is checked, and its key."""
         if (found := self._read_ahead.pop(number, None)) is not None:
             return found
         about, ref = self.manifest.description, self.manifest.parts[number]
@@ -239,7 +239,7 @@ class BackupReader:
         except DataCorrupt:
             if self._of_originals is None:
                 raise
-        return self._of_originals._body(number)
+        return self._of_originals.part_body(number)
 
     def read_chunk(self, entry: Entry) -> Buffer:
         """Return the plain bytes of a chunk that is not a hole. Thread-safe. Raises DataCorrupt, naming backup, chunk and

@@ -15,11 +15,11 @@ from cinderbank.api.backup_bank import (
     BackupBankSpec,
     PlainBackups,
 )
-from cinderbank.api.view import BackupBank, VolumeBackup
+from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.crypto import parse_kek
 from cinderbank.cli.bank_place import FILE_VARIABLE, ClusterBank
-from cinderbank.client.cluster import Cluster, title
-from cinderbank.errors import InvalidSpec
+from cinderbank.client.cluster import Cluster, kind_and_name, title
+from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.client import connect_as_user
 from cinderbank.kube.objects import VOLUME_BACKUP
 from cinderbank.process import secret_files
@@ -116,3 +116,27 @@ def objects_of(place: ClusterBank) -> Mapping[str, str]:
     """The VolumeBackups of the namespace, by the id of their backup."""
     found = ((VolumeBackup(raw).status.backup_id, title(raw)) for raw in _cluster(place).all(VOLUME_BACKUP))
     return {backup_id: name for backup_id, name in found if backup_id}
+
+
+def namespace_of(place: ClusterBank) -> str:
+    return _cluster(place).namespace
+
+
+def backup_of(place: ClusterBank, given: str) -> tuple[ClusterBank, str, str]:
+    """Returns bank, site and id of backup/NAME or point/NAME. A bank that `place` names goes first: it may have a copy."""
+    cluster, (kind, name) = _cluster(place), kind_and_name(given)
+    if kind is None or (raw := cluster.get(kind, name)) is None:
+        raise SourceGone(
+            f"namespace {cluster.namespace} has no {given}; `cinderbank get` lists them", reason="BackupNotFound"
+        )
+    if kind == VOLUME_BACKUP:
+        backup = VolumeBackup(raw)
+        bank, site, backup_id = backup.spec.bank_ref.name, backup.status.site, backup.status.backup_id
+        if backup.status.phase != "Completed":
+            backup_id = None
+    else:
+        point = RecoveryPoint(raw).spec
+        bank, site, backup_id = point.bank_ref.name, point.site, point.backup_id
+    if not (site and backup_id):
+        raise SourceGone(f"{given} is not completed; `cinderbank describe {given}` says why", reason="BackupNotFound")
+    return place._replace(name=place.name or bank), site, backup_id

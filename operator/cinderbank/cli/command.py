@@ -137,7 +137,7 @@ def guarded(command: str, work: Callable[[], int]) -> int:
     except BrokenPipeError:
         # For example `| head` has ended. Nothing may be written at exit either.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return LOCAL_FILE if command == "bank export" else OK
+        return LOCAL_FILE if command in ("bank export", "files get") else OK
     except OSError as error:
         where = error.filename or "output"
         print(f"cinderbank {command}: {where}: {error.strerror}", file=sys.stderr)

@@ -31,13 +31,13 @@ from cinderbank.bank.past import AsOf, shown
 from cinderbank.bank.store import ObjectStore
 from cinderbank.bank.versions import SEE_THE_PAST, LockMode
 from cinderbank.cli.agreement import asked
-from cinderbank.cli.bank.arguments import AT
 from cinderbank.cli.bank_place import is_without_cluster
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, say
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, SITE_NAME, Option, number, options
 from cinderbank.cli.consequences import of_first_key, of_lock, of_new_bank
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.moments import AT
 from cinderbank.client.advice import is_ready, problems
 from cinderbank.client.clouds import MOST_CA_BYTES, connected, read_cloud
 from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, credentials_text, title

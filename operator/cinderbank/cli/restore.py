@@ -11,12 +11,12 @@ from functools import partial
 from cinderbank.bank.choice import Point, superseded
 from cinderbank.cli.agreement import agreed
 from cinderbank.cli.backend import Backend, Finish, Order
-from cinderbank.cli.bank.arguments import AT
 from cinderbank.cli.claim_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given
 from cinderbank.cli.cluster import cluster_of, print_labeled
 from cinderbank.cli.command import AGREEMENT, SITE_NAME, Option, names, number, options, pairs
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.in_cluster import InCluster
+from cinderbank.cli.moments import AT
 from cinderbank.cli.replace import replace
 from cinderbank.cli.reserve import reserve
 from cinderbank.cli.undo import undo

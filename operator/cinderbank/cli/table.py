@@ -25,6 +25,9 @@ COMMANDS = {
     "init": Command("init", "create the Secrets and the bank of a namespace, and check the cloud"),
     "backup": Command("backup", "back up volumes"),
     "restore": Command("restore", "show a plan, then restore backups as new volumes"),
+    "files": Command("", "list and fetch single files of a backup, without restoring the volume"),
+    "files ls": Command("files.ls", "list a folder of a backup"),
+    "files get": Command("files.get", "fetch files and folders of a backup"),
     "schedule": Command("schedule", "back up volumes regularly: create a policy, or print its YAML"),
     "delete": Command("delete", "delete backups with their data, policies and other objects"),
     "get": Command("get", "list volumes, backups, restores, banks, policies and recovery points"),
@@ -44,6 +47,7 @@ COMMANDS = {
     "bank repair": Command("bank.repair", "repair lost or damaged metadata (a dry run unless --run)"),
     "bank history": Command("bank.history", "show when backups were deleted or damaged, from the bucket's versions"),
     "bank export": Command("bank.export", "write the bytes of a backup to a file or to stdout"),
+    "bank serve": Command("bank.serve", "serve a backup as a read-only NBD disk"),
     "bank copy": Command("bank.copy", "copy backups into another bank"),
     "bank delete": Command("bank.delete", "delete backups"),
     "bank prune": Command("bank.prune", "delete old backups by the retention rules of policies"),
@@ -90,6 +94,7 @@ GROUPS = {
         "Back up OpenStack Cinder volumes into an S3 bank, and restore them at any\nsite that can read it.",
         CLUSTER,  # as in kubectl
     ),
+    "files": Group("VERB VOLUME [PATH ...] [OPTIONS]", "Read single files of a backup. docs/files.md has examples."),
     "bank": Group(
         "VERB [--bank BANK] [-o table|json] [OPTIONS]", "Inspect and maintain a bank. docs/bank-cli.md has examples."
     ),

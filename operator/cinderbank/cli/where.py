@@ -10,11 +10,11 @@ from pathlib import Path
 
 from cinderbank.bank.past import shown
 from cinderbank.cli.backend import Backend
-from cinderbank.cli.bank.arguments import AT
 from cinderbank.cli.bank_place import FILE_VARIABLE, OF_CLUSTER, is_without_cluster
 from cinderbank.cli.cluster import CREDENTIALS, SET, cluster_of, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration
 from cinderbank.cli.in_cluster import InCluster
+from cinderbank.cli.moments import AT
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK
 

@@ -5,21 +5,16 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from datetime import UTC, datetime
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import Filter
-from cinderbank.cli.command import DRY_RUN, SITE_NAME, Option, number, text, typed_by
+from cinderbank.cli.command import DRY_RUN, SITE_NAME, Option, number, text
+from cinderbank.cli.moments import moment as moment
 from cinderbank.client.bank_points import volumes_called
-from cinderbank.client.times import TIME_EXAMPLES, boundary, told
+from cinderbank.client.times import TIME_EXAMPLES, told
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeId
-
-
-def moment(given: str) -> datetime:
-    """Parse a time. A date without a zone is in UTC, and a day alone means its beginning."""
-    return typed_by(lambda text: boundary(text, datetime.now(UTC)))(given)
 
 
 def volume_id(given: str) -> str:
@@ -48,13 +43,6 @@ VOLUME = Option(
     type=text(bool, "name of a volume"),
     metavar="VOLUME",
     help="only backups of the volume with this name, id or claim",
-)
-AT = Option(
-    "--at",
-    type=moment,
-    metavar="TIME",
-    help="read the bank as it was at this time, from the versions in its bucket; `cinderbank bank history` finds the time."
-    " A date without a zone is in UTC",
 )
 FILTER = (
     Option("--site", type=SITE_NAME, help="only backups of this site"),

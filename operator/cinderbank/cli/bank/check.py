@@ -19,11 +19,12 @@ from cinderbank.bank.scrub import Ledger
 from cinderbank.bank.versions import SEE_THE_PAST
 from cinderbank.cli import answers
 from cinderbank.cli.answers import camel, clean
-from cinderbank.cli.bank.arguments import AT, BACKUP_ID, FILTER, WORKERS, filter_of
+from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, filter_of
 from cinderbank.cli.bank_file import find_seal, open_bank
 from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
+from cinderbank.cli.moments import AT
 from cinderbank.errors import InvalidSpec
 from cinderbank.ports.jobs import CheckProgress
 

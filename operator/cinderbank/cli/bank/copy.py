@@ -10,11 +10,12 @@ from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.health import require_fit
 from cinderbank.cli import answers
-from cinderbank.cli.bank.arguments import AT, BACKUPS, SITE
+from cinderbank.cli.bank.arguments import BACKUPS, SITE
 from cinderbank.cli.bank_file import open_backup, open_bank
 from cinderbank.cli.bank_place import place_of
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.moments import AT
 from cinderbank.facts import BackupId, TransferProgress
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import CopyTransfer

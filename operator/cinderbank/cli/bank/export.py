@@ -30,10 +30,11 @@ from cinderbank.bank.scrub import Ranges
 from cinderbank.bank.store import Buffer
 from cinderbank.bank.traces import Traces, find_traces_anywhere, volume_by_borrowers
 from cinderbank.cli.answers import Bar, json_text
-from cinderbank.cli.bank.arguments import AT, BACKUP, DEFAULT_WORKERS, SITE, WORKERS, volume_id
+from cinderbank.cli.bank.arguments import BACKUP, DEFAULT_WORKERS, SITE, WORKERS, volume_id
 from cinderbank.cli.bank_file import open_backup, open_bank, way_out_of_damage
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
+from cinderbank.cli.moments import AT
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec
 from cinderbank.facts import VolumeId
 from cinderbank.ports.bank import BackupDescription

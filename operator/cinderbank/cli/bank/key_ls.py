@@ -8,10 +8,10 @@ import sys
 from cinderbank.bank.crypto import list_keys
 from cinderbank.bank.keyring import data_key_rows
 from cinderbank.cli.answers import print_json, print_table
-from cinderbank.cli.bank.arguments import AT
 from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.moments import AT
 
 
 @options(AT, *BANK_AND_OUTPUT)

@@ -16,10 +16,11 @@ from cinderbank.bank.catalog import CatalogEntry, Filter
 from cinderbank.bank.scrub import Damage
 from cinderbank.bank.store import side_by_side
 from cinderbank.cli import answers
-from cinderbank.cli.bank.arguments import AT, FILTER, filters_of
+from cinderbank.cli.bank.arguments import FILTER, filters_of
 from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.moments import AT
 from cinderbank.facts import PointKey
 from cinderbank.lineage import claim_of
 from cinderbank.ports.bank import Described

@@ -9,11 +9,12 @@ from typing import Any
 from cinderbank.bank import catalog, scrub
 from cinderbank.bank.manifest import Manifest
 from cinderbank.cli import answers
-from cinderbank.cli.bank.arguments import AT, BACKUP, SITE
+from cinderbank.cli.bank.arguments import BACKUP, SITE
 from cinderbank.cli.bank_file import open_backup, open_bank
 from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.moments import AT
 
 
 @options(BACKUP, SITE, AT, *BANK_AND_OUTPUT)

@@ -10,11 +10,12 @@ from cinderbank.bank import layout, scrub
 from cinderbank.bank.store import ObjectStore
 from cinderbank.cli import answers
 from cinderbank.cli.answers import camel
-from cinderbank.cli.bank.arguments import AT, FILTER, filters_of
+from cinderbank.cli.bank.arguments import FILTER, filters_of
 from cinderbank.cli.bank.ls import oldest_first, state_of
 from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.moments import AT
 
 KINDS = (
     "backups", "beats", "chunks", "intents", "journal", "names", "probes", "rolls", "seals", "second", "tombs", "writers",

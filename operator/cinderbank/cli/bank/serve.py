@@ -1,0 +1,51 @@
+"""The command `cinderbank bank serve`."""
+
+from __future__ import annotations
+
+import argparse
+import signal
+import sys
+from contextlib import suppress
+from functools import lru_cache
+from pathlib import Path
+
+from cinderbank.cli.answers import clean
+from cinderbank.cli.command import Option, options
+from cinderbank.cli.exit_codes import DAMAGED, OK
+from cinderbank.cli.one_backup import CHOICE, WHICH, one_backup
+from cinderbank.disk.server import served, uri_of
+
+
+@options(
+    Option("backup", metavar="BACKUP", help=WHICH),
+    Option(
+        "--socket", type=Path, required=True, metavar="PATH", help="the Unix socket to create; only you can open it"
+    ),
+    *CHOICE,
+)
+def serve(arguments: argparse.Namespace) -> int:
+    """Serve a backup as a read-only NBD disk, for qemu, nbdcopy and guestfish, until Ctrl-C or SIGTERM.
+
+    Prints the disk's URI when it is ready. Only what is read is fetched, and each chunk is verified. What is lost is an I/O
+    error, and makes the exit code 1. The backup is not freed while it is served.
+
+    Examples:
+      cinderbank bank serve db --socket db.sock &
+      qemu-img convert 'nbd+unix:///?socket=db.sock' -O qcow2 db.qcow2
+    """
+
+    @lru_cache(maxsize=1000)  # a client asks again and again
+    def tell(message: str) -> None:
+        print(clean(f"I/O error: {message}"), file=sys.stderr)
+
+    with one_backup(arguments.backup, arguments) as (bank, reader):
+        if reader.manifest.description.encryption is not None:
+            print("The disk is a LUKS container, because Cinder had encrypted the volume.", file=sys.stderr)
+        with (
+            served(bank, reader, arguments.socket, lambda error: tell(error.message)),
+            suppress(KeyboardInterrupt, SystemExit),
+        ):
+            print(uri_of(arguments.socket), flush=True)
+            while True:
+                signal.pause()
+    return DAMAGED if tell.cache_info().currsize else OK

@@ -1,0 +1,51 @@
+"""What the verbs of `cinderbank files` share: which backup, which file system, which paths."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from cinderbank.cli.command import Option
+from cinderbank.cli.one_backup import CHOICE, WHICH, one_backup
+from cinderbank.errors import InvalidSpec
+from cinderbank.files.guestfish import require_program
+from cinderbank.files.volume import Volume, opened
+
+SOURCE = (
+    Option(
+        "words", nargs="*", metavar="VOLUME PATH", help=f"first the {WHICH}; then paths from the top of its file system"
+    ),
+    Option("--claim", metavar="[NAMESPACE/]NAME", help="the PersistentVolumeClaim, instead of VOLUME"),
+    Option("--file-system", metavar="NAME", help="which one, such as sda2, vg/root or a label; by default the largest"),
+    *CHOICE,
+)
+
+
+def source_and_paths(arguments: argparse.Namespace) -> tuple[str, list[bytes]]:
+    """Raises InvalidSpec."""
+    words = [f"claim/{arguments.claim}", *arguments.words] if arguments.claim else arguments.words
+    if not words:
+        raise InvalidSpec("name a volume, a backup or a --claim; `cinderbank bank ls` lists the backups")
+    return words[0], list(map(os.fsencode, words[1:]))
+
+
+@contextmanager
+def open_volume(source: str, arguments: argparse.Namespace) -> Iterator[tuple[Volume, str]]:
+    """Yields the volume, and the id of its backup. Raises as `one_backup` and `opened`."""
+    require_program()
+    with one_backup(source, arguments) as (bank, reader):
+        if sys.stderr.isatty():
+            print("Starting libguestfs, which takes up to a minute without KVM.", file=sys.stderr)
+        with opened(bank, reader) as volume:
+            yield volume, reader.manifest.description.backup_id
+
+
+def mount(volume: Volume, arguments: argparse.Namespace) -> None:
+    """Names the other file systems, as the wanted file may be in one of them."""
+    chosen = volume.mount(arguments.file_system)
+    others = [each for each in volume.file_systems if each != chosen and each.type not in ("", "swap", "LVM2_member")]
+    if others and arguments.file_system is None:
+        print(f"Reading {chosen}. --file-system chooses another: {', '.join(map(str, others))}.", file=sys.stderr)

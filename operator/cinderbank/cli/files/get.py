@@ -1,0 +1,131 @@
+"""The command `cinderbank files get`."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from itertools import chain
+from pathlib import Path
+from posixpath import basename
+
+from cinderbank.api.run_status import shown_bytes
+from cinderbank.cli import answers
+from cinderbank.cli.command import OUTPUT, Option, options
+from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
+from cinderbank.errors import InvalidSpec
+from cinderbank.files.members import Member, as_tar, shown
+from cinderbank.files.target import require_free, write_file, write_tree
+from cinderbank.files.volume import top_name
+
+MOST_TOLD = 20
+
+
+@options(
+    *SOURCE,
+    [
+        Option(
+            "--to", default=".", metavar="FOLDER", help="where to write; by default here. - prints one file to stdout"
+        ),
+        Option(
+            "--tar",
+            metavar="FILE",
+            help="write one tar archive instead, which keeps owners and all attributes; - is stdout",
+        ),
+    ],
+    OUTPUT,
+)
+def get(arguments: argparse.Namespace) -> int:
+    """Fetch files and folders of a backup, straight from the bank. Needs guestfish, but no cloud and no root.
+
+    Each PATH is written under its own name, and / under the id of the backup. It gets that name only when it is complete.
+    Nothing that exists is overwritten. A symbolic link comes as a link; with a slash after it, as the folder that it names.
+
+    Examples:
+      cinderbank files get db /etc/postgresql --as-of "2 days ago"
+      cinderbank files get --claim uploads /2026/report.pdf --to /tmp/found
+      cinderbank files get web / --tar - | zstd > web.tar.zst
+    """
+    source, paths = source_and_paths(arguments)
+    _check_target(arguments, paths)
+    is_piped, skipped = "-" in (arguments.to, arguments.tar), list[bytes]()
+    with open_volume(source, arguments) as (volume, backup_id), answers.Bar() as bar:
+        mount(volume, arguments)
+        found = [(path, file, top_name(path, backup_id)) for path, file in map(volume.find, paths)]
+        if twice := [name for name, count in Counter(top for *_, top in found).items() if count > 1]:
+            raise InvalidSpec(f"two paths end in {shown(twice[0])}; fetch them into different places")
+        tally = _Tally(bar, sum(volume.used_bytes(path, file) for path, file, _ in found) if sys.stderr.isatty() else 0)
+        streams = (tally.counted(volume.members(*each)) for each in found)
+        if arguments.to == "-":
+            if (kind := found[0][1].kind) != "file":
+                raise InvalidSpec(f"--to - is for one file, and {shown(found[0][0])} is a {kind}; use --tar -")
+            _print(piece for member in next(streams) for piece in member.content)
+            written = []
+        elif arguments.tar:
+            archive = as_tar(chain.from_iterable(streams))
+            _print(archive) if is_piped else write_file(Path(arguments.tar), archive)
+            written = [Path(arguments.tar)]
+        else:
+            written = [Path(arguments.to, os.fsdecode(top)) for *_, top in found]
+            for each in written:
+                require_free(each)
+            Path(arguments.to).mkdir(parents=True, exist_ok=True)
+            for target, members in zip(written, streams, strict=True):
+                write_tree(target, members, skipped.append)
+    for name in skipped[:MOST_TOLD]:
+        print(f"Left out, as it is a device or FIFO: {shown(name)}", file=sys.stderr)
+    names, out = [] if is_piped else [shown(bytes(each)) for each in written], sys.stderr if is_piped else sys.stdout
+    if arguments.output == "json":
+        counts = {"files": tally.files, "sizeBytes": tally.size_bytes, "leftOut": len(skipped)}
+        print(answers.json_text({"backupID": backup_id, "written": names, **counts}), file=out)
+    else:
+        print(f"{', '.join(names) or 'stdout'}: {tally}" + f", {len(skipped)} left out" * bool(skipped), file=out)
+    return OK
+
+
+def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> None:
+    """Refuses what can be seen before libguestfs has started."""
+    if not paths:
+        raise InvalidSpec("name the files or folders to fetch, such as /etc/fstab; `cinderbank files ls` lists them")
+    if arguments.tar == "-" and sys.stdout.isatty():
+        raise InvalidSpec("stdout is a terminal: redirect it, or name a file")
+    if arguments.to == "-" and len(paths) > 1:
+        raise InvalidSpec("--to - is for one file; use --tar - for several")
+    if arguments.tar not in (None, "-"):
+        require_free(Path(arguments.tar))
+        if not Path(arguments.tar).parent.is_dir():
+            raise InvalidSpec(f"--tar: the folder of {arguments.tar} does not exist")
+    elif arguments.tar is None and arguments.to != "-":
+        if os.path.lexists(arguments.to) and not os.path.isdir(arguments.to):
+            raise InvalidSpec(f"--to {arguments.to} is no folder; each file keeps its own name")
+        for name in set(map(basename, paths)) - {b"", b".", b".."}:
+            require_free(Path(arguments.to, os.fsdecode(name)))
+
+
+def _print(pieces: Iterable[bytes]) -> None:
+    sys.stdout.flush()
+    sys.stdout.buffer.writelines(pieces)
+    sys.stdout.buffer.flush()
+
+
+class _Tally:
+    def __init__(self, bar: answers.Bar, expected_bytes: int) -> None:
+        self._bar, self._expected_bytes = bar, expected_bytes
+        self.files = self.size_bytes = 0
+
+    def __str__(self) -> str:
+        return f"{self.files} file{'s' * (self.files != 1)}, {shown_bytes(self.size_bytes)}"
+
+    def counted(self, members: Iterable[Member]) -> Iterator[Member]:
+        for info, content in members:
+            self.files += not info.isdir()
+            yield Member(info, map(self._count, content))
+
+    def _count(self, piece: bytes) -> bytes:
+        self.size_bytes += len(piece)
+        # Holes are not in the estimate.
+        self._bar.tell(min(99.0, 100 * self.size_bytes / max(1, self._expected_bytes)), str(self))
+        return piece

@@ -1,0 +1,86 @@
+"""The command `cinderbank files ls`."""
+
+from __future__ import annotations
+
+import argparse
+import base64
+import stat
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import UTC, datetime
+from posixpath import dirname, join
+from typing import Any
+
+from cinderbank.cli import answers
+from cinderbank.cli.command import OUTPUT, Option, options
+from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
+from cinderbank.errors import SourceGone
+from cinderbank.files.members import shown
+from cinderbank.files.volume import File, Volume
+
+FILES_AT_ONCE = 1000
+
+
+@options(*SOURCE, Option("--file-systems", action="store_true", help="list the file systems instead"), OUTPUT)
+def ls(arguments: argparse.Namespace) -> int:
+    """List folders of a backup, straight from the bank. Needs guestfish, but no cloud and no root.
+
+    In names, bytes that cannot be shown are written as \\xNN. A shell takes them in that form: $'caf\\xe9'.
+
+    Examples:
+      cinderbank files ls db /etc
+      cinderbank files ls --claim data-db-0 --as-of "yesterday 18:00"
+    """
+    source, paths = source_and_paths(arguments)
+    with open_volume(source, arguments) as (volume, backup_id):
+        if arguments.file_systems:
+            systems = [
+                {"name": each.name, "type": each.type, "label": each.label, "sizeBytes": each.size_bytes}
+                for each in volume.file_systems
+            ]
+            if arguments.output == "json":
+                answers.print_json({"backupID": backup_id, "fileSystems": systems})
+            else:
+                answers.print_table("name type label sizeBytes", systems)
+            return OK
+        mount(volume, arguments)
+        rows = (row for path in paths or [b"/"] for row in _rows(volume, path))
+        if arguments.output == "json":
+            mounted = volume.mounted and volume.mounted.name
+            answers.print_json({"backupID": backup_id, "fileSystem": mounted, "files": list(rows)})
+        else:
+            answers.print_table(f"mode uid gid sizeBytes modified {'path' if len(paths) > 1 else 'name'} target", rows)
+    return OK
+
+
+def _rows(volume: Volume, path: bytes) -> Iterator[dict[str, Any]]:
+    real, file = volume.find(path)
+    is_folder = file.kind == "folder"
+    if file.kind == "link":
+        with suppress(SourceGone):
+            is_folder = volume.find(real + b"/")[1].kind == "folder"
+    if not is_folder:
+        yield _row(dirname(real), file)
+        return
+    folder, names = volume.names(real)
+    for first in range(0, len(names), FILES_AT_ONCE):
+        yield from (_row(folder, each) for each in volume.files(folder, names[first : first + FILES_AT_ONCE]))
+
+
+def _row(folder: bytes, file: File) -> dict[str, Any]:
+    modified = None
+    with suppress(ValueError, OverflowError, OSError):
+        modified = datetime.fromtimestamp(file.modified_ns // 10**9, UTC)
+    return {
+        "name": shown(file.name),
+        "path": shown(join(folder, file.name)),
+        "pathBase64": base64.b64encode(join(folder, file.name)).decode(),
+        "type": file.kind,
+        "mode": stat.filemode(file.mode),
+        "uid": file.uid,
+        "gid": file.gid,
+        "sizeBytes": file.size_bytes,
+        "modified": modified,
+        "target": None if file.target is None else shown(file.target),
+    }

@@ -1,0 +1,118 @@
+"""Finds the one backup that a command reads straight from the bank: by volume, claim, id or object."""
+
+from __future__ import annotations
+
+import argparse
+import signal
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+
+from cinderbank.bank import layout
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.reader import BackupReader
+from cinderbank.cli.answers import clean
+from cinderbank.cli.bank_file import open_backup, open_bank
+from cinderbank.cli.bank_place import ClusterBank
+from cinderbank.cli.command import BANK, CLUSTER, SITE_NAME, Option, typed_by
+from cinderbank.cli.exit_codes import INTERRUPTED
+from cinderbank.cli.moments import AT
+from cinderbank.client.bank_points import history_in_bank
+from cinderbank.client.times import TIME_EXAMPLES, past_time
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.facts import BackupId, BackupSelector, Chosen, VolumeId
+from cinderbank.runs import claim
+
+WHICH = "name or id that the volume had, claim/[NAMESPACE/]NAME, or one backup: its id, backup/NAME or point/NAME"
+CHOICE = (
+    Option(
+        "--as-of",
+        # The end of that second: a snapshot time that is copied from a table must select its backup.
+        type=typed_by(lambda text: past_time(text, datetime.now(UTC)).replace(microsecond=999_999)),
+        metavar="TIME",
+        help=f"take the newest backup up to this time: {TIME_EXAMPLES}. Without a zone it is local time; a day alone means"
+        " its end",
+    ),
+    Option("--site", type=SITE_NAME, help="only backups that this site wrote"),
+    AT,
+    BANK,
+    *CLUSTER,
+)
+CLAIM, OBJECTS = ("claim/", "pvc/"), ("backup/", "point/")
+
+
+@contextmanager
+def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[StoredBank, BackupReader]]:
+    """Says on stderr which backup it is. Within the block SIGTERM and SIGHUP raise SystemExit, so that its pin is deleted.
+    Raises InvalidSpec, SourceGone, and what the bank raises."""
+    place, site, namespace = arguments.bank, arguments.site, ""
+    if arguments.as_of and (given.startswith(OBJECTS) or layout.is_backup_id(given)):
+        raise InvalidSpec(f"{given} is one backup; with --as-of, name the volume instead")
+    if isinstance(place, ClusterBank):
+        from cinderbank.cli import bank_in_cluster  # the Kubernetes client takes a second to load
+
+        namespace = bank_in_cluster.namespace_of(place)
+        if given.startswith(OBJECTS):
+            place, site, given = bank_in_cluster.backup_of(place, given)
+    elif given.startswith(OBJECTS):
+        raise InvalidSpec(f"{given} needs a cluster; with a bank file give the volume, or the id of the backup")
+    with _ending_cleanly(), open_bank(place, writes=True, at=arguments.at) as bank:
+        if not layout.is_backup_id(given):
+            chosen = _newest(bank, given, namespace, site, arguments.as_of)
+            site, given = chosen.site, chosen.backup_id
+            for each in chosen.warnings:
+                print(clean(f"Warning: {each.message}"), file=sys.stderr)
+        reader = open_backup(bank, BackupId(given), site)
+        about = reader.manifest.description
+        volume, moment = about.volume_name or about.volume_id, f"{about.snapshot_at:%Y-%m-%d %H:%M:%S}Z"
+        print(clean(f"Backup {about.backup_id} of {volume} at {about.site}, from {moment}."), file=sys.stderr)
+        yield bank, reader
+
+
+def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None) -> Chosen:
+    """A name that no volume has may be that of a claim."""
+    if given.startswith(CLAIM):
+        tags = _claim_tags(bank, given.partition("/")[2], namespace, site, as_of)
+        if tags is None:
+            raise SourceGone(f"no backup is of {given}; `cinderbank bank ls` shows the claims", reason="BackupNotFound")
+        found = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of))
+    elif layout.is_uuid(given.lower()):
+        found = bank.select(BackupSelector(VolumeId(given.lower()), site=site, as_of=as_of))
+    else:
+        found = bank.select(BackupSelector(volume_name=given, site=site, as_of=as_of))
+        if not isinstance(found, Chosen) and found.reason != "SelectorAmbiguous":
+            tags = _claim_tags(bank, given, namespace, site, as_of)
+            of_claim = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of)) if tags else found
+            found = of_claim if isinstance(of_claim, Chosen) else found
+    if not isinstance(found, Chosen):
+        raise SourceGone(found.message, reason=found.reason)
+    return found
+
+
+def _claim_tags(
+    bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None
+) -> dict[str, str] | None:
+    """Without a cluster, a name alone means the only namespace that has such a claim. None if none has."""
+    named, _, name = given.rpartition("/")
+    namespaces = {named or namespace}
+    if namespaces == {""}:
+        known = (each.claim for each in history_in_bank(bank, as_of) if site in (None, each.key.site))
+        namespaces = {each[0] for each in known if each and each[1] == name}
+    if len(namespaces) > 1:
+        raise InvalidSpec(
+            f"several namespaces have that claim: give {' or '.join(f'{it}/{name}' for it in sorted(namespaces))}"
+        )
+    return {f"{claim.TAG}namespace": namespaces.pop(), f"{claim.TAG}name": name} if namespaces else None
+
+
+@contextmanager
+def _ending_cleanly() -> Iterator[None]:
+    numbers = [each for each in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(each) is signal.SIG_DFL]
+    for number in numbers:
+        signal.signal(number, lambda *_: sys.exit(INTERRUPTED))
+    try:
+        yield
+    finally:
+        for number in numbers:
+            signal.signal(number, signal.SIG_DFL)

@@ -1,0 +1,1 @@
+"""Serves a backup as a read-only disk, straight from its bank."""

@@ -1,0 +1,150 @@
+"""Runs guestfish, the shell of libguestfs, as a child, and sends it one command at a time.
+
+All output comes through its stdout, and ends with a random mark that no file can contain by design. Names are bytes.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import secrets
+import shutil
+import signal
+import subprocess
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from cinderbank.errors import InvalidSpec, ResourceFailed
+
+PROGRAM = "guestfish"
+MOST_LINE_BYTES = 8000
+"""guestfish cuts longer lines, and takes the rest for the next command."""
+MOST_ANSWER_BYTES = 256 << 20
+"""Of a command that is not streamed: the names of a folder with millions of files."""
+END_SECONDS = 10.0
+_PRIVATE = ("AWS_", "MINIO_", "OS_", "KUBE", "LIBGUESTFS_DEBUG", "LIBGUESTFS_TRACE")
+"""Variables that may hold secrets, or would fill stderr."""
+_MAY_CHATTER = ("set-memsize", "add-drive", "run")
+_ERROR = re.compile(r"(?:\*stdin\*:\d+: )?libguestfs: error: ")
+_SPECIAL = re.compile(rb'[\x00-\x1f\x7f"\\]')
+
+
+class GuestfishError(ResourceFailed):
+    """The message is that of libguestfs."""
+
+    default_reason = "FilesUnreadable"
+
+
+def require_program() -> str:
+    """Raises InvalidSpec (GuestfishMissing), which says what to install."""
+    if found := shutil.which(PROGRAM):
+        return found
+    raise InvalidSpec(
+        "reading files needs guestfish, of libguestfs, on Linux. Debian: apt-get install guestfish linux-image-amd64."
+        " Ubuntu: apt-get install guestfish linux-image-generic, and make /boot/vmlinuz-* readable. Fedora, RHEL: dnf install"
+        " libguestfs libguestfs-xfs. Or use the image cinderbank-files (docs/files.md)",
+        reason="GuestfishMissing",
+    )
+
+
+def quoted(word: bytes) -> bytes:
+    """Return a word as guestfish reads it, whatever it contains."""
+    return b'"' + _SPECIAL.sub(lambda found: b"\\x%02x" % found[0][0], word) + b'"'
+
+
+def as_list(words: Iterable[bytes]) -> bytes:
+    """Return the one argument that stands for a list of words. None of them may end with a backslash."""
+    return b" ".join(b"'" + each.replace(b"'", b"\\'") + b"'" for each in words)
+
+
+class Guestfish:
+    """NOT thread-safe, except for `close`, which also ends a command that is running."""
+
+    def __init__(self, folder: Path) -> None:
+        """`folder` is private, and gets all temporary files. Raises InvalidSpec (GuestfishMissing)."""
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith(_PRIVATE)}
+        # libvirt would run qemu as another user, who cannot open our socket.
+        own = {
+            "LIBGUESTFS_BACKEND": "direct",
+            "LIBGUESTFS_TMPDIR": str(folder),
+            "XDG_RUNTIME_DIR": str(folder),
+            "LC_ALL": "C",
+        }
+        program, self._errors = require_program(), folder / "guestfish.errors"
+        with self._errors.open("ab") as errors:
+            self._process = subprocess.Popen(
+                [program, "--ro"],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=errors,
+                env=inherited | own,
+                start_new_session=True,  # Ctrl-C is ours
+                bufsize=0,
+            )
+        self._is_busy = False
+
+    @property
+    def is_usable(self) -> bool:
+        """False once it has ended, or the output of a command was not read to its end."""
+        return not self._is_busy and self._process.poll() is None
+
+    def close(self) -> None:
+        """End it and its virtual machine. Idempotent."""
+        process = self._process
+        if process.returncode is None:
+            with suppress(ProcessLookupError):  # all that it has written is thrown away anyway
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait(END_SECONDS)
+        for pipe in (process.stdin, process.stdout):
+            if pipe is not None:
+                pipe.close()
+
+    def ask(self, command: str, *arguments: bytes | str) -> bytes:
+        """Return the whole output of a command. Raises as `stream`."""
+        found = bytearray()
+        for piece in self.stream(command, *arguments):
+            found += piece
+            if len(found) > MOST_ANSWER_BYTES:
+                raise GuestfishError(f"{command}: the answer has more than {MOST_ANSWER_BYTES >> 20} MiB")
+        return bytes(found)
+
+    def stream(self, command: str, *arguments: bytes | str) -> Iterator[bytes]:
+        """Yield the output of a command; `-` as a file name means that output. Raises GuestfishError at its end."""
+        words = [each if isinstance(each, bytes) else os.fsencode(each) for each in arguments]
+        # With the dash an error does not end guestfish.
+        line, mark = b" ".join([b"-" + command.encode(), *map(quoted, words)]), secrets.token_hex(16).encode()
+        if len(line) > MOST_LINE_BYTES or any(b"\0" in each for each in words):
+            raise InvalidSpec("the path is too long, or has a NUL; take a folder above it")
+        if not self.is_usable:
+            raise GuestfishError(self._said(0) or "guestfish has ended")
+        stdin, stdout, said_bytes = self._process.stdin, self._process.stdout, self._errors.stat().st_size
+        assert stdin is not None and stdout is not None
+        self._is_busy, end, held = True, mark + b"\n", b""
+        try:
+            stdin.write(b"%s\necho %s\n" % (line, mark))
+            while not held.endswith(end):
+                if len(held) > len(end):
+                    yield held[: -len(end)]
+                if not (piece := stdout.read(1 << 20)):
+                    raise BrokenPipeError
+                held = held[-len(end) :] + piece
+        except (BrokenPipeError, ValueError):  # the latter after `close`
+            raise GuestfishError(self._said(said_bytes) or "guestfish has ended") from None
+        self._is_busy = False
+        # What starts a virtual machine may chatter. All other commands are silent unless they fail.
+        if said := self._said(said_bytes, only_errors=command in _MAY_CHATTER):
+            raise GuestfishError(said)
+        if rest := held[: -len(end)]:
+            yield rest
+
+    def _said(self, from_bytes: int, *, only_errors: bool = False) -> str:
+        """Return what it has written to stderr, without its prefixes."""
+        with suppress(FileNotFoundError), self._errors.open("rb") as file:
+            file.seek(from_bytes)
+            text = file.read(1 << 20).decode(errors="replace")
+            if only_errors and not _ERROR.search(text):
+                return ""
+            said = " ".join(_ERROR.sub("", text).split())
+            return said if len(said) <= 600 else f"{said[:300]} ... {said[-300:]}"
+        return ""

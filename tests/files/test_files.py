@@ -1,0 +1,264 @@
+"""Reads files of backups with the real libguestfs. Needs root to make the images, and no rig."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import pickle
+import random
+import shutil
+import subprocess
+import sys
+import tarfile
+import tempfile
+import uuid
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from cinderbank.bank import layout
+from cinderbank.bank.crypto import encoded_kek
+from cinderbank.bank.reader import BackupReader
+from cinderbank.errors import DataCorrupt, SourceGone, Unsupported
+from cinderbank.files.members import as_tar
+from cinderbank.files.target import write_tree
+from cinderbank.files.volume import opened
+from tests.fakes.backups import SITE, bank_on
+from tests.fakes.locked_site import KEK
+from tests.fakes.object_store import MemoryStore
+from tests.fakes.s3_server import CREDENTIALS, serving
+from tests.files.images import LATIN, MANY, NAMES, SIZE_BYTES, state_of
+from tests.rig import debian_tree
+from tests.stage.backed_up import back_up_image
+from tests.stage.docs import blocks, shell
+from tests.stage.operator_process import ROOT
+
+pytestmark = [pytest.mark.nightly, pytest.mark.timeout(1800)]
+MIB, NOBODY = 1 << 20, 65534
+DIRTY = ("ext4", "xfs", "btrfs")
+
+
+@pytest.fixture(scope="module")
+def tree():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PATH", (found := debian_tree.ensure()).path)
+        yield found
+
+
+@pytest.fixture(scope="module")
+def folder():
+    with tempfile.TemporaryDirectory() as name:
+        yield Path(name)
+
+
+def copy_into(disk, image, mib):
+    subprocess.run(
+        ["dd", f"if={image}", f"of={disk}", "bs=1M", f"seek={mib}", "conv=notrunc,sparse", "status=none"], check=True
+    )
+
+
+def empty(path, size_bytes):
+    with path.open("wb") as file:
+        file.truncate(size_bytes)
+    return path
+
+
+@pytest.fixture(scope="module")
+def truths(tree, folder):
+    for kind in DIRTY:
+        command = ["unshare", "--mount", sys.executable, "-m", "tests.files.images", kind, folder / kind]
+        subprocess.run(command, check=True, cwd=ROOT)
+    return {kind: pickle.loads((folder / f"{kind}.truth").read_bytes()) for kind in DIRTY}
+
+
+@contextmanager
+def volume_of(image, store=None):
+    bank = bank_on(store or MemoryStore(), keks=[KEK])
+    with opened(bank, BackupReader.open(bank.store, SITE, back_up_image(bank, image), bank.keys)) as volume:
+        yield volume
+
+
+@pytest.fixture(scope="module")
+def server_disk(tree, folder, truths):
+    """A disk with GPT: ext4, btrfs, LVM with XFS, NTFS, LUKS, and noise. One virtual machine serves all tests of it."""
+    disk, sizes = empty(folder / "server", 1400 * MIB), (400, 400, 420, 40, 40, 10)
+    table = "label: gpt\n" + "".join(f",{each}MiB\n" for each in sizes)
+    tree.run("sh", "-c", f"printf '{table}' | sfdisk -q --no-tell-kernel {disk}")
+    (folder / "windows.txt").write_text("from Windows")
+    tree.run("mkfs.ntfs", "-q", "-F", "-Q", "-L", "Windows", ntfs := empty(folder / "ntfs", 40 * MIB))
+    tree.run("ntfscp", ntfs, folder / "windows.txt", "Größe.txt")
+    luks = ["luksFormat", "-q", "--pbkdf", "pbkdf2", "--pbkdf-force-iterations", 1000, "--disable-locks"]
+    tree.run("cryptsetup", *luks, empty(folder / "luks", 40 * MIB), folder / "windows.txt")
+    # Without device-mapper: LVM writes only its metadata, and the file system is copied to where its extents are.
+    loop = subprocess.check_output(["losetup", "-f", "--show", empty(folder / "lvm", 420 * MIB)], text=True).strip()
+    try:
+        only = ["--devices", loop, "--driverloaded", "n"]
+        tree.run("vgcreate", *only, "system", loop)
+        tree.run("lvcreate", *only, "-an", "-Zn", "-L", f"{SIZE_BYTES // MIB}M", "-n", "root", "system")
+    finally:
+        subprocess.run(["losetup", "-d", loop], check=True)
+    copy_into(folder / "lvm", folder / "xfs", 1)
+    (folder / "noise").write_bytes(random.Random(1).randbytes(MIB))
+    for number, name in enumerate(("ext4", "btrfs", "lvm", "ntfs", "luks", "noise")):
+        copy_into(disk, folder / name, 1 + sum(sizes[:number]))
+    with volume_of(disk) as volume:
+        yield volume
+
+
+def fetch(volume, path, into):
+    write_tree(into, volume.members(*volume.find(os.fsencode(path)), b"top"), pytest.fail)
+    return into
+
+
+def test_the_images_have_changes_that_are_only_in_their_journals(truths, folder, tmp_path):
+    for kind, option in (("ext4", "noload"), ("xfs", "norecovery"), ("btrfs", "rescue=nologreplay")):
+        script = (
+            f"mount -o loop,ro,{option} {folder / kind} {tmp_path}; ls {tmp_path}/live; cat {tmp_path}/live/new || true"
+        )
+        said = subprocess.run(["unshare", "--mount", "sh", "-ec", script], capture_output=True, check=True).stdout
+        assert truths[kind]["live/new"][1] not in said
+
+
+def test_all_file_systems_are_found(server_disk):
+    found = {each.name: each.type for each in server_disk.file_systems}
+    types = ("ext4", "btrfs", "LVM2_member", "ntfs", "crypto_LUKS", "")
+    assert found == {**{f"sda{number}": each for number, each in enumerate(types, 1)}, "system/root": "xfs"}
+
+
+@pytest.mark.parametrize(("kind", "name"), [("ext4", "sda1"), ("btrfs", "/dev/sda2"), ("xfs", "system/root")])
+def test_what_was_fsynced_before_the_snapshot_comes_back_exactly(server_disk, truths, kind, name, tmp_path):
+    server_disk.mount(name)
+    top = fetch(server_disk, "/", tmp_path / "tree")
+    assert state_of(top) == truths[kind]
+    assert (top / "data/hard").samefile(top / "data/plain") and (top / "data/sparse").stat().st_blocks < 64
+    assert os.getxattr(top / "data/plain", "user.note") == b"\xffkept"
+
+    archive = b"".join(as_tar(server_disk.members(*server_disk.find(b"/"), b"tar")))
+    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, check=True)
+    assert state_of(tmp_path / "tar") == truths[kind]
+
+    for each in (
+        *(f"names/{name}" for name in (*NAMES, LATIN)),
+        f"live/{LATIN}",
+        "data/sparse",
+        "data/empty",
+        "dev/sda",
+    ):
+        assert fetch(server_disk, each, tmp_path / uuid.uuid4().hex).read_bytes() == truths[kind][each][1]
+    listed = {file.name: file for file in server_disk.files(*server_disk.names(b"data"))}
+    assert (listed[b"sparse"].size_bytes, listed[b"dangling"].target) == (8 * MIB, b"no\nwhere")
+    assert {file.name for file in server_disk.files(*server_disk.names(b"/names/"))} == set(
+        map(os.fsencode, (*NAMES, LATIN))
+    )
+    assert len(server_disk.files(*server_disk.names(b"many"))) == MANY
+
+
+def test_links_are_followed_within_the_volume(server_disk, tmp_path):
+    server_disk.mount("sda1")
+    assert os.readlink(fetch(server_disk, "/data/config", tmp_path / "link")) == "/etc"
+    assert os.listdir(fetch(server_disk, "/data/config/", tmp_path / "folder")) == ["hostname"]
+    assert fetch(server_disk, "../../data/config/hostname", tmp_path / "file").read_text() == "of the volume\n"
+    for path in (b"/none", b"/none/x", b"/data/plain/x", b"/data/dangling/", b"/data/config/passwd", b"/" + b"x" * 300):
+        with pytest.raises(SourceGone, match="has no"):
+            server_disk.find(path)
+
+
+def test_ntfs_by_its_label(server_disk, tmp_path):
+    assert server_disk.mount("Windows").type == "ntfs"
+    assert fetch(server_disk, "Größe.txt", tmp_path / "file").read_text() == "from Windows"
+    assert (fetch(server_disk, "/", tmp_path / "all") / "Größe.txt").read_text() == "from Windows"
+
+
+@pytest.mark.parametrize(
+    ("name", "reason"), [("sda5", "FileSystemEncrypted"), ("sda6", "FileSystemUnknown"), ("sdz", "FileSystemNotFound")]
+)
+def test_what_cannot_be_mounted_is_named(server_disk, name, reason):
+    with pytest.raises((Unsupported, SourceGone), match=name) as refused:
+        server_disk.mount(name)
+    assert refused.value.reason == reason
+
+
+def test_a_file_system_that_the_kernel_refuses_is_named(tree, folder):
+    subprocess.run(["mkfs.ext4", "-q", image := empty(folder / "newer", 16 * MIB)], check=True)
+    subprocess.run(["debugfs", "-w", "-R", "ssv feature_incompat 0x400002c2", image], check=True, capture_output=True)
+    with volume_of(image) as volume, pytest.raises(Unsupported, match=r"cannot be mounted: .*newer than the kernel"):
+        volume.mount()
+
+
+def test_a_lost_chunk_fails_its_files_and_no_others(tree, folder, tmp_path):
+    (source := tmp_path / "source/all").mkdir(parents=True)
+    (source / "large").write_bytes(large := random.Random(1).randbytes(40 * MIB))
+    (source.parent / "small").write_text("far away")
+    subprocess.run(["mkfs.ext4", "-q", "-d", source.parent, image := empty(folder / "damaged", 200 * MIB)], check=True)
+    index = image.read_bytes().index(large[20 * MIB : 20 * MIB + 99]) // (4 * MIB)
+    (into := tmp_path / "into").mkdir()
+    with volume_of(image, store := MemoryStore()) as volume:
+        del store.objects[next(key for key in store.objects if layout.is_chunk(key) and key.endswith(f"{index:08x}"))]
+        volume.mount()
+        with pytest.raises(DataCorrupt, match=f"chunk {index} "):
+            fetch(volume, "all/large", into / "found")
+        assert fetch(volume, "small", into / "small").read_text() == "far away"
+        archive = bytearray()
+        with pytest.raises(DataCorrupt):
+            for piece in as_tar(volume.members(*volume.find(b"all"), b"all")):
+                archive += piece
+    assert os.listdir(into) == ["small"]
+    assert subprocess.run(["tar", "-t"], input=archive, capture_output=True).returncode == 2
+
+
+@pytest.fixture
+def user(tree):
+    """Runs commands as nobody, in a folder with a bank file. The bank has a claim whose host name changed a minute ago."""
+    store, now = MemoryStore(), datetime.now(UTC)
+    with tempfile.TemporaryDirectory() as name, serving(store) as server:
+        home, tags = Path(name), {"cinderbank.io/pvc-namespace": "shop", "cinderbank.io/pvc-name": "data"}
+        (home / "source/etc/ssh").mkdir(parents=True)
+        (home / "source/etc" / LATIN).touch()
+        for text, age in (("old", timedelta(hours=1)), ("new", timedelta())):
+            (home / "source/etc/hostname").write_text(text)
+            subprocess.run(["mkfs.ext4", "-qF", "-d", home / "source", empty(home / "image", 64 * MIB)], check=True)
+            back_up_image(bank_on(store, keks=[KEK]), home / "image", snapshot_at=now - age, tags=tags)
+        (home / "key").write_bytes(encoded_kek(KEK))
+        (home / "bank.yaml").write_text(f"{server.bank_file}keyFiles: key\n")
+        # The cache with the tree may be in root's home, which others cannot enter.
+        shutil.copytree(tree.bin, home / "bin")
+        (home / "tree").mkdir()
+        (home / "bin/guestfish").write_text(
+            (tree.bin / "guestfish").read_text().replace(str(tree.root), f"{home}/tree")
+        )
+        as_nobody = f"setpriv --reuid {NOBODY} --regid {NOBODY} --clear-groups {sys.executable} -m cinderbank"
+        (home / "bin/cinderbank").write_text(
+            f'#!/bin/sh\nexec unshare --mount sh -ec \'mount --bind {tree.root} {home}/tree; exec {as_nobody} "$@"\' sh "$@"\n'
+        )
+        (home / "bin/cinderbank").chmod(0o755)
+        (home / "tmp").mkdir()
+        for each in (home, home / "tmp"):
+            os.chown(each, NOBODY, NOBODY)
+        variables = {
+            "AWS_ACCESS_KEY_ID": CREDENTIALS.access_key,
+            "AWS_SECRET_ACCESS_KEY": CREDENTIALS.secret_key,
+            "CINDERBANK_BANK_FILE": "bank.yaml",
+            "PYTHONPATH": str(ROOT / "operator"),
+            "HOME": name,
+            "TMPDIR": str(home / "tmp"),
+            "VOLUME": "db",
+        }
+        yield home, lambda commands: shell(commands, home, home / "bin/cinderbank", **variables)
+        assert not [key for key in store.objects if "/intents/" in key] and not list(
+            (home / "tmp").glob("cinderbank-*")
+        )
+
+
+def test_the_commands_of_the_manual_without_root(user):
+    home, run = user
+    assert "caf\\xe9" in run(blocks("docs/files.md")[0].replace("1 minute ago", "30 minutes ago"))
+    assert (home / "found/hostname").read_text() == "new" and (home / "found/ssh").stat().st_uid == NOBODY
+    with tarfile.open(home / "etc.tar") as tar:
+        assert tar.extractfile("etc/hostname").read() == b"old"
+    assert "never overwritten" in run("cinderbank files get db /etc/hostname --to found 2>&1 || [ $? = 64 ]")
+    assert run("cinderbank files get --claim data /etc/hostname --to -") == "new"
+    listed = json.loads(run("cinderbank files ls claim/shop/data /etc -o json"))["files"]
+    assert [base64.b64decode(each["pathBase64"]) for each in listed] == [b"/etc/caf\xe9", b"/etc/hostname", b"/etc/ssh"]

@@ -1,0 +1,50 @@
+"""Backs up a disk image with the real writer. The holes of its file are not read, so it may be very large."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from cinderbank.bank.chunk import Envelope
+from cinderbank.bank.index import Geometry, allocation_map
+from cinderbank.bank.layout import SessionRef
+from cinderbank.bank.manifest import SourceHash
+from cinderbank.bank.store import for_each
+from cinderbank.bank.writer import BackupWriter, encode_chunk
+from cinderbank.process import SystemClock, UlidMint
+from tests.fakes.backups import VOLUME, describe
+
+
+def back_up_image(bank, image, **about):
+    """`about` replaces what the manifest says, such as volume_id, volume_name, snapshot_at and tags. Returns the id."""
+    backup_id, size_bytes = UlidMint(SystemClock()).mint_backup_id(), os.path.getsize(image)
+    about = {
+        "volume_id": VOLUME,
+        "snapshot_at": datetime.now(UTC),
+        "site": bank.site,
+        "size_bytes": size_bytes,
+        **about,
+    }
+    bank.open_session(bank.site, backup_id, about["volume_id"], incremental=False)
+    geometry, keys = Geometry(size_bytes), bank.writing_keys()
+    writer = BackupWriter(bank.store, SessionRef(bank.site, backup_id), about["volume_id"], 1, geometry, keys)
+
+    with open(image, "rb", buffering=0) as file:
+
+        def store(index):
+            offset, length = index * geometry.chunk_bytes, geometry.chunk_length(index)
+            try:
+                has_data = os.lseek(file.fileno(), offset, os.SEEK_DATA) < offset + length
+            except OSError:  # only a hole follows
+                has_data = False
+            plain = os.pread(file.fileno(), length, offset) if has_data else b""
+            if plain and (allocation := allocation_map(plain.ljust(geometry.chunk_bytes, b"\0"))):
+                return writer.put_chunk(encode_chunk(Envelope(keys), index, plain, allocation, writer.chunk_key(index)))
+            writer.put_holes(index)
+            return 0
+
+        stored_bytes = sum(for_each(store, range(geometry.chunk_count), 3))
+    writer.finish(replace(describe(b"", stored_bytes, backup_id), **about), bank.open().bank_id, 0, SourceHash())
+    bank.seal(bank.site, backup_id, about["volume_id"])
+    return backup_id

@@ -1,0 +1,94 @@
+"""Tests what `cinderbank files` does before libguestfs starts. tests/files has the rest."""
+
+from __future__ import annotations
+
+import uuid
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from cinderbank import cli
+from tests.fakes.backups import bank_on
+from tests.stage.backed_up import back_up_image
+
+NOW = datetime.now(UTC)
+
+
+@pytest.fixture
+def files(s3, tmp_path, monkeypatch, capsys):
+    """Runs `files` with a guestfish that cannot start. Returns stderr."""
+    (program := tmp_path / "guestfish").write_text('#!/bin/sh\necho "no kernel $AWS_SECRET_ACCESS_KEY." >&2; exit 1\n')
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+    def run(*words, code=65):
+        assert cli.main(["files", *words]) == code
+        assert not [key for key in s3.store.objects if "/intents/" in key]
+        return capsys.readouterr().err
+
+    return run
+
+
+@pytest.fixture
+def made(s3, tmp_path):
+    (image := tmp_path / "image").write_bytes(b"data")
+
+    def make(name, claim="", hours=0, **more):
+        tags = dict(zip(("cinderbank.io/pvc-namespace", "cinderbank.io/pvc-name"), claim.split("/"), strict=False))
+        about = {
+            "volume_id": str(uuid.uuid5(uuid.NAMESPACE_DNS, name)),
+            "volume_name": name,
+            "tags": tags if claim else {},
+        }
+        return back_up_image(bank_on(s3.store), image, snapshot_at=NOW - timedelta(hours=hours), **about, **more)
+
+    return make
+
+
+def test_the_backup_is_chosen_as_for_a_restore(files, made):
+    old, new, other = made("db", "shop/data", 5), made("db", "shop/data"), made("pvc-1", "blog/uploads")
+    for words, backup_id in (
+        (["db"], new),
+        (["db", "--as-of", "2 hours ago"], old),
+        ([old], old),
+        ([str(uuid.uuid5(uuid.NAMESPACE_DNS, "db")).upper()], new),
+        (["--claim", "data", "/etc", "--as-of", "2h"], old),
+        (["claim/blog/uploads"], other),
+        (["uploads"], other),
+    ):
+        assert f"Backup {backup_id} of" in files("ls", *words)
+    assert "no backup is of claim/none" in files("ls", "--claim", "none")
+    assert "none" in files("ls", "none")
+    made("pvc-2", "blog/data")
+    assert "give blog/data or shop/data" in files("ls", "--claim", "data", code=64)
+    assert "is one backup" in files("ls", old, "--as-of", "2h", code=64)
+    assert "needs a cluster" in files("ls", "backup/db", code=64)
+
+
+def test_without_guestfish_it_says_what_to_install(files, made, tmp_path):
+    made("db")
+    assert "libguestfs cannot start: no kernel .." in files("get", "db", "/a")
+    (tmp_path / "guestfish").unlink()
+    assert "apt-get install guestfish" in files("get", "db", "/a", code=64)
+
+
+def test_a_luks_container_is_refused_at_once(files, made):
+    made("db", content_format="luks")
+    assert "FileSystemEncrypted" in files("ls", "db")
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ([], "name a volume"),
+        (["db"], "name the files"),
+        (["db", "/etc/bank.yaml"], "never overwritten"),
+        (["db", "/a", "--tar", "bank.yaml"], "never overwritten"),
+        (["db", "/a", "--tar", "no/a.tar"], "does not exist"),
+        (["db", "/a", "--to", "bank.yaml"], "no folder"),
+        (["db", "/a", "/b", "--to", "-"], "for one file"),
+    ],
+)
+def test_a_wrong_target_is_refused_before_anything_starts(files, s3, words, said):
+    assert said in files("get", *words, code=64)
+    assert s3.requests == []

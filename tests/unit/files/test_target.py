@@ -1,0 +1,141 @@
+"""Tests that files of a backup stay inside their target, whatever their names and links are."""
+
+from __future__ import annotations
+
+import io
+import os
+import random
+import stat
+import subprocess
+import tarfile
+
+import pytest
+
+from cinderbank.errors import DataCorrupt, InvalidSpec
+from cinderbank.files.members import Member, as_tar, name_of, shown
+from cinderbank.files.target import write_file, write_tree
+
+
+def member(name, content=b"", kind=tarfile.REGTYPE, to="", mode=0o644):
+    info = tarfile.TarInfo(name)
+    info.type, info.linkname, info.size, info.mode, info.mtime = kind, str(to), len(content), mode, 1_000_000.5
+    return Member(info, (content[at : at + 5000] for at in range(0, len(content), 5000)))
+
+
+def folder(name, mode=0o755):
+    return member(name, kind=tarfile.DIRTYPE, mode=mode)
+
+
+def link(name, to, kind=tarfile.SYMTYPE):
+    return member(name, kind=kind, to=to)
+
+
+def tree(top):
+    return {
+        path: (path.lstat().st_mode, path.lstat().st_nlink, path.is_file() and path.read_bytes())
+        for path in top.rglob("*")
+    }
+
+
+SPARSE = bytes(1 << 20) + b"x" + bytes(1 << 20)
+ODD = name_of(b"caf\xe9 \n'\"\\")
+
+
+def sample():
+    return [
+        folder("top", 0o555),
+        member(f"top/{ODD}", b"odd", mode=0o4755),
+        member("top/sparse", SPARSE),
+        link("top/hard", f"top/{ODD}", tarfile.LNKTYPE),
+        link("top/soft", "/etc/passwd"),
+        member("top/fifo", kind=tarfile.FIFOTYPE),
+        link("top/fifo again", "top/fifo", tarfile.LNKTYPE),
+    ]
+
+
+def test_a_tree_comes_as_it_was(tmp_path):
+    skipped, top = [], tmp_path / "top"
+    write_tree(top, sample(), skipped.append)
+    odd = top / os.fsdecode(b"caf\xe9 \n'\"\\")
+    assert (odd.read_bytes(), stat.S_IMODE(odd.stat().st_mode), odd.stat().st_mtime) == (b"odd", 0o755, 1_000_000.5)
+    assert odd.samefile(top / "hard") and os.readlink(top / "soft") == "/etc/passwd"
+    assert (top / "sparse").read_bytes() == SPARSE and (top / "sparse").stat().st_blocks <= 16
+    assert (stat.S_IMODE(top.stat().st_mode), skipped) == (0o555, [b"top/fifo", b"top/fifo again"])
+    assert os.listdir(tmp_path) == ["top"]
+
+
+def test_gnu_tar_reads_the_archive_without_a_word(tmp_path):
+    done = subprocess.run(["tar", "-x", "-C", tmp_path], input=b"".join(as_tar(sample())), capture_output=True)
+    assert (done.returncode, done.stderr) == (0, b"")
+    assert (tmp_path / "top/hard").read_bytes() == b"odd" and (tmp_path / "top/sparse").read_bytes() == SPARSE
+
+
+@pytest.mark.parametrize("name", ["top/../x", "/top", "top//x", "top/.", "../x"])
+def test_no_archive_has_a_name_that_leads_out(name):
+    for hostile in (member(name), link("top/x", name, tarfile.LNKTYPE)):
+        with pytest.raises(DataCorrupt):
+            list(as_tar([folder("top"), hostile]))
+    with tarfile.open(fileobj=io.BytesIO(b"".join(as_tar([member("..x")])))) as tar:
+        assert tar.getnames() == ["..x"]
+
+
+def test_no_names_and_links_reach_outside_or_change_what_exists(tmp_path):
+    outside, rng, written = tmp_path / "outside", random.Random(1), 0
+    outside.mkdir()
+    (outside / "a").write_text("mine")
+    before, times = tree(outside), [each.stat().st_mtime_ns for each in (outside, outside / "a")]
+    names = ["top/a", "top/b", "top/a/a", "top/a/b", "top/b/a", "top", "top/../outside/a", f"{outside}/a", "other/a"]
+    targets = [*names, outside, "../../outside", "../../outside/a", "..", "a"]
+    for number in range(1500):
+        (into := tmp_path / str(number)).mkdir()
+        members = [rng.choice([folder("top")] * 5 + [link("top", outside)])]
+        for name in rng.choices(names, [6, 6, 3, 2, 2, 1, 1, 1, 1], k=rng.randint(1, 3)):
+            kinds = member(name, b"theirs", mode=0), folder(name, 0o700), link(name, rng.choice(targets))
+            members.append(rng.choice([*kinds, link(name, rng.choice(targets), tarfile.LNKTYPE)]))
+        try:
+            write_tree(into / "top", members, lambda _: None)
+        except (DataCorrupt, OSError):
+            assert os.listdir(into) == []
+        else:
+            written += 1
+            assert os.listdir(into) == ["top"]
+        assert tree(outside) == before
+    assert written > 200 and times == [each.stat().st_mtime_ns for each in (outside, outside / "a")]
+
+
+@pytest.mark.parametrize("members", [[member("top", b"new")], [folder("top")], [link("top", "x")]])
+@pytest.mark.parametrize("appears", ["before", "meanwhile"])
+@pytest.mark.parametrize(
+    "make", [lambda it: it.write_text("mine"), lambda it: it.mkdir(), lambda it: it.symlink_to("no")]
+)
+def test_nothing_that_exists_is_replaced(tmp_path, members, appears, make):
+    target, seen = tmp_path / "top", []
+
+    def arriving():
+        yield from members
+        make(target)
+        seen.append(target.lstat())
+
+    if appears == "before":
+        list(arriving())
+    with pytest.raises(InvalidSpec, match="never overwritten"):
+        write_tree(target, arriving(), pytest.fail)
+    assert (os.listdir(tmp_path), [target.lstat()]) == (["top"], seen)
+
+
+def test_an_error_at_the_very_end_leaves_nothing(tmp_path):
+    def failing(items):
+        yield from items
+        raise DataCorrupt("a chunk is lost")
+
+    with pytest.raises(DataCorrupt):
+        write_tree(tmp_path / "top", failing(sample()), lambda _: None)
+    with pytest.raises(DataCorrupt):
+        write_file(tmp_path / "top.tar", failing([b"some"]))
+    assert os.listdir(tmp_path) == []
+
+
+def test_a_name_is_shown_as_a_shell_takes_it():
+    name = b"gr\xc3\xb6\xc3\x9fe \xe9\n\x1b[2J\\x41\xe2\x80\xae"
+    assert shown(name) == r"größe \xe9\x0a\x1b[2J\\x41\xe2\x80\xae"
+    assert subprocess.check_output(["bash", "-c", f"printf %s $'{shown(name)}'"]) == name
