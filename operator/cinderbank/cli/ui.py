@@ -3,11 +3,25 @@
 from __future__ import annotations
 
 import argparse
-from contextlib import suppress
+import signal
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 
+from cinderbank.cli.bank_file import open_backup, open_bank
+from cinderbank.cli.bank_in_cluster import bank_file_of
+from cinderbank.cli.bank_place import ClusterBank
 from cinderbank.cli.cluster import cluster_of, say
 from cinderbank.cli.command import CLUSTER, Option, options
+from cinderbank.errors import Forbidden, Unavailable
+from cinderbank.facts import BackupId
+from cinderbank.files.guestfish import require_program
+from cinderbank.files.volume import Volume, opened
 from cinderbank.ui.actions import Actions
+from cinderbank.ui.browsing import Browsing, Source
+from cinderbank.ui.downloads import Downloads
+from cinderbank.ui.machine import Machine
 from cinderbank.ui.server import Server
 
 
@@ -22,12 +36,47 @@ def ui(arguments: argparse.Namespace) -> int:
     The page has the rights of your kubeconfig. It shows all namespaces if you may list them.
     """
     page = Actions(cluster_of(arguments), everywhere=not arguments.namespace)
+    machine, downloads = Machine(partial(open_volume, arguments)), Downloads()
+    files = Browsing(machine, downloads)
     offered = page.view, page.prepare, page.plan, page.start, page.offer, page.propose, page.confirm
-    actions = {each.__name__: each for each in offered}
-    with suppress(KeyboardInterrupt), Server(arguments.port, actions, _print_link) as server:
+    of_files = files.open_files, files.list_files, files.download, files.downloaded, files.close_files
+    actions = {each.__name__: each for each in (*offered, *of_files)}
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) is signal.SIG_DFL:  # nohup stays nohup
+            signal.signal(number, signal.default_int_handler)
+    with suppress(KeyboardInterrupt), Server(arguments.port, actions, _print_link, downloads) as server:
         say("Open this link in a browser. It works once; then a new one appears here. Ctrl-C ends the command.")
-        server.serve_forever()
+        threading.Thread(target=server.serve_forever, args=(0.1,), name="server", daemon=True).start()
+        try:
+            machine.run()  # in this thread, so that a signal deletes its pin and its folder
+        finally:
+            server.shutdown()
     return 0
+
+
+@contextmanager
+def open_volume(arguments: argparse.Namespace, source: Source) -> Iterator[Volume]:
+    """Opens a backup with the user's own rights. Raises as `open_bank`, `open_backup` and `opened`."""
+    require_program()
+    place = ClusterBank(source.bank, source.namespace, arguments.context, arguments.kubeconfig)
+    title = f"bank {source.namespace}/{source.bank}"
+    with ExitStack() as stack:
+        try:  # on its own, as the errors of the API server and of the store are of the same types
+            with bank_file_of(place):
+                pass
+        except Forbidden as error:
+            raise Forbidden(
+                f"To read files you need the right to get the Secrets of {title}, which `view` and `cinderbank-edit` do"
+                f" not give. {error.message}"
+            ) from None
+        try:
+            bank = stack.enter_context(open_bank(place, writes=True))
+        except Unavailable as error:
+            raise Unavailable(
+                f"The store of {title} cannot be reached from the machine on which `cinderbank ui` runs. Run the command"
+                f" where it can, or restore the volume. {error.message}"
+            ) from None
+        yield stack.enter_context(opened(bank, open_backup(bank, BackupId(source.backup_id), source.site)))
 
 
 def _print_link(link: str) -> None:

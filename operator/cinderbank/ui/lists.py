@@ -283,8 +283,10 @@ def _selected(policy: Item, volumes: Mapping[Name, Volume]) -> set[Name]:
 
 
 def _volume_row(key: Name, volume: Volume, now: float) -> Row:
-    backups = volume.counted
+    # What only a bank with spec.at shows is deleted in the present. It can be restored, but protects nothing.
+    backups = [row for row in volume.counted if not (row["past"] and volume.is_own)]
     good = [row for row in backups if not row["fault"]]
+    newest = next((row for row in (*good, *volume.counted) if not row["fault"]), None)
     if not good:
         state = "No backup"
     elif not volume.is_own:
@@ -301,14 +303,14 @@ def _volume_row(key: Name, volume: Volume, now: float) -> Row:
         "namespace": key[0],
         "volumeID": key[1],
         "volume": volume.name,
-        "claim": good[0]["claim"] if good else next((row["claim"] for row in backups), ""),
+        "claim": newest["claim"] if newest else next((row["claim"] for row in volume.counted), ""),
         "own": volume.is_own or not backups,
         "state": state,
         "severity": STATES[state],
         "policy": ", ".join(policy.name for policy in volume.policies),
-        "site": good[0]["site"] if good else "",
+        "site": newest["site"] if newest else "",
         "backups": len({row["backupID"] for row in good}),
-        "newest": good[0] if good else None,
+        "newest": newest,
     }
 
 

@@ -6,6 +6,8 @@
 | a link that was seen in `ps` or a history | A code works once. |
 | other servers on localhost | The token is no cookie: browsers send cookies to every port of a host. |
 | other web pages | Host must be a loopback name (DNS rebinding), and Origin this page. No CORS, no frames. |
+| the address of a download in a history | It has a ticket that works once and briefly, never the token. |
+| hostile files | They are attachments without a type, which a browser does not show. |
 | hostile texts | The page inserts only text nodes, and its policy lets the browser refuse everything else. |
 """
 
@@ -20,18 +22,20 @@ from contextlib import suppress
 from datetime import datetime
 from http.server import BaseHTTPRequestHandler
 from importlib.resources import files
+from itertools import chain
 from socketserver import ThreadingTCPServer
 from typing import Any
 
 from cinderbank.api.recovery_point import shown_text
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable
+from cinderbank.ui.downloads import Downloads
 
 FILES = {
     "/": ("index.html", "text/html"),
     "/page.css": ("page.css", "text/css"),
     **{
         f"/{name}.js": (f"{name}.js", "text/javascript")
-        for name in ("page", "lists", "nights", "dialog", "deeds", "restore", "parts")
+        for name in ("page", "lists", "nights", "dialog", "deeds", "restore", "files", "parts")
     },
     "/icon.svg": ("icon.svg", "image/svg+xml"),
 }
@@ -45,26 +49,34 @@ HEADERS = {
     "Cache-Control": "no-store",
 }
 LONGEST_TEXT = 2000
+DOWNLOAD = "/download/"
+PAUSE_SECONDS = 600
+"""How long a browser may pause a download, which holds the virtual machine."""
 
 _LOOPBACK = re.compile(r"(127\.0\.0\.1|localhost|\[::1\])(:[0-9]+)?")
 """With any port: an SSH tunnel may begin at another one."""
 
 
 class Server(ThreadingTCPServer):  # HTTPServer would wait for DNS at its start
-    """Answers POST /api/NAME with the action of that name. `announce` gets a link at once, and a new one whenever a link
-    was used. Raises InvalidSpec if the port cannot be used."""
+    """Answers POST /api/NAME with the action of that name, and GET /download/TICKET. `announce` gets a link at once, and a
+    new one whenever a link was used. Raises InvalidSpec if the port cannot be used."""
 
     allow_reuse_address = daemon_threads = True
     request_queue_size = 64
 
     def __init__(
-        self, port: int, actions: Mapping[str, Callable[[object], object]], announce: Callable[[str], None]
+        self,
+        port: int,
+        actions: Mapping[str, Callable[[object], object]],
+        announce: Callable[[str], None],
+        downloads: Downloads | None = None,
     ) -> None:
         try:
             super().__init__(("127.0.0.1", port), _Handler)
         except (OSError, OverflowError) as error:
             raise InvalidSpec(f"--port {port} cannot be used ({error}); leave it out to get a free one") from None
         self.actions = {f"/api/{name}": action for name, action in actions.items()}
+        self.downloads = downloads or Downloads()
         self.token = secrets.token_urlsafe(32)
         self._announce = announce
         self._lock = threading.Lock()
@@ -99,12 +111,32 @@ class _Handler(BaseHTTPRequestHandler):
             self._send(403, "text/plain", b"Open the link that `cinderbank ui` has printed.")
         elif found := FILES.get(self.path.partition("?")[0]):
             self._send(200, found[1], (files(__package__) / "page" / found[0]).read_bytes())
+        elif self.path.startswith(DOWNLOAD):
+            self._download(self.path.removeprefix(DOWNLOAD))
         else:
             self._send(404, "text/plain", b"There is no such page.")
 
     def do_POST(self) -> None:
         status, answer = self._act()
         self._send(status, "application/json", json.dumps(_shown(answer)).encode())
+
+    def _download(self, ticket: str) -> None:
+        """After an error the body has no end, so that the browser reports a failure."""
+        has_begun = False
+        try:
+            with self.server.downloads.redeemed(ticket) as (download, pieces):
+                first = next(pieces, b"")  # an empty file has no end that could be left out
+                self.protocol_version, has_begun = "HTTP/1.1", True  # 1.0 has no chunks
+                self.connection.settimeout(PAUSE_SECONDS)
+                self._begin(200, download.headers() | {"Connection": "close"})
+                is_chunked = download.size_bytes is None
+                for piece in filter(None, chain([first], pieces)):
+                    self.wfile.write(b"%x\r\n%b\r\n" % (len(piece), piece) if is_chunked else piece)
+                if is_chunked:
+                    self.wfile.write(b"0\r\n\r\n")
+        except CinderbankError:
+            if not has_begun:
+                self._send(410, "text/plain", b"This download is not available. The page says why.")
 
     def _is_local(self) -> bool:
         host = self.headers.get("Host", "")
@@ -132,12 +164,14 @@ class _Handler(BaseHTTPRequestHandler):
             return 503 if isinstance(error, Retryable) else 422, {"error": error.message}
 
     def _send(self, status: int, media_type: str, body: bytes) -> None:
+        self._begin(status, {"Content-Type": f"{media_type}; charset=utf-8", "Content-Length": str(len(body))})
+        self.wfile.write(body)
+
+    def _begin(self, status: int, content: dict[str, str]) -> None:
         self.send_response(status)
-        content = {"Content-Type": f"{media_type}; charset=utf-8", "Content-Length": str(len(body))}
         for name, value in (HEADERS | content).items():
             self.send_header(name, value)
         self.end_headers()
-        self.wfile.write(body)
 
 
 def _shown(value: object) -> object:

@@ -20,6 +20,13 @@ def synced(hours: float, backups: int) -> Object:
     return bank(catalog={"observedGeneration": 1, "lastSyncTime": ago(hours), "backups": backups})
 
 
+def in_the_past(found: Object) -> tuple[Object, Object]:
+    """A bank with spec.at, and this RecoveryPoint as one of it."""
+    past = bank()
+    past["metadata"]["name"], past["spec"]["at"], found["spec"]["bankRef"] = "past", ago(1), {"name": "past"}
+    return past, found
+
+
 DB, GOOD = policy({"db": 2}), backup("db", 2)
 STATES = {
     "recent": ("Protected", DB, GOOD, backup("db", 9, fault="VolumeBusy"), running("db", 5)),
@@ -40,6 +47,9 @@ STATES = {
     "blocked": ("Policy not running", policy({"db": 2}, fault="SecretNotFound"), GOOD),
     "no operator": ("Policy not running", policy({"db": 2}, nextRunTime=ago(1)), GOOD),
     "only in the bank": ("No policy", bank(), point("db", 2)),
+    "only in the past": ("No backup", DB, *in_the_past(point("db", 2))),
+    "newer in the past": ("Too old", DB, backup("db", 27), *in_the_past(point("db", 2))),
+    "also in the past": ("Protected", DB, GOOD, *in_the_past(point("db", 2))),
     "of another site": ("Other site", bank(), point("db", 2, site="oslo")),
     "claimed by another site": ("Too old", bank(), DB, backup("db", 27), point("db", 1, site="oslo")),
 }

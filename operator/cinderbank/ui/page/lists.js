@@ -20,7 +20,7 @@ const volumeLink = (row, key) => el("a", {
 /** The plan of the restore has all of them in full. */
 const newer = ([first, ...more]) => first && el("small.newer", first, more.length > 0 && ` (and ${more.length} more)`);
 
-/** It opens this deed of deeds.js. `subject` must not change with time, or the button would be replaced under a click. */
+/** It opens this deed of deeds.js, or files.js. `subject` must not change with time, or the button would be replaced under a click. */
 function button(text, deed, subject, about) {
   const data = JSON.stringify(subject);
   return el("button", text, { "aria-label": `${text} ${about}`, "data-deed": deed, "data-subject": data, "data-key": deed + data });
@@ -130,6 +130,7 @@ export const LISTS = {
         joined(row.sizeGiB && size(row.sizeGiB * 2 ** 30), row.storedBytes !== null && `${size(row.storedBytes)} stored`)),
       Action: (row) => buttons(
         !row.fault && row.claim.startsWith(`${row.namespace}/`) && backupButton("Roll back", "rollback", row),
+        !row.fault && backupButton("Files", "files", row),
         backupButton("Restore", "restore", row),
         row.own && !row.past && objectButton("Delete", { ...row, what: row.name ? "backup" : "point", name: row.name || row.point })),
     }),

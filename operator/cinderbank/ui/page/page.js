@@ -2,6 +2,7 @@
 
 import { DEEDS } from "./deeds.js";
 import { openDialog } from "./dialog.js";
+import { openFiles } from "./files.js";
 import { LISTS, address, link, volume } from "./lists.js";
 import { call, date, el, find, joined, notice, number, prose } from "./parts.js";
 
@@ -146,7 +147,8 @@ find("#search").addEventListener("input", ({ target }) => {
   refresh();
 });
 find("main").addEventListener("click", ({ target }) => {
-  if (target.dataset.deed) openDialog(DEEDS[target.dataset.deed](JSON.parse(target.dataset.subject)));
+  if (target.dataset.deed === "files") openFiles(JSON.parse(target.dataset.subject));
+  else if (target.dataset.deed) openDialog(DEEDS[target.dataset.deed](JSON.parse(target.dataset.subject)));
 });
 addEventListener("keydown", (event) => {
   if (event.key !== "/" || event.target.closest("input, dialog")) return;

@@ -10,6 +10,7 @@ export async function call(action, request, secret = localStorage.token) {
       method: "POST",
       headers: { Authorization: `Bearer ${secret}` },
       body: JSON.stringify(request),
+      keepalive: action === "close_files", // also from a tab that is being closed
       signal: action === "view" ? AbortSignal.timeout(15_000) : null,
     });
     answer = await response.json();

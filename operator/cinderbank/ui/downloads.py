@@ -1,0 +1,130 @@
+"""Tickets for downloads, and how each download went. A browser cannot send the token when it follows a link."""
+
+from __future__ import annotations
+
+import re
+import secrets
+import threading
+import time
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from urllib.parse import quote
+
+from cinderbank.errors import CinderbankError, DataCorrupt, SourceGone
+from cinderbank.kube.objects import Raw
+
+TICKET_SECONDS = 30.0
+MOST_KEPT = 100
+MOST_NAME_BYTES = 200
+"""Browsers add to a name, such as .crdownload, and file systems take 255 bytes."""
+BROKEN_OFF = "The browser has cancelled it, or the connection broke."
+
+
+@dataclass(frozen=True, slots=True)
+class Download:
+    name: bytes
+    size_bytes: int | None
+    """None if it is known only at the end."""
+    pieces: Callable[[], Generator[bytes, None, None]]
+
+    def headers(self) -> dict[str, str]:
+        """With these a browser saves it without showing it, and notices if its end is missing."""
+        name = saved_name(self.name)
+        plain = re.sub(r"[^A-Za-z0-9._-]", "_", name)
+        size = {"Transfer-Encoding": "chunked"} if self.size_bytes is None else {"Content-Length": str(self.size_bytes)}
+        return {
+            "Content-Type": "application/octet-stream",
+            "Content-Disposition": f"attachment; filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}",
+            # Without a strong validator Chromium takes a body that is shorter than its Content-Length for complete.
+            "ETag": f'"{secrets.token_hex(16)}"',
+            "Accept-Ranges": "none",
+            **size,
+        }
+
+
+def saved_name(raw: bytes) -> str:
+    """Returns a name without a path, and without what is invisible or not UTF-8. A long one loses its middle."""
+    if len(raw) > MOST_NAME_BYTES:
+        raw = raw[: MOST_NAME_BYTES - 21] + b"_" + raw[-20:]
+    text = raw.decode("utf-8", "surrogateescape")
+    return "".join(each if each.isprintable() and each not in '/\\"%' else "_" for each in text)
+
+
+@dataclass(slots=True)
+class _Issued:
+    download: Download
+    expires_at: float
+    state: str = "waiting"
+    sent_bytes: int = 0
+    error: str = ""
+
+
+class Downloads:
+    """Thread-safe."""
+
+    def __init__(self, ticket_seconds: float = TICKET_SECONDS) -> None:
+        self._ticket_seconds = ticket_seconds
+        self._lock = threading.Lock()
+        self._issued: dict[str, _Issued] = {}
+
+    def issue(self, download: Download) -> str:
+        """Returns a ticket that works once, and only for a short time."""
+        ticket = secrets.token_urlsafe(32)
+        with self._lock:
+            for old in [key for key, each in self._issued.items() if each.state != "running"][:-MOST_KEPT]:
+                del self._issued[old]
+            self._issued[ticket] = _Issued(download, time.monotonic() + self._ticket_seconds)
+        return ticket
+
+    def outcome(self, ticket: str) -> Raw:
+        """The state is waiting, running, done or failed. Raises SourceGone."""
+        with self._lock:
+            issued = self._find(ticket)
+            return {"state": issued.state, "sentBytes": issued.sent_bytes, "error": issued.error}
+
+    @contextmanager
+    def redeemed(self, ticket: str) -> Iterator[tuple[Download, Iterator[bytes]]]:
+        """Yields pieces that are not empty, the last one only when all have proved right. An exception that leaves the block
+        makes the download a failed one. Raises SourceGone for a ticket that is unknown, used or too old."""
+        with self._lock:
+            if (issued := self._find(ticket)).state != "waiting":
+                raise SourceGone("this link was used, or is too old; choose Download again")
+            issued.state = "running"
+        state, why = "failed", "An error in cinderbank; the terminal of the command has more."
+        try:
+            with closing(_checked(issued)) as pieces:
+                yield issued.download, pieces
+            state, why = "done", ""
+        except CinderbankError as error:
+            why = error.message
+            raise
+        except (ConnectionError, TimeoutError):
+            why = BROKEN_OFF
+            raise
+        finally:
+            with self._lock:
+                issued.state, issued.error = state, why
+
+    def _find(self, ticket: str) -> _Issued:
+        if (issued := self._issued.get(ticket)) is None:
+            raise SourceGone("there is no such download")
+        if issued.state == "waiting" and time.monotonic() >= issued.expires_at:
+            issued.state, issued.error = "failed", "The browser has not begun it. It may block downloads of this page."
+        return issued
+
+
+def _checked(issued: _Issued) -> Generator[bytes, None, None]:
+    size_bytes, held = issued.download.size_bytes, b""
+    with closing(issued.download.pieces()) as pieces:
+        for piece in filter(None, pieces):
+            if size_bytes is not None and issued.sent_bytes + len(held) + len(piece) > size_bytes:
+                raise DataCorrupt(f"the file has more than its {size_bytes} bytes")
+            if held:
+                yield held
+            issued.sent_bytes, held = issued.sent_bytes + len(held), piece
+    if size_bytes not in (None, issued.sent_bytes + len(held)):
+        raise DataCorrupt(f"the file has less than its {size_bytes} bytes")
+    if held:
+        yield held
+    issued.sent_bytes += len(held)

@@ -1,0 +1,121 @@
+"""Tests when the virtual machine of the page starts and ends, and what the page says if it cannot start."""
+
+from __future__ import annotations
+
+import argparse
+import base64
+import queue
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from cinderbank.cli.ui import open_volume
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.ui.browsing import Browsing
+from cinderbank.ui.downloads import Downloads
+from cinderbank.ui.machine import Machine, NotYet
+from tests.fakes.backups import BACKUP, SITE
+
+SOURCE = {"namespace": "shop", "bank": "main", "site": SITE, "backupID": BACKUP}
+
+
+class Starts:
+    """An opener that tells of each start and end."""
+
+    def __init__(self, *, is_usable: bool = True) -> None:
+        self.events, self._is_usable = queue.Queue[str](), is_usable
+
+    @contextmanager
+    def __call__(self, backup: str) -> Iterator[SimpleNamespace]:
+        self.events.put(f"start {backup}")
+        try:
+            yield SimpleNamespace(is_usable=self._is_usable)
+        finally:
+            self.events.put(f"end {backup}")
+
+    def next(self, count: int) -> list[str]:
+        return [self.events.get(timeout=60) for _ in range(count)]
+
+
+@contextmanager
+def running(machine: Machine) -> Iterator[Machine]:
+    (thread := threading.Thread(target=machine.run)).start()
+    try:
+        yield machine
+    finally:
+        machine.stop()
+        thread.join()
+
+
+def test_one_runs_at_a_time_and_a_lent_one_is_not_ended() -> None:
+    with running(Machine(starts := Starts())) as machine:
+        machine.choose("a")
+        with machine.lent("a", 60) as first:
+            pass
+        with machine.lent("a", 60) as second:
+            machine.choose("b")
+            with pytest.raises(NotYet) as refused, machine.lent("b", 0.05):
+                pass
+            assert (first is second, refused.value.reason) == (True, "Busy")
+            assert starts.next(1) == ["start a"] and starts.events.empty()
+        assert starts.next(2) == ["end a", "start b"]
+        machine.choose(None)
+        assert starts.next(1) == ["end b"]
+
+
+def test_an_idle_one_ends_and_can_be_woken() -> None:
+    with running(Machine(starts := Starts(), idle_seconds=0)) as machine:
+        for _ in range(2):
+            machine.wake("a")
+            assert starts.next(2) == ["start a", "end a"]
+
+
+def test_one_that_was_left_unusable_is_started_again() -> None:
+    with running(Machine(starts := Starts())) as machine:
+        machine.choose("a")
+        with machine.lent("a", 60) as first:
+            first.is_usable = False
+        assert starts.next(3) == ["start a", "end a", "start a"]
+
+
+def test_one_that_never_works_is_not_started_for_ever() -> None:
+    with running(Machine(Starts(is_usable=False))) as machine:
+        machine.choose("a")
+        with pytest.raises(SourceGone, match="before it was used"), machine.lent("a", 60):
+            pass
+
+
+@pytest.fixture
+def files(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Browsing]:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    arguments = argparse.Namespace(context=None, kubeconfig=str(tmp_path / "none"))
+    with running(Machine(partial(open_volume, arguments))) as machine:
+        yield Browsing(machine, Downloads())
+
+
+def test_without_guestfish_it_says_what_to_install(files: Browsing) -> None:
+    visit = files.open_files(SOURCE)
+    with pytest.raises(InvalidSpec, match="apt-get install guestfish"):
+        while files.list_files(visit) == {"waiting": "Starting"}:
+            pass
+
+
+def test_an_earlier_visit_can_neither_read_nor_close(files: Browsing) -> None:
+    earlier, later = files.open_files(SOURCE), files.open_files(SOURCE)
+    with pytest.raises(SourceGone, match="others were opened"):
+        files.list_files(earlier)
+    files.close_files(earlier)
+    with pytest.raises(InvalidSpec, match="guestfish"):
+        while "waiting" in files.list_files(later):
+            pass
+
+
+@pytest.mark.parametrize("name", ["é", "*", *(base64.b64encode(it).decode() for it in (b"", b"..", b"a/b", b"\0"))])
+def test_each_part_of_a_path_is_one_name(files: Browsing, name: str) -> None:
+    with pytest.raises(InvalidSpec, match=r"request\.path"):
+        files.download(files.open_files(SOURCE) | {"path": [name]})
