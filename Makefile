@@ -4,7 +4,7 @@ PYTHON ?= $(shell command -v python3.11 || command -v python3)
 VENV := .venv/bin
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-down test check nightly bench fmt crds manifest up down status image executable docs
+.PHONY: help demo demo-down test check nightly bench fmt crds manifest up down status image image-files executable docs
 
 help: ## This list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -56,6 +56,9 @@ status: ## What of the rig runs
 
 image: ## Build the container image (buildah or docker)
 	@deploy/image/build.sh
+
+image-files: ## Build the image with libguestfs, for `cinderbank files`
+	@deploy/image/build.sh files
 
 executable: .venv/ready ## Build the command as one file in dist/, for this kind of machine
 	@PATH="$(CURDIR)/$(VENV):$$PATH" deploy/executable.sh

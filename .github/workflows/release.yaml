@@ -1,4 +1,4 @@
-# A tag such as v0.1.0 makes a release of the repository that this runs in: image and chart in its own registry,
+# A tag such as v0.1.0 makes a release of the repository that this runs in: images and chart in its own registry,
 # the manifests that name this image, and the command as one file. Nothing is pushed or signed unless `make test` passes.
 name: release
 on:
@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     permissions:
       contents: write   # the release
-      packages: write   # image and chart
+      packages: write   # images and chart
       id-token: write   # signatures: the workflow itself is who signs, there is no key
     defaults:
       run:
@@ -62,6 +62,20 @@ jobs:
         sbom: true
         provenance: mode=max
         push: true
+    - name: Image with libguestfs
+      id: files
+      uses: docker/build-push-action@v6
+      with:
+        context: .
+        target: files
+        platforms: linux/amd64
+        build-args: |
+          VERSION=${{ env.VERSION }}
+          REVISION=${{ github.sha }}
+        tags: ${{ env.IMAGE }}-files:${{ env.VERSION }}
+        sbom: true
+        provenance: mode=max
+        push: true
     - name: Chart and manifests that name this image and these docs
       run: |
         sed -i "s|^  repository: localhost/cinderbank |  repository: $IMAGE |" deploy/chart/values.yaml
@@ -89,6 +103,7 @@ jobs:
     - name: Sign
       run: |
         cosign sign --yes "$IMAGE@${{ steps.image.outputs.digest }}"
+        cosign sign --yes "$IMAGE-files@${{ steps.files.outputs.digest }}"
         cosign sign --yes "$IMAGE/charts/cinderbank@${{ steps.chart.outputs.digest }}"
     - name: Release
       env:

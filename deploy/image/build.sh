@@ -2,6 +2,7 @@
 # Builds the operator's image into dist/cinderbank-image.tar (a docker-archive) and runs it once.
 #
 #   deploy/image/build.sh                   with docker, or with buildah as root
+#   deploy/image/build.sh files             the image with libguestfs, into dist/cinderbank-files-image.tar
 #   BASE=registry/python:3.11-slim ...      another base image
 #   BASE=local ...                          a base made of Debian packages (debootstrap): no registry
 #                                           is asked; chosen by itself where none can be reached
@@ -14,9 +15,15 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml | head -1)
-tag=${TAG:-localhost/cinderbank:$version}
-out=dist/cinderbank-image.tar
-default_base=docker.io/library/python:3.11-slim-bookworm
+target=${1:-}
+case $target in
+"") name=cinderbank suite=bookworm ;;
+files) name=cinderbank-files suite=trixie ;;
+*) echo "build.sh: there is no image $target: give files, or nothing for the operator's" >&2; exit 1 ;;
+esac
+tag=${TAG:-localhost/$name:$version}
+out=dist/$name-image.tar
+default_base=docker.io/library/python:3.11-slim-$suite
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/cinderbank/image-base
 started=$SECONDS
 
@@ -58,7 +65,7 @@ fi
 
 # Prints the path of a tar of a minimal Debian with Python, made once per Debian release and month.
 local_base() {
-    local suite=bookworm root=$work/rootfs tar
+    local root=$work/rootfs tar
     tar=$cache/$suite-$(date -u +%Y-%m).tar
     if [ ! -f "$tar" ]; then
         [ "$(id -u)" = 0 ] || die "a local base needs root (debootstrap)"
@@ -81,6 +88,7 @@ local_base() {
 arguments=(--build-arg "VERSION=$version"
            --build-arg "REVISION=$(git rev-parse --short HEAD 2>/dev/null || echo unknown)"
            --tag "$tag")
+[ -n "$target" ] && arguments+=(--target "$target")
 # Certificates that this machine trusts and a fresh base does not (a proxy of one's own).
 [ -n "${SSL_CERT_FILE:-}" ] && arguments+=(--secret "id=ca,src=$SSL_CERT_FILE")
 
@@ -90,6 +98,15 @@ import os, importlib, pkgutil, cinderbank
 assert os.getuid() == 65532, os.getuid()
 for module in pkgutil.walk_packages(cinderbank.__path__, "cinderbank."):
     if not module.name.endswith("__main__"): importlib.import_module(module.name)
+'
+# And in the image `files`: the appliance starts, and its kernel mounts each kind of file system.
+[ "$target" = files ] && works+='
+import subprocess
+script = ["sparse /tmp/disk 1G", "run", "pvcreate /dev/sda", "vgcreate vg /dev/sda", "lvcreate lv vg 512"]
+for kind in ("ext4", "xfs", "btrfs", "ntfs", "vfat"):
+    script += ["wipefs /dev/vg/lv", f"mkfs {kind} /dev/vg/lv", "mount /dev/vg/lv /", "touch /file", "umount /"]
+subprocess.run(["guestfish"], input="\n".join(script), text=True, check=True)
+print("libguestfs mounts ext4, XFS, btrfs, NTFS and FAT on LVM")
 '
 
 # --- build, run once, save ----------------------------------------------------------------------
@@ -101,7 +118,7 @@ docker)
             localhost/cinderbank-base >/dev/null
         base=localhost/cinderbank-base
     fi
-    DOCKER_BUILDKIT=1 docker build "${arguments[@]}" --build-arg "BASE=$base" .
+    DOCKER_BUILDKIT=1 docker build "${arguments[@]}" --build-arg "BASE=$base" --build-arg "FILES_BASE=$base" .
     docker run --rm --read-only --tmpfs /tmp "$tag" version
     docker run --rm --read-only --tmpfs /tmp --entrypoint python "$tag" -c "$works"
     docker save -o "$out" "$tag"
@@ -128,7 +145,7 @@ CONF
         base=localhost/cinderbank-base
         arguments+=(--pull-never)
     fi
-    buildah bud --quiet "${arguments[@]}" --build-arg "BASE=$base" . >/dev/null
+    buildah bud --quiet "${arguments[@]}" --build-arg "BASE=$base" --build-arg "FILES_BASE=$base" . >/dev/null
     container=$(buildah from --pull-never "$tag")
     buildah run "$container" -- python -m cinderbank version
     buildah run "$container" -- python -c "$works"

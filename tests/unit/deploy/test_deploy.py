@@ -241,6 +241,12 @@ def test_the_image_is_built_from_the_lock_and_runs_as_nobody() -> None:
     assert "apt" not in final and "pip" not in final
 
 
+def test_the_image_with_libguestfs_is_not_the_default_and_starts_no_operator() -> None:
+    *_, files, default = (ROOT / "Dockerfile").read_text().split("\nFROM ")
+    assert files.startswith("${FILES_BASE} AS files\n") and default.endswith('CMD ["operator"]\n')
+    assert "USER 65532:65532" in files and 'CMD ["files", "--help"]' in files
+
+
 # Samples.
 
 

@@ -30,6 +30,15 @@ def test_whatever_can_push_or_sign_waits_for_the_tests() -> None:
     assert "debian:12" in script(JOBS["test"]["test"], ".ci/run")
 
 
+def test_each_image_of_a_release_is_signed() -> None:
+    job = JOBS["release"]["release"]
+    images = {each["id"]: each["with"] for each in job["steps"] if "build-push" in each.get("uses", "")}
+    assert [each.get("target") for each in images.values()] == [None, "files"]
+    for step, image in images.items():
+        name = image["tags"].removesuffix(":${{ env.VERSION }}").replace("${{ env.IMAGE }}", "$IMAGE")
+        assert f'"{name}@${{{{ steps.{step}.outputs.digest }}}}"' in script(job, "cosign sign")
+
+
 def test_each_python_of_a_release_is_tested() -> None:
     [released] = re.findall(r"for python in (.+); do", script(JOBS["release"]["release"], "executable.sh"))
     tested = JOBS["newest"]["python"]["strategy"]["matrix"]["python"]
