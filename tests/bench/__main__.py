@@ -18,6 +18,7 @@ from typing import Any
 from tests.bench import (
     backups,
     far,
+    files,
     fleet,
     growth,
     jobs,
@@ -43,6 +44,7 @@ DOCS = CLONE / "docs"
 RUN: dict[str, Callable[[Bench, Any], None]] = {
     "nights": nights.run,
     "locks": locks.run,
+    "files": files.run,
     "far": far.run,
     "fleet": fleet.run,
     "peers": peers.run,

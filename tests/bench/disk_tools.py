@@ -18,6 +18,7 @@ from shlex import quote
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.bank.crypto import parse_kek
+from cinderbank.cli.bank_file import open_backup
 from cinderbank.facts import BackupId, Device, VolumeFacts
 from cinderbank.jobs.job import Job, JobAccess, JobBank, Request
 from cinderbank.jobs.processes import TUNING
@@ -123,7 +124,16 @@ class Own(DiskTool):
     def export(self) -> str:
         [target] = self.restored()
         target.unlink(missing_ok=True)
-        return f"{CINDERBANK} bank export --bank {quote(str(self._bank_file))} {self._backup_id} {quote(str(target))}"
+        return f"{CINDERBANK} bank export {self.last_backup} {quote(str(target))}"
+
+    @property
+    def last_backup(self) -> str:
+        """The arguments that name it to a command."""
+        return f"--bank {quote(str(self._bank_file))} {self._backup_id}"
+
+    def patched_chunks(self) -> int:
+        """Of the last backup."""
+        return sum(bool(each.packs) for each in open_backup(self._bank, self._backup_id, SITE).entries())
 
     def _job(self, request: Request) -> str:
         job = self._write("job.json", Job(request=request, access=JobAccess(self._access)).model_dump_json())

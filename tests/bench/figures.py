@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import product
 from statistics import mean, median
 from typing import Any
 
@@ -54,6 +55,8 @@ RATIOS: dict[str, Ratio] = {
     "fleet_backup_vs_cinder_backup_zstd": Ratio("fleet", names.FULL, names.FLEET, names.ZSTD),
     "fleet_restore_vs_cinder_backup_zstd": Ratio("fleet", names.RESTORE, names.FLEET, names.ZSTD),
     "first_backup_vs_without_patches": Ratio("far", names.FULL, names.NEAR, names.OWN_WITHOUT_PATCHES),
+    "served_vs_export": Ratio("files", names.READ_ALL, names.PLAIN, names.EXPORTED, names.SERVED),
+    "served_encrypted_vs_export": Ratio("files", names.READ_ALL, names.WITH_PATCHES, names.EXPORTED, names.SERVED),
     "far_backup_vs_rclone": Ratio("far", names.FULL, names.FAR, names.RCLONE_32),
     "far_restore_vs_rclone": Ratio("far", names.RESTORE, names.FAR, names.RCLONE_32),
     "far_backup_vs_restic": Ratio("far", names.FULL, names.FAR, names.RESTIC, names.OWN_ENCRYPTED),
@@ -96,6 +99,8 @@ def _figures() -> dict[str, Figure]:
         "lock_night_requests_times_without": partial(_of_locks, times_without_lock, max),
         "lock_requests_vs_extending_each_night": partial(_of_locks, vs_each_night, min),
         **{name: partial(_ratio, ratio) for name, ratio in RATIOS.items()},
+        "small_file_fetched_mib": partial(_of_files, small_file_mib),
+        "server_peak_rss_mib": partial(_of_files, server_peak_mib),
         PEAK_RSS: partial(_peak_rss, "memory"),
         "night_job_peak_rss_mib": partial(_peak_rss, "nights"),
         "far_job_peak_rss_mib": partial(_peak_rss, "far"),
@@ -205,6 +210,29 @@ def _of_locks(
             return why_missing(results["locks"].measurements, names.GENERATION, names.OWN, case)
         found.append(figure(month))
     return round(worst(found), DIGITS)
+
+
+def small_file_mib(rows: Sequence[Measurement]) -> float | str:
+    """The most of all file systems and sizes, or why one of them is missing."""
+    found = {row.case: row.counts for row in rows if row.action == names.SMALL_FILE and not row.error}
+    for case in (names.file_system_case(*each) for each in product(names.FILE_SYSTEMS, names.FILE_SYSTEMS_GIB)):
+        if case not in found:
+            return why_missing(rows, names.SMALL_FILE, names.OWN, case)
+    return round(max(each[names.FETCHED_BYTES] for each in found.values()) / (1 << 20), DIGITS)
+
+
+def server_peak_mib(rows: Sequence[Measurement]) -> float | str:
+    """The most of all cases and kinds of reading, or why one of them is missing."""
+    peaks = []
+    for action, case in product((names.READ_ALL, names.RANDOM_READS), names.SERVED_CASES):
+        if (found := summary(rows, action, names.SERVED, case, "peak_mib")) is None:
+            return why_missing(rows, action, names.SERVED, case)
+        peaks.append(found.most)
+    return max(peaks)
+
+
+def _of_files(figure: Callable[[Sequence[Measurement]], float | str], results: Results) -> float | str:
+    return figure(results["files"].measurements) if "files" in results else NOT_RUN.format("files")
 
 
 def _ratio(ratio: Ratio, results: Results) -> float | str:

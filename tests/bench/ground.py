@@ -19,6 +19,7 @@ SITE = "a"
 GROUPS = {
     "nights": (),
     "locks": (),
+    "files": (),
     "far": (),
     "fleet": ("openstack", "kubernetes", "s3", "peers"),
     "peers": ("openstack", "kubernetes", "s3", "peers"),

@@ -64,11 +64,21 @@ GENERATION, NIGHTS, CHUNKS, PATCHED = "generation", "nights", "chunks", "chunks 
 RETENTION_PUTS, RETENTION_GETS, VERSION_LISTS = "retention PUTs", "retention GETs", "LISTs of versions"
 NEEDED, MOST_OF_ONE, WITHOUT_LOCK = "needed objects", "most for one object", "requests without lock"
 """What part `locks` counts, beside REQUESTS."""
+SMALL_FILE, READ_ALL, RANDOM_READS = "one small file", "read all", "random reads"
+SERVED, EXPORTED = "bank serve", "bank export"
+FILE_SYSTEMS, FILE_SYSTEMS_GIB = ("ext4", "xfs"), (10, 100)
+WITH_PATCHES = "encrypted, with patches"
+SERVED_CASES = (PLAIN, WITH_PATCHES)
+"""Part `files`. The cases of SMALL_FILE are those of `file_system_case`."""
 FLEET = "twelve volumes"
 """The case of part `fleet`."""
 
 PROCESS_BEGAN, PROCESS_ENDED = "process began", "process ended"
 """Stages beside the phases: when the transfer's process was first and last seen."""
+
+
+def file_system_case(kind: str, size_gib: int) -> str:
+    return f"{kind}, {size_gib} GiB"
 
 
 class Volume(NamedTuple):

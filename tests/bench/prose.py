@@ -92,6 +92,27 @@ generation short. The same nights, into a bank without `lock`, with all requests
 Extending every needed object each night, as Kopia's maintenance would, takes **{each_night}** times as many requests as our
 retention requests and LISTs of versions together. That is calculated for our objects; Kopia was not run.
 """,
+    "files": """
+## Single files, and a served backup
+
+[`cinderbank files get`](files.md) fetches `/usr/lib/os-release` from sparse volumes with the files of a Debian guest and 256 MiB of
+random files. A relay in front of MinIO counts all that the store sends. The target: **one small file fetches at most 64 MiB, from
+10 GiB and from 100 GiB**. It is {fetched_verdict}.
+
+{fetched}
+
+The seconds are mostly the start of libguestfs without KVM. The file systems are new from mkfs: a journal that must be replayed,
+and metadata that years have scattered, cost more.
+
+`nbdcopy` reads {size_gib} GiB of random data from `bank serve` into `null:`, in turns with `bank export - >/dev/null`. Both are timed from
+the start of the command to its end, and the served bytes are compared once. For the patches, each chunk got 4 KiB in each of 3 nights.
+The random reads come from 16 clients at once, and have 4 KiB to 2 MiB.
+
+{served}
+
+**Reading all of a served backup reaches 0.6 of the speed of an export**: this target is {speed_verdict}. **The server stays below
+300 MiB**: this one is {memory_verdict}.
+""",
     "far": """
 ## A bank that is far away
 

@@ -118,6 +118,40 @@ def _locks(rows: Rows) -> Blanks:
     }
 
 
+def _files(rows: Rows) -> Blanks:
+    def verdict(value: float | str, is_met: Callable[[float], bool]) -> str:
+        return "not measured" if isinstance(value, str) else "met" if is_met(value) else "missed"
+
+    fetched = [
+        (row.case, _number(row.counts[names.STORED_BYTES] / MIB, 0), f"**{row.counts[names.FETCHED_BYTES] / MIB:.1f}**",
+         _number(row.counts[names.REQUESTS], 0), _number(row.seconds, 0))
+        for row in rows
+        if row.action == names.SMALL_FILE and not row.error
+    ]  # fmt: skip
+    served, ratios = [], []
+    for case in names.SERVED_CASES:
+        export, serve = (_median(rows, names.READ_ALL, tool, case) for tool in (names.EXPORTED, names.SERVED))
+        peaks = (summary(rows, each, names.SERVED, case, "peak_mib") for each in (names.READ_ALL, names.RANDOM_READS))
+        served.append(
+            (
+                case,
+                _number(export),
+                _number(serve),
+                _ratio(export, serve),
+                *(_number(it and it.most, 0) for it in peaks),
+            )
+        )
+        ratios += [export / serve] if export and serve else []
+    return {
+        "fetched": table(("file system", "backup, MiB", "fetched, MiB", "requests", "s"), fetched),
+        "fetched_verdict": verdict(figures.small_file_mib(rows), lambda mib: mib <= 64),
+        "size_gib": next((f"{row.size_gib:g}" for row in rows if row.action == names.READ_ALL and row.size_gib), NONE),
+        "served": table(("", "export, s", "served, s", "ratio", "server's peak, MiB", "under random reads"), served),
+        "speed_verdict": verdict(min(ratios) if len(ratios) == len(served) else NONE, lambda ratio: ratio >= 0.6),
+        "memory_verdict": verdict(figures.server_peak_mib(rows), lambda mib: mib < 300),
+    }
+
+
 def _fleet(rows: Rows) -> Blanks:
     lines = []
     for action in (names.FULL, names.RESTORE):
@@ -264,6 +298,7 @@ def _page(rows: Rows) -> Blanks:
 OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "nights": _nights,
     "locks": _locks,
+    "files": _files,
     "fleet": _fleet,
     "peers": _peers,
     "far": _far,

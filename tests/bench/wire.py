@@ -30,6 +30,9 @@ class Wire(socketserver.ThreadingTCPServer):
         super().__init__((LOOPBACK, 0), _Connection)
         self.store_port = store_port
         self.requests: list[Request] = []
+        self.answered_bytes = 0
+        """All that the store has sent, with the headers."""
+        self.counting = threading.Lock()
 
     @property
     def endpoint(self) -> str:
@@ -65,6 +68,8 @@ class _Connection(socketserver.StreamRequestHandler):
     def _answer(self, store: socket.socket) -> None:
         with suppress(OSError):
             while piece := store.recv(1 << 16):
+                with self.server.counting:
+                    self.server.answered_bytes += len(piece)
                 self.connection.sendall(piece)
             self.connection.shutdown(socket.SHUT_RDWR)
 

@@ -1,0 +1,71 @@
+"""Part `files` counts the bytes on the wire, and its page says when a target is missed."""
+
+from __future__ import annotations
+
+import re
+from itertools import product
+
+import pytest
+
+from cinderbank.s3.http import S3Location
+from cinderbank.s3.store import S3Store
+from tests.bench import names, report
+from tests.bench.figures import figures
+from tests.bench.measurement import Measurement
+from tests.bench.wire import wire
+from tests.fakes.s3_server import BUCKET, CREDENTIALS, serving
+from tests.unit.bench.test_report import part
+
+MIB = 1 << 20
+
+
+def rows(fetched_mib: int = 64, seconds: float = 10, peak_mib: float = 299) -> list[Measurement]:
+    """The arguments are those of the last case; the other cases meet the targets."""
+    cases = [names.file_system_case(*each) for each in product(names.FILE_SYSTEMS, names.FILE_SYSTEMS_GIB)]
+    found = [
+        Measurement(
+            names.SMALL_FILE, names.OWN, case,
+            counts={names.FETCHED_BYTES: mib * MIB, names.STORED_BYTES: 400 * MIB, names.REQUESTS: 9},
+        )
+        for case, mib in zip(cases, (1, 1, 1, fetched_mib), strict=True)
+    ]  # fmt: skip
+    for case, took, peak in zip(names.SERVED_CASES, (6, seconds), (100, peak_mib), strict=True):
+        found += [
+            Measurement(names.READ_ALL, names.EXPORTED, case, seconds=6, peak_mib=999),
+            Measurement(names.READ_ALL, names.SERVED, case, seconds=took, peak_mib=100),
+            Measurement(names.RANDOM_READS, names.SERVED, case, seconds=1, peak_mib=peak),
+        ]
+    return found
+
+
+def verdicts(measured: list[Measurement]) -> list[str]:
+    return re.findall(r" is (met|missed|not measured)\.", report.markdown({"files": part("files", *measured)}))
+
+
+def test_the_wire_counts_what_the_store_sends_and_not_what_it_gets() -> None:
+    with serving() as server, wire(server.server_port) as seen:
+        store = S3Store(S3Location(seen.endpoint, BUCKET), CREDENTIALS)
+        store.put("a", bytes(MIB))
+        store.get("a", MIB)
+        store.close()
+    assert MIB < seen.answered_bytes < MIB + 4096
+
+
+def test_the_figures_are_those_of_the_worst_case() -> None:
+    values = figures({"files": part("files", *rows())})[0]
+    assert (values["small_file_fetched_mib"], values["server_peak_rss_mib"]) == (64, 299)
+    assert (values["served_vs_export"], values["served_encrypted_vs_export"]) == (1, 0.6)
+
+
+@pytest.mark.parametrize(
+    ("measured", "expected"),
+    [
+        (rows(), ["met", "met", "met"]),
+        (rows(fetched_mib=65), ["missed", "met", "met"]),
+        (rows(seconds=10.1), ["met", "missed", "met"]),
+        (rows(peak_mib=300), ["met", "met", "missed"]),
+        (rows()[1:-2], ["not measured"] * 3),
+    ],
+)
+def test_a_target_is_met_only_if_each_case_meets_it(measured: list[Measurement], expected: list[str]) -> None:
+    assert verdicts(measured) == expected
