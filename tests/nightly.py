@@ -48,7 +48,7 @@ SIDE_BY_SIDE = {
     "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
     "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
     "locks": pytest("-n", "2", "tests/e2e/test_stolen_keys.py"),
-    "boot": pytest("tests/e2e/test_boot.py"),
+    "boot": pytest("tests/e2e/test_boot.py", "tests/e2e/test_ui_files.py"),
     "shell": pytest("tests/e2e/test_without_kubernetes.py"),
     "ui": pytest("-s", "tests/e2e/test_ui.py"),
     "quota": pytest("tests/crash/test_quota.py", "tests/e2e/test_quota.py"),

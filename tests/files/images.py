@@ -36,6 +36,7 @@ NAMES = (
     ".hidden",
 )
 LATIN = os.fsdecode(b"caf\xe9")
+ODD_FOLDER = f"{LATIN} $x `y` \\ '"
 MANY = 1200
 
 
@@ -61,11 +62,12 @@ def put(path, *pieces, size=0, reserve=0):
 
 
 def fill(top, noise):
-    for name in ("data", "names", "many", "live", "dev", "etc"):
+    for name in ("data", "names", "many", "live", "dev", "etc", ODD_FOLDER, "a\nb", "ab"):
         (top / name).mkdir()
     files = {
         "data/plain": [(0, noise(KIB * KIB + 7))],
         "data/empty": [],
+        f"{ODD_FOLDER}/inside": [],
         "dev/sda": [(0, b"no device")],
         "etc/hostname": [(0, b"of the volume\n")],
         **{f"names/{name}": [(0, os.fsencode(name))] for name in (*NAMES, LATIN)},

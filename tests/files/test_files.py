@@ -23,6 +23,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.crypto import encoded_kek
 from cinderbank.bank.reader import BackupReader
 from cinderbank.errors import DataCorrupt, SourceGone, Unsupported
+from cinderbank.files.guestfish import GuestfishError
 from cinderbank.files.members import as_tar
 from cinderbank.files.target import write_tree
 from cinderbank.files.volume import opened
@@ -30,7 +31,7 @@ from tests.fakes.backups import SITE, bank_on
 from tests.fakes.locked_site import KEK
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import CREDENTIALS, serving
-from tests.files.images import LATIN, MANY, NAMES, SIZE_BYTES, state_of
+from tests.files.images import LATIN, MANY, NAMES, ODD_FOLDER, SIZE_BYTES, state_of
 from tests.rig import debian_tree
 from tests.stage.backed_up import back_up_image
 from tests.stage.docs import blocks, shell
@@ -164,6 +165,29 @@ def test_links_are_followed_within_the_volume(server_disk, tmp_path):
     for path in (b"/none", b"/none/x", b"/data/plain/x", b"/data/dangling/", b"/data/config/passwd", b"/" + b"x" * 300):
         with pytest.raises(SourceGone, match="has no"):
             server_disk.find(path)
+
+
+def test_odd_folders_and_the_attributes_of_a_single_file(server_disk, tmp_path):
+    server_disk.mount("sda1")
+    assert os.listdir(fetch(server_disk, ODD_FOLDER, tmp_path / "odd")) == ["inside"]
+    with pytest.raises(GuestfishError, match="line feed"):
+        fetch(server_disk, "a\nb", tmp_path / "other")
+    file = fetch(server_disk, "data/plain", tmp_path / "plain")
+    assert os.getxattr(file, "user.note") == b"\xffkept"
+    assert file.stat().st_mtime_ns == server_disk.find(b"data/plain")[1].modified_ns
+
+
+def test_no_other_file_system_is_taken_for_one_that_is_lost(tree, folder):
+    disk, bank = empty(folder / "two", 80 * MIB), bank_on(store := MemoryStore())
+    tree.run("sh", "-c", f"printf ',15MiB\\n,\\n' | sfdisk -q --no-tell-kernel {disk}")
+    for mib, size in ((1, "15M"), (16, "64M")):
+        subprocess.run(["mkfs.ext4", "-qF", "-E", f"offset={mib * MIB}", disk, size], check=True)
+    backup_id = back_up_image(bank, disk)
+    del store.objects[layout.chunk(SITE, backup_id, 1, 4)]
+    with opened(bank, BackupReader.open(store, SITE, backup_id)) as volume:
+        with pytest.raises(DataCorrupt, match="may be missing"):
+            volume.mount()
+        assert volume.mount("sda1").type == "ext4"
 
 
 def test_ntfs_by_its_label(server_disk, tmp_path):

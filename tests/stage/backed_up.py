@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import os
+import secrets
 from dataclasses import replace
 from datetime import UTC, datetime
 
+from cinderbank.bank import layout
 from cinderbank.bank.chunk import Envelope
 from cinderbank.bank.index import Geometry, allocation_map
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.manifest import SourceHash
 from cinderbank.bank.store import for_each
 from cinderbank.bank.writer import BackupWriter, encode_chunk
-from cinderbank.process import SystemClock, UlidMint
 from tests.fakes.backups import VOLUME, describe
 
 
 def back_up_image(bank, image, **about):
     """`about` replaces what the manifest says, such as volume_id, volume_name, snapshot_at and tags. Returns the id."""
-    backup_id, size_bytes = UlidMint(SystemClock()).mint_backup_id(), os.path.getsize(image)
+    size_bytes = os.path.getsize(image)
     about = {
         "volume_id": VOLUME,
         "snapshot_at": datetime.now(UTC),
@@ -26,6 +27,7 @@ def back_up_image(bank, image, **about):
         "size_bytes": size_bytes,
         **about,
     }
+    backup_id = layout.ulid(int(about["snapshot_at"].timestamp() * 1000) << 80 | secrets.randbits(80))
     bank.open_session(bank.site, backup_id, about["volume_id"], incremental=False)
     geometry, keys = Geometry(size_bytes), bank.writing_keys()
     writer = BackupWriter(bank.store, SessionRef(bank.site, backup_id), about["volume_id"], 1, geometry, keys)

@@ -446,11 +446,11 @@ class StoredBank:
         """
         reader = str(uuid4())
         try:
-            pin(reader)
-        except (Forbidden, StoreFull) as error:
-            log.warning("the backup has no pin, so run no collection while it is read: %s", error.message)
-            reader = ""
-        try:
+            try:
+                pin(reader)
+            except (Forbidden, StoreFull) as error:
+                log.warning("the backup has no pin, so run no collection while it is read: %s", error.message)
+                reader = ""
             yield reader
         finally:
             try:

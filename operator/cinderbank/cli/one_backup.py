@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 import signal
 import sys
 from collections.abc import Iterator
@@ -40,6 +41,13 @@ CHOICE = (
     *CLUSTER,
 )
 CLAIM, OBJECTS = ("claim/", "pvc/"), ("backup/", "point/")
+_WORDS = (
+    (r" spec\.source\.bank\.selector", ""),
+    (r"(?: and the selector)?,? and make a new VolumeRestore| in a new VolumeRestore", ""),
+    (r"\basOf\b", "--as-of"),
+    (r"\bvolumeID\b", "the volume's id"),
+)
+"""A search speaks of the fields of a VolumeRestore."""
 
 
 @contextmanager
@@ -81,12 +89,17 @@ def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_o
         found = bank.select(BackupSelector(VolumeId(given.lower()), site=site, as_of=as_of))
     else:
         found = bank.select(BackupSelector(volume_name=given, site=site, as_of=as_of))
-        if not isinstance(found, Chosen) and found.reason != "SelectorAmbiguous":
+        if not isinstance(found, Chosen) and found.reason == "NoBackupFits":
             tags = _claim_tags(bank, given, namespace, site, as_of)
             of_claim = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of)) if tags else found
-            found = of_claim if isinstance(of_claim, Chosen) else found
+            if isinstance(of_claim, Chosen):
+                print(clean(f"No backup of a volume {given} fits, so this is the claim {given}."), file=sys.stderr)
+                found = of_claim
     if not isinstance(found, Chosen):
-        raise SourceGone(found.message, reason=found.reason)
+        message = found.message
+        for of_restore, ours in _WORDS:
+            message = re.sub(of_restore, ours, message)
+        raise SourceGone(f"{given}: {message}. `cinderbank bank ls` lists the backups", reason=found.reason)
     return found
 
 

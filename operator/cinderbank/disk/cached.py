@@ -10,6 +10,7 @@ import threading
 from collections import OrderedDict
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NamedTuple
@@ -21,7 +22,7 @@ from cinderbank.bank import pace
 from cinderbank.bank.index import ALLOCATION_BITS, allocation_column, unpack_entry
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import Buffer
-from cinderbank.errors import DataCorrupt
+from cinderbank.errors import CinderbankError, DataCorrupt, Unavailable
 
 CACHE_BYTES = 80 << 20
 """For chunks, with those that are read ahead."""
@@ -56,6 +57,17 @@ class _Slot:
     """How many chunks before it were read through."""
 
 
+@contextmanager
+def _as_io_error() -> Iterator[None]:
+    """Whatever keeps a read from succeeding must reach the client, and whoever trusts what it has read."""
+    try:
+        yield
+    except CinderbankError:
+        raise
+    except Exception as error:
+        raise Unavailable(f"the backup could not be read ({type(error).__name__})") from error
+
+
 class CachedDisk:
     """Thread-safe. Close it when done. Memory: CACHE_BYTES, three index parts, and what a BackupReader takes."""
 
@@ -71,8 +83,9 @@ class CachedDisk:
         self._pool = ThreadPoolExecutor(self._most_ahead, thread_name_prefix="ahead")
 
     def close(self) -> None:
-        self._pool.shutdown(cancel_futures=True)
-        self._slots.clear()
+        self._pool.shutdown(wait=False)
+        with self._lock:
+            self._slots.clear()
 
     def read(self, offset: int, length_bytes: int) -> Iterator[memoryview | int]:
         """Yield this range in order: bytes, or a number of zeros. Raises DataCorrupt for what is lost, and what the store
@@ -109,7 +122,7 @@ class CachedDisk:
 
     def _part_of(self, index: int) -> tuple[_Part, int]:
         number, position = divmod(index, self._geometry.part_entries)
-        with self._part_lock:
+        with self._part_lock, _as_io_error():
             return self._cached_part(number), position
 
     def _read_part(self, number: int) -> _Part:
@@ -149,15 +162,20 @@ class CachedDisk:
         most = pace.chunks_in_flight(paces, chunk_bytes=self._geometry.chunk_bytes, least=least, most=self._most_ahead)
         for place in part.with_data[at + 1 : at + 1 + min(2 * (slot.streak - 1), most)].tolist():
             if first + place not in self._slots:
-                self._pool.submit(self._fetch, self._slot(first + place, part, place), first + place, part, place)
+                try:
+                    self._pool.submit(self._fetch, self._slot(first + place, part, place), first + place, part, place)
+                except RuntimeError:  # it is closed, or no thread can be started: nobody may wait for that chunk
+                    del self._slots[first + place]
+                    return
 
     def _fetch(self, slot: _Slot, index: int, part: _Part, position: int) -> None:
         geometry, sessions = self._geometry, len(self._reader.manifest.sessions)
         try:
-            entry = unpack_entry(part.body, position * geometry.entry_bytes, geometry, sessions, part.key)
-            if entry.index != index:
-                raise DataCorrupt(f"{part.key}: the entry of chunk {entry.index} is not at its place")
-            slot.plain.set_result(self._reader.read_chunk(entry))
+            with _as_io_error():
+                entry = unpack_entry(part.body, position * geometry.entry_bytes, geometry, sessions, part.key)
+                if entry.index != index:
+                    raise DataCorrupt(f"{part.key}: the entry of chunk {entry.index} is not at its place")
+                slot.plain.set_result(self._reader.read_chunk(entry))
         except BaseException as error:  # noqa: BLE001 - it is raised in each thread that needs the chunk
             with self._lock:  # the next read tries again
                 if self._slots.get(index) is slot:

@@ -7,8 +7,9 @@ doc/proto.md of github.com/NetworkBlockDevice/nbd. No length that a client sends
 from __future__ import annotations
 
 import struct
+import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from enum import IntEnum
 from typing import Any, Protocol
 
@@ -30,7 +31,9 @@ EPERM, EIO, EINVAL = 1, 5, 22
 """As the protocol numbers them."""
 MOST_OPTION_BYTES = 64 << 10
 MOST_READ_BYTES = 32 << 20
-_ZEROS = memoryview(bytes(1 << 20))
+SMALL_BYTES = 2 << 20
+_LARGE_REPLY = threading.Lock()
+"""Only one client at a time gets a larger simple reply, which is in memory as a whole."""
 
 
 class Option(IntEnum):
@@ -215,14 +218,12 @@ class Session:
                 offset += len(piece)
 
     def _read_at_once(self, cookie: int, offset: int, length: int) -> None:
-        pieces = list(self._disk.read(offset, length))  # a simple reply cannot fail once it has begun
-        self._send(struct.pack(">IIQ", SIMPLE_MAGIC, 0, cookie))
-        for piece in pieces:
-            if isinstance(piece, int):
-                for done in range(0, piece, len(_ZEROS)):
-                    self._send(_ZEROS[: piece - done])
-            else:
-                self._send(piece)
+        with _LARGE_REPLY if length > SMALL_BYTES else nullcontext():
+            # A simple reply cannot fail once it has begun. It is a copy, so that it holds no whole chunks.
+            reply = bytearray(struct.pack(">IIQ", SIMPLE_MAGIC, 0, cookie))
+            for piece in self._disk.read(offset, length):
+                reply += bytes(piece) if isinstance(piece, int) else piece
+            self._send(reply)
 
     def _tell_extents(self, cookie: int, extents: Sequence[Extent]) -> None:
         rows = b"".join(struct.pack(">II", each.length_bytes, HOLE_OF_ZEROS * each.is_hole) for each in extents)

@@ -22,7 +22,7 @@ from cinderbank.errors import CinderbankError, InvalidSpec
 
 log = logging.getLogger(__name__)
 
-MOST_CLIENTS = 16
+MOST_CLIENTS = 8
 MOST_PATH_BYTES = 103
 """The address of a Unix socket holds no more on macOS; on Linux 107."""
 OnError = Callable[[CinderbankError], None]
@@ -107,6 +107,8 @@ def _make_room(path: Path) -> None:
 
 
 class _Server(socketserver.ThreadingUnixStreamServer):
+    daemon_threads = True  # the end does not wait for a store that hangs
+
     def __init__(self, path: Path, disk: Disk, on_error: OnError) -> None:
         super().__init__(os.fspath(path), socketserver.BaseRequestHandler, bind_and_activate=False)
         self._disk, self._on_error = disk, on_error

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import tarfile
 from collections.abc import Iterable, Iterator
+from decimal import Decimal
 from typing import NamedTuple
 
 from cinderbank.errors import DataCorrupt
 
 PIECE_BYTES = 1 << 20
-_ATTRIBUTES = ("SCHILY.", "RHT.")
-"""The fields of tar for extended attributes, ACLs and SELinux."""
+_ATTRIBUTE = "SCHILY.xattr."
+_KEPT_FIELDS = ("SCHILY.", "RHT.", "mtime")
+"""The fields of tar for extended attributes, ACLs, SELinux, and fractions of a second."""
 
 
 class Member(NamedTuple):
@@ -25,6 +27,27 @@ def name_of(raw: bytes) -> str:
 
 def raw_of(name: str) -> bytes:
     return name.encode("utf-8", "surrogateescape")
+
+
+def attribute_field(name: bytes) -> str:
+    """Return the field in which GNU tar keeps this extended attribute."""
+    return _ATTRIBUTE + name_of(name).replace("%", "%25").replace("=", "%3D")
+
+
+def attributes_of(info: tarfile.TarInfo) -> dict[bytes, bytes]:
+    fields = (
+        (key.removeprefix(_ATTRIBUTE), value) for key, value in info.pax_headers.items() if key.startswith(_ATTRIBUTE)
+    )
+    return {raw_of(name.replace("%3D", "=").replace("%25", "%")): raw_of(value) for name, value in fields}
+
+
+def modified_ns(info: tarfile.TarInfo) -> int:
+    """A float is too coarse for that. Raises ArithmeticError, ValueError."""
+    return int(Decimal(info.pax_headers.get("mtime", info.mtime)).scaleb(9))
+
+
+def _is_utf8(text: str) -> bool:
+    return raw_of(text).decode("utf-8", "replace") == text
 
 
 def shown(raw: bytes) -> str:
@@ -50,10 +73,12 @@ def as_tar(members: Iterable[Member]) -> Iterator[bytes]:
     for info, content in members:
         for name in (info.name, *([info.linkname] if info.islnk() else [])):
             parts_of(name)
-        info.pax_headers = {key: value for key, value in info.pax_headers.items() if key.startswith(_ATTRIBUTES)}
-        texts = info.name + info.linkname
-        # GNU tar warns of the field with which pax marks a name that is not UTF-8.
-        is_binary = raw_of(texts).decode("utf-8", "replace") != texts and not info.pax_headers
+        # The name of a field must be UTF-8.
+        info.pax_headers = {
+            k: value for k, value in info.pax_headers.items() if k.startswith(_KEPT_FIELDS) and _is_utf8(k)
+        }
+        # GNU tar warns of the field with which pax marks a name that is not UTF-8. Its own format needs none.
+        is_binary = not _is_utf8(info.name + info.linkname) and info.pax_headers.keys() <= {"mtime"}
         info.mtime = int(info.mtime) if is_binary else info.mtime
         yield info.tobuf(tarfile.GNU_FORMAT if is_binary else tarfile.PAX_FORMAT, "utf-8", "surrogateescape")
         yield from content

@@ -16,12 +16,11 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from cinderbank.errors import DataCorrupt, InvalidSpec
-from cinderbank.files.members import Member, parts_of, raw_of, shown
+from cinderbank.files.members import Member, attributes_of, modified_ns, parts_of, raw_of, shown
 
 HOLE_BYTES = 4096
 _ZEROS = bytes(1 << 20)
 _FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
-_USER_ATTRIBUTE = "SCHILY.xattr.user."
 
 
 def require_free(path: Path) -> None:
@@ -177,10 +176,10 @@ def _with_data(piece: bytes, offset: int) -> Iterator[tuple[int, int]]:
 
 
 def _describe(descriptor: int, info: tarfile.TarInfo) -> None:
-    for key, value in info.pax_headers.items():
-        if key.startswith(_USER_ATTRIBUTE) and hasattr(os, "setxattr"):
+    for name, value in attributes_of(info).items():
+        if name.startswith(b"user.") and hasattr(os, "setxattr"):
             with suppress(OSError):  # the target's file system may have none
-                os.setxattr(descriptor, raw_of(key.removeprefix("SCHILY.xattr.")), raw_of(value))
+                os.setxattr(descriptor, name, value)
     _set_owner_and_time(descriptor, info)
     with suppress(PermissionError):  # FAT
         os.fchmod(descriptor, info.mode & 0o1777)
@@ -192,5 +191,5 @@ def _set_owner_and_time(
     if os.geteuid() == 0:
         with suppress(OSError, OverflowError):  # root of a container may not have these ids
             os.chown(what, info.uid, info.gid, dir_fd=dir_fd, follow_symlinks=follow_symlinks)
-    with suppress(OSError, OverflowError, ValueError):
-        os.utime(what, (info.mtime, info.mtime), dir_fd=dir_fd, follow_symlinks=follow_symlinks)
+    with suppress(OSError, ArithmeticError, ValueError):
+        os.utime(what, ns=(modified_ns(info),) * 2, dir_fd=dir_fd, follow_symlinks=follow_symlinks)

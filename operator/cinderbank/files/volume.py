@@ -13,6 +13,7 @@ import tarfile
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
+from decimal import Decimal
 from functools import partial
 from posixpath import basename, join
 from typing import IO
@@ -22,14 +23,15 @@ from cinderbank.bank.reader import BackupReader
 from cinderbank.disk.server import served
 from cinderbank.errors import CinderbankError, SourceGone, Unsupported
 from cinderbank.files.guestfish import MOST_LINE_BYTES, Guestfish, GuestfishError, as_list, quoted, require_program
-from cinderbank.files.members import PIECE_BYTES, Member, name_of, raw_of, shown
-from cinderbank.process import secret_files
+from cinderbank.files.members import PIECE_BYTES, Member, attribute_field, name_of, raw_of, shown
+from cinderbank.process import private_folder
 
 MEMORY_MIB = 768
 ENCRYPTED = ("crypto_LUKS", "BitLocker")
 NO_FILES = ("", "swap", "LVM2_member", "linux_raid_member", "zfs_member", "ceph_bluestore", *ENCRYPTED)
 """What blkid says of a device that cannot be mounted."""
 INSTEAD = "Restore the volume, and open it in a server"
+_ATTRIBUTE = re.compile(rb"^\s*attrname: (user\..*)$", re.MULTILINE)
 _FIELD = re.compile(rb"^\s*st_(\w+): (-?\d+)$", re.MULTILINE)
 
 
@@ -79,7 +81,7 @@ def opened(bank: StoredBank, reader: BackupReader) -> Iterator[Volume]:
         raise Unsupported(f"backup {about.backup_id} is a LUKS container. {INSTEAD}", reason="FileSystemEncrypted")
     require_program()
     with ExitStack() as stack:
-        folder, errors = stack.enter_context(secret_files({})), list[CinderbankError]()
+        folder, errors = stack.enter_context(private_folder()), list[CinderbankError]()
         stack.enter_context(
             served(bank, reader, folder / "disk", lambda error: errors.append(error) if not errors else None)
         )
@@ -168,6 +170,9 @@ class Volume:
         known = ", ".join(map(str, self.file_systems))
         among = [it for it in self.file_systems if name is None or name.removeprefix("/dev/") == it.name]
         among = among or [each for each in self.file_systems if each.label == name]
+        if name is None and len(among) > 1 and self._doubt is not None:
+            why = f"{self._doubt.message}. So a file system may be missing among {known}; choose one by its name"
+            raise type(self._doubt)(why, reason=self._doubt.reason)
         if usable := [each for each in among if each.has_files]:
             return max(usable, key=lambda each: each.size_bytes)
         if self._doubt is not None:
@@ -264,13 +269,24 @@ class Volume:
                 )
             info = tarfile.TarInfo(name_of(top))
             info.mode, info.uid, info.gid = stat.S_IMODE(file.mode), file.uid, file.gid
-            info.mtime = file.modified_ns / 10**9
+            info.mtime, info.pax_headers = (
+                file.modified_ns // 10**9,
+                {"mtime": f"{Decimal(file.modified_ns).scaleb(-9):f}"},
+            )
             if file.target is not None:
                 info.type, info.linkname = tarfile.SYMTYPE, name_of(file.target)
                 yield Member(info, iter(()))
                 return
-            info.size = file.size_bytes
+            info.size, info.pax_headers = file.size_bytes, {**info.pax_headers, **self._attributes(path)}
             yield Member(info, self._content(path, file.size_bytes))
+
+    def _attributes(self, path: bytes) -> dict[str, str]:
+        """Return those of `user.`, as tar has them. The list itself shows their values only for people."""
+        found = {}
+        with suppress(GuestfishError):  # FAT has none
+            for name in _ATTRIBUTE.findall(self._fish.ask("lgetxattrs", path)):
+                found[attribute_field(name)] = name_of(self._fish.ask("lgetxattr", path, name))
+        return found
 
     def _content(self, path: bytes, size_bytes: int) -> Iterator[bytes]:
         """The last byte comes only when all is known to be right, so that a reader who knows the size notices an error."""
@@ -287,6 +303,8 @@ class Volume:
         yield last
 
     def _tree(self, path: bytes, top: bytes) -> Iterator[Member]:
+        if b"\n" in path:  # libguestfs passes it through a shell, which drops that byte and finds another folder
+            raise GuestfishError(f"{shown(path)} has a line feed; fetch a folder above it, or its files one by one")
         options = (f"{each}:true" for each in ("numericowner", "xattrs", "acls", "selinux"))
         stream = self._fish.stream("tar-out", path, "-", *options)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import uuid
 from datetime import UTC, datetime, timedelta
 
@@ -58,7 +59,8 @@ def test_the_backup_is_chosen_as_for_a_restore(files, made):
     ):
         assert f"Backup {backup_id} of" in files("ls", *words)
     assert "no backup is of claim/none" in files("ls", "--claim", "none")
-    assert "none" in files("ls", "none")
+    said = files("ls", "none", "--as-of", "1h")
+    assert "none: no backup matches" in said and not re.search("spec|VolumeRestore|asOf|selector", said)
     made("pvc-2", "blog/data")
     assert "give blog/data or shop/data" in files("ls", "--claim", "data", code=64)
     assert "is one backup" in files("ls", old, "--as-of", "2h", code=64)

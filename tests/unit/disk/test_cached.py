@@ -133,3 +133,11 @@ def test_only_the_socket_of_a_dead_server_is_replaced(serve, tmp_path, monkeypat
                 pass
         assert (here / "dead").is_socket()
     assert (here / "file").read_text() == "mine" and not [key for key in bank.store.objects if "/intents/" in key]
+
+
+def test_a_start_that_is_interrupted_leaves_no_pin(serve, tmp_path):
+    bank, serving = serve
+    bank.store.fail_next("PUT", KeyboardInterrupt(), "after")
+    with pytest.raises(KeyboardInterrupt), serving(tmp_path / "s"):
+        pass
+    assert not [key for key in bank.store.objects if "/intents/" in key]

@@ -113,7 +113,7 @@ def test_holes_are_reported_and_not_sent(disk):
     ]
 
 
-@pytest.mark.parametrize("harm", ["lose", "flip", "index", "outage"])
+@pytest.mark.parametrize("harm", ["lose", "flip", "index", "outage", "memory"])
 def test_what_cannot_be_read_is_an_error_and_never_zeros(store, disk, harm):
     key, before, errors = layout.chunk(SITE, BACKUP, 1, 3), dict(store.objects), []
     assert answers(disk, SIMPLE + request(READ, 0, 2)) == simple(0, CONTENT[:2])
@@ -126,7 +126,8 @@ def test_what_cannot_be_read_is_an_error_and_never_zeros(store, disk, harm):
             next(each for each in store.objects if each.endswith("/index/0001/00000001") and "second" not in each)
         )
     else:
-        store.fail_next("GET"), store.fail_next("GET")
+        for _ in range(2):
+            store.fail_next("GET", MemoryError() if harm == "memory" else None)
     lost = request(READ, 2 * CHUNK, 2 * CHUNK)
     assert answers(disk, SIMPLE + lost, errors) == simple(5)
     assert chunks(answers(disk, STRUCTURED + lost, errors))[-1] == (True, 0x8001, struct.pack(">IH", 5, 0))

@@ -12,7 +12,7 @@ import tarfile
 import pytest
 
 from cinderbank.errors import DataCorrupt, InvalidSpec
-from cinderbank.files.members import Member, as_tar, name_of, shown
+from cinderbank.files.members import Member, as_tar, attribute_field, name_of, shown
 from cinderbank.files.target import write_file, write_tree
 
 
@@ -139,3 +139,21 @@ def test_a_name_is_shown_as_a_shell_takes_it():
     name = b"gr\xc3\xb6\xc3\x9fe \xe9\n\x1b[2J\\x41\xe2\x80\xae"
     assert shown(name) == r"größe \xe9\x0a\x1b[2J\\x41\xe2\x80\xae"
     assert subprocess.check_output(["bash", "-c", f"printf %s $'{shown(name)}'"]) == name
+
+
+def test_attributes_and_nanoseconds(tmp_path):
+    attributes = {b"user.a=b%3D": b"\xff", b"user.caf\xe9": b"x"}
+
+    def one():
+        found = member("top", b"content")
+        found.info.pax_headers = {attribute_field(name): name_of(value) for name, value in attributes.items()}
+        found.info.pax_headers["mtime"] = "1700000000.999999999"
+        return [found]
+
+    write_tree(tmp_path / "tree", one(), pytest.fail)
+    subprocess.run(
+        ["tar", "-x", "--xattrs", "-C", tmp_path], input=b"".join(as_tar(one())), check=True, capture_output=True
+    )
+    assert {name: os.getxattr(tmp_path / "tree", name) for name in attributes} == attributes
+    assert os.getxattr(tmp_path / "top", "user.a=b%3D") == b"\xff"
+    assert {(tmp_path / name).stat().st_mtime_ns for name in ("tree", "top")} == {1_700_000_000_999_999_999}

@@ -33,7 +33,7 @@ MOST_TOLD = 20
         Option(
             "--tar",
             metavar="FILE",
-            help="write one tar archive instead, which keeps owners and all attributes; - is stdout",
+            help="write one tar archive instead, which keeps owners and ACLs; - is stdout",
         ),
     ],
     OUTPUT,
