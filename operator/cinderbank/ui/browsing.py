@@ -12,7 +12,7 @@ from typing import Annotated
 from pydantic import Field
 
 from cinderbank.bank import layout
-from cinderbank.errors import InvalidSpec, SourceGone, Unsupported
+from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.files.members import as_tar, shown
 from cinderbank.files.volume import File, Volume, top_name
 from cinderbank.kube.objects import Raw
@@ -100,7 +100,7 @@ class Browsing:
             ]
             try:
                 mounted = volume.mount(place.file_system)
-            except Unsupported as error:
+            except (DataCorrupt, Unsupported) as error:
                 return {"fileSystems": systems, "fileSystem": place.file_system, "refusal": error.message}
             try:
                 folder, names = volume.names(path.rstrip(b"/") + b"/")

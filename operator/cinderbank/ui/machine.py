@@ -106,7 +106,7 @@ class Machine(Generic[K, V]):
             self._changed.notify_all()
             try:
                 while not self._is_stopped and (self._is_lent or self._wanted == backup):
-                    left_seconds = (self._returned_at or ready_at) + self._idle_seconds - time.monotonic()
+                    left_seconds = self._idle_left_seconds(ready_at)
                     if self._is_lent:
                         self._changed.wait()
                     elif started.is_usable and left_seconds > 0:
@@ -119,6 +119,9 @@ class Machine(Generic[K, V]):
                         return
             finally:
                 self._open = None
+
+    def _idle_left_seconds(self, ready_at: float) -> float:
+        return (self._returned_at or ready_at) + self._idle_seconds - time.monotonic()
 
     def _fail(self, backup: K, error: CinderbankError) -> None:
         with self._changed:
