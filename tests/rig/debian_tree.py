@@ -50,9 +50,9 @@ ExecStart=sh -c "(echo; echo {BOOTED}; systemctl --failed --no-pager) >/dev/ttyS
 
 MAKE_GUEST = f"""
 cd /guest; truncate -s {GUEST_BYTES} disk; printf '1MiB,63MiB,e,*\\n64MiB,,83\\n' | sfdisk -q --no-tell-kernel disk
-printf 'default l\\nlabel l\\nlinux vmlinuz\\nappend initrd=initrd root=/dev/vda2 rw console=ttyS0 quiet no_timer_check panic=-1\\
- systemd.getty_auto=no\\n' >syslinux.cfg
-cp root/boot/vmlinuz-* vmlinuz; cp root/boot/initrd.img-* initrd
+options='root=/dev/vda2 rw console=ttyS0 quiet no_timer_check panic=-1 systemd.getty_auto=no'
+printf 'default l\\nlabel l\\nlinux vmlinuz\\nappend initrd=initrd %s\\n' "$options systemd.default_timeout_start_sec=1h" >syslinux.cfg
+cp root/boot/vmlinuz-* vmlinuz; mktirfs -o initrd --include-modules virtio_blk "$(ls root/usr/lib/modules)"
 mkfs.fat -F 16 -h 2048 --offset 2048 disk 64512; mcopy -i disk@@1M syslinux.cfg vmlinuz initrd ::
 syslinux -t 1048576 -i disk; dd if=/usr/lib/syslinux/mbr/mbr.bin of=disk conv=notrunc
 mkfs.ext4 -q -L root -E offset={64 << 20} -d root disk {(GUEST_BYTES >> 20) - 64}M
@@ -113,7 +113,6 @@ def _build(tree: Tree) -> None:
     # It would look at the disks of this machine.
     (tree.root / "etc/tiny-initramfs").mkdir()
     (tree.root / "etc/tiny-initramfs/tiny-initramfs.conf").write_text("AUTO_MODULES=no\nMICROCODE=no\n")
-    (tree.root / "etc/tiny-initramfs/modules").write_text("virtio_pci\nvirtio_blk\next4\n")
     install = ("apt-get", "-qq", "install", "--yes", "--no-install-recommends", "-o", "Dpkg::Options::=--force-confold")
     tree.run(*install, *OF_GUEST)
     tree.run("apt-get", "clean")
