@@ -39,7 +39,7 @@ WITHOUT_RIG = {
     "memory": pytest("tests/unit/transfer/test_memory.py"),
     "schedules": pytest("-s", "tests/unit/policy"),
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],
-    "files": pytest("tests/files", "tests/contract/images/test_served.py"),
+    "files": pytest("tests/contract/files", "tests/contract/images/test_served.py"),
     "sets": pytest("tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"),
     "watch": pytest("tests/unit/kube/test_watch.py"),
 }
@@ -47,7 +47,7 @@ SIDE_BY_SIDE = {
     "two-sites": pytest("-s", "tests/e2e/test_two_sites.py"),
     "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
     "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
-    "locks": pytest("-n", "2", "tests/e2e/test_stolen_keys.py"),
+    "locks": pytest("-n", "4", "tests/e2e/test_stolen_keys.py"),
     "boot": pytest("tests/e2e/test_boot.py", "tests/e2e/test_ui_files.py"),
     "shell": pytest("tests/e2e/test_without_kubernetes.py"),
     "ui": pytest("-s", "tests/e2e/test_ui.py"),

@@ -24,7 +24,7 @@ from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import Buffer
 from cinderbank.errors import CinderbankError, DataCorrupt, Unavailable
 
-CACHE_BYTES = 80 << 20
+CACHE_BYTES = 64 << 20
 """For chunks, with those that are read ahead."""
 NEAR_AHEAD = 4
 """So many chunks are read ahead beside the store. At a distance they may fill half of the cache."""

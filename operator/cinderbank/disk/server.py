@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import os
 import socket
 import socketserver
@@ -14,13 +13,11 @@ from pathlib import Path
 from urllib.parse import quote
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.commit import BEAT_SECONDS
+from cinderbank.bank.heartbeats import heartbeats
 from cinderbank.bank.reader import BackupReader
 from cinderbank.disk.cached import CachedDisk
 from cinderbank.disk.nbd import Disk, Session
 from cinderbank.errors import CinderbankError, InvalidSpec
-
-log = logging.getLogger(__name__)
 
 MOST_CLIENTS = 8
 MOST_PATH_BYTES = 103
@@ -39,31 +36,11 @@ def served(bank: StoredBank, reader: BackupReader, path: Path, on_error: OnError
     about = reader.manifest.description
     with ExitStack() as stack:
         pin = stack.enter_context(bank.pinned(partial(bank.pin, about.site, about.backup_id)))
-        stack.enter_context(_beating(bank, pin))
+        if pin:
+            stack.enter_context(heartbeats(partial(bank.heartbeat, pin)))
         disk = stack.enter_context(closing(CachedDisk(reader)))
         stack.enter_context(listening(disk, path, on_error))
         yield
-
-
-@contextmanager
-def _beating(bank: StoredBank, pin: str) -> Iterator[None]:
-    """Without heartbeats a collection ends a pin after a day."""
-    over = threading.Event()
-
-    def write_heartbeats() -> None:
-        while pin and not over.wait(BEAT_SECONDS):
-            try:
-                bank.heartbeat(pin)
-            except CinderbankError as error:
-                log.warning("a heartbeat could not be written: %s", error.message)
-
-    thread = threading.Thread(target=write_heartbeats, name="heartbeats", daemon=True)
-    thread.start()
-    try:
-        yield
-    finally:
-        over.set()
-        thread.join()
 
 
 @contextmanager

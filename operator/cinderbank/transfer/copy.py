@@ -13,9 +13,7 @@ Its chunks in flight follow the distance of both banks.
 
 from __future__ import annotations
 
-import logging
 import secrets
-import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -23,7 +21,7 @@ from functools import partial
 
 from cinderbank.bank import layout, state
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.commit import BEAT_SECONDS
+from cinderbank.bank.heartbeats import heartbeats
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.keyring import BackupKeys
 from cinderbank.bank.layout import SessionRef
@@ -32,15 +30,13 @@ from cinderbank.bank.patching import geometry_for
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import ObjectStore
 from cinderbank.bank.writer import existing_manifest, sweep_journal
-from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone
+from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import VolumeId
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.transfer.image import Holes
 from cinderbank.transfer.pipeline import Attempt, Limits, Unread, UploadSlots
 from cinderbank.transfer.progress import ProgressMeter
-
-log = logging.getLogger(__name__)
 
 
 def run_copy(
@@ -255,24 +251,14 @@ def refuse_wrong_pair(site: str, source: StoredBank, target: StoredBank) -> None
 @contextmanager
 def beating(source: StoredBank, target: StoredBank, transfer: CopyTransfer, reader_uid: str) -> Iterator[None]:
     """Write heartbeats in both banks, so that no collection ends the session."""
-    over = threading.Event()
 
-    def write_heartbeats() -> None:
-        while not over.wait(BEAT_SECONDS):
-            try:
-                target.heartbeat(transfer.copy_id, transfer.site)
-                if reader_uid:
-                    source.heartbeat(reader_uid)
-            except CinderbankError as error:
-                log.warning("a heartbeat could not be written: %s", error.message)
+    def write() -> None:
+        target.heartbeat(transfer.copy_id, transfer.site)
+        if reader_uid:
+            source.heartbeat(reader_uid)
 
-    thread = threading.Thread(target=write_heartbeats, name="heartbeats", daemon=True)
-    thread.start()
-    try:
+    with heartbeats(write):
         yield
-    finally:
-        over.set()
-        thread.join()
 
 
 def fresh_attempt(

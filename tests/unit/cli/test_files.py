@@ -1,4 +1,4 @@
-"""Tests what `cinderbank files` does before libguestfs starts. tests/files has the rest."""
+"""Tests what `cinderbank files` does before libguestfs starts. tests/contract/files has the rest."""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import chain
 from pathlib import Path
-from posixpath import basename
+from posixpath import basename, dirname, join
 
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.cli import answers
@@ -30,11 +30,7 @@ MOST_TOLD = 20
         Option(
             "--to", default=".", metavar="FOLDER", help="where to write; by default here. - prints one file to stdout"
         ),
-        Option(
-            "--tar",
-            metavar="FILE",
-            help="write one tar archive instead, which keeps owners and ACLs; - is stdout",
-        ),
+        Option("--tar", metavar="FILE", help="write one tar archive instead, which keeps owners and ACLs; - is stdout"),
     ],
     OUTPUT,
 )
@@ -75,6 +71,10 @@ def get(arguments: argparse.Namespace) -> int:
             Path(arguments.to).mkdir(parents=True, exist_ok=True)
             for target, members in zip(written, streams, strict=True):
                 write_tree(target, members, skipped.append)
+    for path, file, _ in found:
+        if file.target is not None:
+            hint = f"for its content, fetch {shown(join(dirname(path), file.target))}"
+            print(f"{shown(path)} is a symbolic link, and came as one; {hint}", file=sys.stderr)
     for name in skipped[:MOST_TOLD]:
         print(f"Left out, as it is a device or FIFO: {shown(name)}", file=sys.stderr)
     names, out = [] if is_piped else [shown(bytes(each)) for each in written], sys.stderr if is_piped else sys.stdout

@@ -1,6 +1,6 @@
 """Makes images of file systems as a snapshot finds them: mounted, with changes that are only in the journal.
 
-`python -m tests.files.images KIND IMAGE` runs as root in a mount namespace of its own. It writes IMAGE, and beside it
+`python -m tests.contract.files.images KIND IMAGE` runs as root in a mount namespace of its own. It writes IMAGE, and beside it
 IMAGE.truth: what the mounted file system showed at that moment.
 """
 

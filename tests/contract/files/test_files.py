@@ -27,11 +27,11 @@ from cinderbank.files.guestfish import GuestfishError
 from cinderbank.files.members import as_tar
 from cinderbank.files.target import write_tree
 from cinderbank.files.volume import opened
+from tests.contract.files.images import LATIN, MANY, NAMES, ODD_FOLDER, SIZE_BYTES, state_of
 from tests.fakes.backups import SITE, bank_on
 from tests.fakes.locked_site import KEK
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import CREDENTIALS, serving
-from tests.files.images import LATIN, MANY, NAMES, ODD_FOLDER, SIZE_BYTES, state_of
 from tests.rig import debian_tree
 from tests.stage.backed_up import back_up_image
 from tests.stage.docs import blocks, shell
@@ -70,7 +70,7 @@ def empty(path, size_bytes):
 @pytest.fixture(scope="module")
 def truths(tree, folder):
     for kind in DIRTY:
-        command = ["unshare", "--mount", sys.executable, "-m", "tests.files.images", kind, folder / kind]
+        command = ["unshare", "--mount", sys.executable, "-m", "tests.contract.files.images", kind, folder / kind]
         subprocess.run(command, check=True, cwd=ROOT)
     return {kind: pickle.loads((folder / f"{kind}.truth").read_bytes()) for kind in DIRTY}
 
@@ -241,6 +241,7 @@ def user(tree):
         home, tags = Path(name), {"cinderbank.io/pvc-namespace": "shop", "cinderbank.io/pvc-name": "data"}
         (home / "source/etc/ssh").mkdir(parents=True)
         (home / "source/etc" / LATIN).touch()
+        (home / "source/name").symlink_to("etc/hostname")
         for text, age in (("old", timedelta(hours=1)), ("new", timedelta())):
             (home / "source/etc/hostname").write_text(text)
             subprocess.run(["mkfs.ext4", "-qF", "-d", home / "source", empty(home / "image", 64 * MIB)], check=True)
@@ -283,6 +284,8 @@ def test_the_commands_of_the_manual_without_root(user):
     with tarfile.open(home / "etc.tar") as tar:
         assert tar.extractfile("etc/hostname").read() == b"old"
     assert "never overwritten" in run("cinderbank files get db /etc/hostname --to found 2>&1 || [ $? = 64 ]")
+    assert "for its content, fetch /etc/hostname" in run("cinderbank files get db /name --to found 2>&1")
+    assert os.readlink(home / "found/name") == "etc/hostname"
     assert run("cinderbank files get --claim data /etc/hostname --to -") == "new"
     listed = json.loads(run("cinderbank files ls claim/shop/data /etc -o json"))["files"]
     assert [base64.b64decode(each["pathBase64"]) for each in listed] == [b"/etc/caf\xe9", b"/etc/hostname", b"/etc/ssh"]
