@@ -18,7 +18,7 @@ from shlex import quote
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.index import Geometry
-from cinderbank.disk.server import uri_of
+from cinderbank.disk.server import MOST_CLIENTS, uri_of
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
 from tests.bench import file_systems, names, shell
@@ -40,7 +40,7 @@ SMALL_FILE = "usr/lib/os-release"
 NOISE_BYTES, QUICK_NOISE_BYTES = 256 * MIB, 16 * MIB
 SERVED_BYTES, QUICK_SERVED_BYTES = 2 * GIB, 256 * MIB
 PATCHED_NIGHTS, PATCH_BYTES = 3, 4096
-CLIENTS, READS_OF_CLIENT = 16, 48
+READS_OF_CLIENT = 96
 READ_BYTES = (4096, 64 << 10, 2 * MIB)
 
 
@@ -163,7 +163,7 @@ def _serving(own: Own, socket: Path, environment: dict[str, str]) -> Iterator[in
 def _random_reads(tree: Tree, uri: str, size_bytes: int) -> str:
     """A command that starts the clients at once, and fails if a read does."""
     chance, clients = random.Random(0), []
-    for _ in range(CLIENTS):
+    for _ in range(MOST_CLIENTS):
         lengths = chance.choices(READ_BYTES, k=READS_OF_CLIENT)
         reads = " ".join(f"-c 'read -q {chance.randrange(0, size_bytes - each, 512)} {each}'" for each in lengths)
         clients.append(f"{quote(str(tree.bin / 'inside'))} qemu-io -r -f raw {reads} {uri} & pids+=($!);")

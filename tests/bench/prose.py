@@ -106,7 +106,7 @@ and metadata that years have scattered, cost more.
 
 `nbdcopy` reads {size_gib} GiB of random data from `bank serve` into `null:`, in turns with `bank export - >/dev/null`. Both are timed from
 the start of the command to its end, and the served bytes are compared once. For the patches, each chunk got 4 KiB in each of 3 nights.
-The random reads come from 16 clients at once, and have 4 KiB to 2 MiB.
+The random reads come from 8 clients at once, which is the most that a server takes, and have 4 KiB to 2 MiB.
 
 {served}
 

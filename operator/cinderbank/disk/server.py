@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import socket
 import socketserver
@@ -19,7 +20,10 @@ from cinderbank.disk.cached import CachedDisk
 from cinderbank.disk.nbd import Disk, Session
 from cinderbank.errors import CinderbankError, InvalidSpec
 
+log = logging.getLogger(__name__)
+
 MOST_CLIENTS = 8
+"""Each may hold a chunk beside the cache."""
 MOST_PATH_BYTES = 103
 """The address of a Unix socket holds no more on macOS; on Linux 107."""
 OnError = Callable[[CinderbankError], None]
@@ -95,6 +99,10 @@ class _Server(socketserver.ThreadingUnixStreamServer):
         assert isinstance(request, socket.socket)
         if has_room := len(self._clients) < MOST_CLIENTS:
             self._clients.add(request)
+        else:
+            log.warning(
+                "a client was refused: %d are connected; use fewer connections, or a second server", MOST_CLIENTS
+            )
         return has_room
 
     def finish_request(self, request: object, client_address: object) -> None:

@@ -6,17 +6,18 @@ import hashlib
 import json
 import os
 import random
+import socket
 import subprocess
 import sys
 import tempfile
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.reader import BackupReader
-from cinderbank.disk.server import served, uri_of
+from cinderbank.disk.server import MOST_CLIENTS, served, uri_of
 from tests.fakes.backups import SITE, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import CREDENTIALS, serving
@@ -69,6 +70,19 @@ def test_the_backups_of_every_release_are_identical(name, client, folder):
         assert hashlib.sha512(content).hexdigest() == sha512
         with served(bank, BackupReader.open(golden.store, site, backup_id, bank.keys), folder / "s", print):
             assert is_identical(client, uri_of(folder / "s"), folder / "original")
+
+
+def test_one_client_too_many_is_refused_with_the_reason(folder, caplog):
+    golden, greetings = Golden(BANKS[0]), []
+    bank, (site, backup_id) = golden.bank(read_only=True), next(iter(golden.backups))
+    reader = BackupReader.open(golden.store, site, backup_id, bank.keys)
+    with served(bank, reader, folder / "s", print), ExitStack() as clients:
+        for _ in range(MOST_CLIENTS + 1):
+            client = clients.enter_context(socket.socket(socket.AF_UNIX))
+            client.connect(str(folder / "s"))
+            greetings.append(client.recv(8, socket.MSG_WAITALL))
+    assert greetings == [b"NBDMAGIC"] * MOST_CLIENTS + [b""]
+    assert "use fewer connections" in caplog.text
 
 
 @contextmanager
