@@ -1,10 +1,10 @@
-"""A store in memory with versions and object lock. tests/contract/bank/test_versions.py compares it with real ones."""
+"""A store in memory with versions and object lock. tests/contract/bank/test_locks.py compares it with real ones."""
 
 from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import count
 
 from cinderbank.bank.store import Peeked, joined
@@ -18,18 +18,23 @@ class Kept:
     version: Version
     body: bytes = b""
     retention: Retention | None = None
+    extended_at: datetime | None = None
 
 
 class VersionedMemoryStore(MemoryStore):
-    """`bank.versions.VersionedStore`. With `moves_times` it is like Ceph, else like MinIO. Each write takes 10 ms."""
+    """`bank.versions.VersionedStore`. Each write takes 10 ms.
+
+    Like MinIO, it keeps the time of a version whose lock is extended. With `moves_times` it is like SeaweedFS. With
+    `lists_late` too it is like radosgw, which lists the new time only once another version has replaced this one.
+    """
 
     has_named_version = True
 
-    def __init__(self, *, moves_times=False, has_own_etags=False):
+    def __init__(self, *, moves_times=False, lists_late=False, has_own_etags=False):
         super().__init__()
         self.kept: dict[str, list[Kept]] = {}
         """Newest first."""
-        self.moves_times, self.has_own_etags = moves_times, has_own_etags
+        self.moves_times, self.lists_late, self.has_own_etags = moves_times, lists_late, has_own_etags
         self._ids = count()
 
     def _add(self, key, body, retention=None):
@@ -38,8 +43,14 @@ class VersionedMemoryStore(MemoryStore):
         if body is not None:
             etag = version.id if self.has_own_etags else hashlib.md5(body, usedforsecurity=False).hexdigest()
             version = replace(version, size_bytes=len(body), etag=etag, storage_class="STANDARD")
+        if replaced := self._find(key, ""):
+            self._move_time(replaced)
         self.kept.setdefault(key, []).insert(0, Kept(version, body or b"", retention))
         self._show(key)
+
+    def _move_time(self, kept):
+        if self.moves_times and kept.extended_at:
+            kept.version = replace(kept.version, last_modified=kept.extended_at)
 
     def _show(self, key):
         current = next(iter(self.kept[key]), None)
@@ -99,9 +110,9 @@ class VersionedMemoryStore(MemoryStore):
             if self.is_locked(found) and (old.mode != retention.mode or old.until > retention.until):
                 return False
             self.now += timedelta(milliseconds=10)
-            found.retention = retention
-            if self.moves_times:
-                found.version = replace(found.version, last_modified=self.now)
+            found.retention, found.extended_at = retention, self.now
+            if not self.lists_late:
+                self._move_time(found)
                 self._show(version.key)
             return True
 

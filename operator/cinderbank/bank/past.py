@@ -10,6 +10,7 @@ version is taken as soon as the object is known to have existed: by the time in 
 from __future__ import annotations
 
 import threading
+from abc import ABC, abstractmethod
 from bisect import bisect_left
 from collections import OrderedDict
 from collections.abc import Iterator, Sequence
@@ -58,7 +59,7 @@ class _Page:
     versions: list[Version]
 
 
-class View(Forwarding):
+class View(Forwarding, ABC):
     """A read-only ObjectStore with one version of each key, as `choose` says. Thread-safe."""
 
     def __init__(self, store: VersionedStore) -> None:
@@ -68,9 +69,9 @@ class View(Forwarding):
         self._kept = 0
         self._lock = threading.RLock()
 
+    @abstractmethod
     def choose(self, versions: Iterator[Version]) -> Version | None:
         """Return the one to show of the versions of a key, which come newest first; None if the key is absent."""
-        raise NotImplementedError
 
     def version(self, key: str) -> Version | None:
         return self._chunk(key) if layout.is_chunk(key) else self.choose(of_key(self.inner, key))

@@ -36,12 +36,13 @@ def rights(bucket: str, folder: str, site: str | None, lock: Lock | None, princi
     statements.append(
         _statement("KeepVersions", "Deny", ["DeleteObjectVersion", "BypassGovernanceRetention"], [f"{root}*"])
     )
-    if site is not None and lock is not None:
-        # A thief could lock what he writes for a century. One more day is for clocks and rounding.
-        longer = {"NumericGreaterThan": {"s3:object-lock-remaining-retention-days": str(lock.most_days + 1)}}
-        statements.append(
-            {**_statement("LimitLocks", "Deny", ["PutObjectRetention"], [f"{root}*"]), "Condition": longer}
-        )
+    if site is not None:
+        # A thief could lock what he writes for a century. Ceph lets the writer of an object lock it, unless it is denied.
+        limit = _statement("LimitLocks", "Deny", ["PutObjectRetention"], [f"{root}*"])
+        if lock is not None:
+            most_days = str(lock.most_days + 1)  # one more for clocks and rounding
+            limit["Condition"] = {"NumericGreaterThan": {"s3:object-lock-remaining-retention-days": most_days}}
+        statements.append(limit)
     who = {"Principal": {"AWS": [principal]}} if principal else {}
     return {"Version": "2012-10-17", "Statement": [{**each, **who} for each in statements]}
 

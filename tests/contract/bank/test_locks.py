@@ -52,15 +52,14 @@ def server(request):
 def test_versions_and_locks(name, is_real):
     moves_times = name == rig_s3.RADOSGW
     bucket = LockedBucket(ready(name)) if is_real else None
-    store = bucket.store() if bucket else VersionedMemoryStore(moves_times=moves_times)
+    store = bucket.store() if bucket else VersionedMemoryStore(moves_times=moves_times, lists_late=True)
     short, long = (Retention(LockMode.COMPLIANCE, now() + each * HOUR) for each in (1, 2))
     assert store.put_locked("a/k", (b"fir", b"st"), short, if_absent=True)
     [first] = store.list_versions("a/")
     assert store.retain(first, long) and store.retain(first, long)
     assert not store.retain(first, short)
     assert not store.retain(first, Retention(LockMode.GOVERNANCE, long.until + HOUR))
-    [extended] = store.list_versions("a/")
-    assert (extended.id, extended.last_modified > first.last_modified) == (first.id, moves_times)
+    assert list(store.list_versions("a/")) == [first]
 
     store.put("a/k", b"wrong")
     assert store.retention("a/k") is None
@@ -73,6 +72,7 @@ def test_versions_and_locks(name, is_real):
         False,
         True,
     )
+    assert (oldest.last_modified > first.last_modified) == moves_times
     assert list(store.list_versions("a/", "a/k")) == [other]
     assert (store.get("a/k", 9), store.retention("a/k"), store.retention("a/none")) == (None, None, None)
     for each in (first, second):

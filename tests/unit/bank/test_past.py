@@ -26,9 +26,9 @@ HOUR = timedelta(hours=1)
 both_ways = pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
 
 
-@pytest.fixture(params=[False, True], ids=["keeps-times", "moves-times"])
+@pytest.fixture(params=["keeps-times", "moves-times", "lists-late"])
 def store(request):
-    return VersionedMemoryStore(moves_times=request.param)
+    return VersionedMemoryStore(moves_times=request.param != "keeps-times", lists_late=request.param == "lists-late")
 
 
 def lives_of(site):
