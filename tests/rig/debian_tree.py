@@ -29,15 +29,17 @@ GUEST_BYTES = 1 << 30
 
 INSIDE = """#!/bin/sh
 # Runs a program of the tree. It sees the machine's /tmp and its TMPDIR, and no /dev/kvm. Needs no root.
-[ "$(id -u)" = 0 ] || user=--map-root-user
+[ "$(id -u)" = 0 ] && user= || user=--map-root-user
 exec unshare --mount $user sh -ec '
-tree=$1; shift
+tree=$1 user=$2; shift 2
 for folder in /dev /proc /sys /tmp; do mount --rbind $folder "$tree$folder"; done
-[ ! -e /dev/kvm ] || mount --bind /dev/null "$tree/dev/kvm"
+# Devices still work, but packages such as udev cannot change their modes and owners, which are those of the machine.
+[ ! -e /dev/kvm ] || mount --bind -o ro "$tree/etc/debian_version" "$tree/dev/kvm"
+[ -n "$user" ] || mount -o remount,bind,ro "$tree/dev"
 if [ ! -d "$tree${TMPDIR:-/tmp}" ]; then mkdir -p "$tree$TMPDIR"; fi
 case ${TMPDIR:-/tmp} in /tmp | /tmp/*) ;; *) mount --rbind "$TMPDIR" "$tree$TMPDIR" ;; esac
 export PATH=/usr/sbin:/usr/bin LIBGUESTFS_PATH=/appliance LIBGUESTFS_BACKEND_SETTINGS=force_tcg
-exec chroot "$tree" "$@"' sh '@TREE@' @PROGRAM@ "$@"
+exec chroot "$tree" "$@"' sh '@TREE@' "$user" @PROGRAM@ "$@"
 """
 
 UNIT = f"""[Unit]
