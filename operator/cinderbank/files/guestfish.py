@@ -22,6 +22,8 @@ MOST_LINE_BYTES = 8000
 """guestfish cuts longer lines, and takes the rest for the next command."""
 MOST_ANSWER_BYTES = 256 << 20
 """Of a command that is not streamed: the names of a folder with millions of files."""
+EXIT_SECONDS = 3.0
+"""Then it is killed."""
 END_SECONDS = 10.0
 _PRIVATE = ("AWS_", "MINIO_", "OS_", "KUBE", "LIBGUESTFS_DEBUG", "LIBGUESTFS_TRACE")
 """Variables that may hold secrets, or would fill stderr."""
@@ -92,6 +94,11 @@ class Guestfish:
     def close(self) -> None:
         """End it and its virtual machine. Idempotent."""
         process = self._process
+        if self.is_usable and process.stdin is not None:
+            # For root it keeps its sockets in /tmp, whatever it is told, and removes them only if it ends by itself.
+            with suppress(OSError, ValueError, subprocess.TimeoutExpired):
+                process.stdin.write(b"-set-autosync false\nexit\n")
+                process.wait(EXIT_SECONDS)
         if process.returncode is None:
             with suppress(ProcessLookupError):  # all that it has written is thrown away anyway
                 os.killpg(process.pid, signal.SIGKILL)

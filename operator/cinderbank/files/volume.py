@@ -50,6 +50,16 @@ class FileSystem:
     def has_files(self) -> bool:
         return self.type not in NO_FILES
 
+    @property
+    def caveat(self) -> str:
+        """What the reader of its files must know; mostly nothing."""
+        if self.type != "ntfs":
+            return ""
+        return (
+            "The journal of NTFS is not replayed, so files that changed just before the snapshot may be old or missing."
+            " For those, restore the volume."
+        )
+
     def __str__(self) -> str:
         return f"{self.name} ({self.type or 'unknown'}, {self.size_bytes >> 20} MiB)"
 

@@ -112,6 +112,7 @@ class Browsing:
             return {
                 "fileSystems": systems,
                 "fileSystem": mounted.name,
+                "caveat": mounted.caveat,
                 "path": [_name(each) for each in folder.split(b"/") if each],
                 "total": len(names),
                 "start": start,

@@ -8,6 +8,7 @@ import os
 import pickle
 import random
 import shutil
+import stat
 import subprocess
 import sys
 import tarfile
@@ -123,6 +124,25 @@ def test_the_images_have_changes_that_are_only_in_their_journals(truths, folder,
         assert truths[kind]["live/new"][1] not in said
 
 
+def test_the_tree_cannot_change_the_devices_of_the_machine(tree):
+    before = os.stat("/dev/null").st_ctime_ns
+    said = tree.run(
+        "sh", "-c", "for each in /dev/null /dev/kvm; do chmod --reference=$each $each 2>&1; done; echo >/dev/null"
+    )
+    assert "Read-only file system" in said and os.stat("/dev/null").st_ctime_ns == before
+
+
+def test_fat_without_partitions_is_read_and_libguestfs_leaves_no_folder(tree, folder, tmp_path):
+    before = set(Path("/tmp").glob("libguestfs*"))
+    (folder / "note").write_text("on a stick")
+    tree.run("mkfs.fat", "--mbr=y", image := empty(folder / "fat", 40 * MIB))
+    tree.run("env", "LC_ALL=C.UTF-8", "mcopy", "-i", image, folder / "note", "::Größe der Datei.txt")
+    with volume_of(image) as volume:
+        assert volume.mount().caveat == ""
+        assert (fetch(volume, "/", tmp_path / "all") / "Größe der Datei.txt").read_text() == "on a stick"
+    assert set(Path("/tmp").glob("libguestfs*")) <= before
+
+
 def test_all_file_systems_are_found(server_disk):
     found = {each.name: each.type for each in server_disk.file_systems}
     types = ("ext4", "btrfs", "LVM2_member", "ntfs", "crypto_LUKS", "")
@@ -191,7 +211,7 @@ def test_no_other_file_system_is_taken_for_one_that_is_lost(tree, folder):
 
 
 def test_ntfs_by_its_label(server_disk, tmp_path):
-    assert server_disk.mount("Windows").type == "ntfs"
+    assert server_disk.mount("Windows").type == "ntfs" and "not replayed" in server_disk.mounted.caveat
     assert fetch(server_disk, "Größe.txt", tmp_path / "file").read_text() == "from Windows"
     assert (fetch(server_disk, "/", tmp_path / "all") / "Größe.txt").read_text() == "from Windows"
 
@@ -241,6 +261,7 @@ def user(tree):
         home, tags = Path(name), {"cinderbank.io/pvc-namespace": "shop", "cinderbank.io/pvc-name": "data"}
         (home / "source/etc/ssh").mkdir(parents=True)
         (home / "source/etc" / LATIN).touch()
+        os.mknod(home / "source/etc/ssh/agent", stat.S_IFSOCK | 0o600)  # tar complains of it
         (home / "source/name").symlink_to("etc/hostname")
         for text, age in (("old", timedelta(hours=1)), ("new", timedelta())):
             (home / "source/etc/hostname").write_text(text)

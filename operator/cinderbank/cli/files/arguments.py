@@ -46,6 +46,8 @@ def open_volume(source: str, arguments: argparse.Namespace) -> Iterator[tuple[Vo
 def mount(volume: Volume, arguments: argparse.Namespace) -> None:
     """Names the other file systems, as the wanted file may be in one of them."""
     chosen = volume.mount(arguments.file_system)
+    if chosen.caveat:
+        print(chosen.caveat, file=sys.stderr)
     others = [each for each in volume.file_systems if each != chosen and each.type not in ("", "swap", "LVM2_member")]
     if others and arguments.file_system is None:
         print(f"Reading {chosen}. --file-system chooses another: {', '.join(map(str, others))}.", file=sys.stderr)

@@ -47,7 +47,8 @@ async function browse(visit, fileSystem, path, start = 0) {
     const request = { visit: await visit.id, fileSystem, path: encoded(path), start };
     const folder = await patiently("list_files", request, waitFor, () => asked === step);
     if (!folder) return;
-    status.replaceChildren(folder.refusal ? notice("warning", folder.refusal) : "");
+    const warning = folder.refusal || folder.caveat;
+    status.replaceChildren(warning ? notice("warning", warning) : "");
     listing.replaceChildren(el("div", systems(visit, folder), !folder.refusal && [crumbs(visit, folder), rows(visit, folder)]));
     listing.focus({ preventScroll: true });
     dialog.scrollTo(0, 0);
