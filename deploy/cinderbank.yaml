@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 05ae48a45af7affe
+    cinderbank.io/schema-hash: 2fac59da78357860
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -993,7 +993,8 @@ spec:
                 properties:
                   mode:
                     description: 'Compliance: nobody can end a lock, not even the owner of the store.
-                      Governance: whoever has the right s3:BypassGovernanceRetention can.'
+                      Governance: whoever has the right s3:BypassGovernanceRetention can, and on MinIO
+                      whoever may set a lock.'
                     type: string
                     enum:
                     - Compliance

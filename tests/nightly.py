@@ -47,7 +47,7 @@ SIDE_BY_SIDE = {
     "two-sites": pytest("-s", "tests/e2e/test_two_sites.py"),
     "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
     "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
-    "locks": pytest("-n", "4", "tests/e2e/test_stolen_keys.py"),
+    "locks": pytest("-n", "4", "tests/e2e/test_stolen_keys.py", "tests/unit/bank/test_thief.py"),
     "boot": pytest("tests/e2e/test_boot.py", "tests/e2e/test_ui_files.py"),
     "shell": pytest("tests/e2e/test_without_kubernetes.py"),
     "ui": pytest("-s", "tests/e2e/test_ui.py"),

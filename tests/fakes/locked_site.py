@@ -9,8 +9,10 @@ from datetime import timedelta
 from cinderbank.bank import layout, twice
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.history import History
 from cinderbank.bank.index import Geometry
 from cinderbank.bank.locks import Lock
+from cinderbank.bank.past import Originals
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import for_each
 from cinderbank.bank.versions import LockMode, Retention
@@ -101,6 +103,11 @@ class LockedSite:
             each.key for entry in reader.entries() if not entry.is_hole for each in reader.manifest.objects(entry)
         )
         return {*(key for key in small if self.store.head(key) is not None), *chunks}
+
+
+def lives_of(site):
+    history = History(Originals(site.store), site.options["keks"])
+    return list(history.lives(history.backups()))
 
 
 def ravage(store, destroy, now):

@@ -26,7 +26,7 @@ PREFIX = "team a"
 
 
 class LockedBucket:
-    def __init__(self, server):
+    def __init__(self, server, *, has_lock=True):
         self.server, self.name = server, f"locked-{uuid.uuid4().hex}"
         # In Ceph even the owner of a bucket needs a policy for the objects of others.
         everything = [f"arn:aws:s3:::{self.name}", f"arn:aws:s3:::{self.name}/*"]
@@ -34,7 +34,7 @@ class LockedBucket:
         self._statements = [{"Effect": "Allow", "Principal": owner, "Action": ["s3:*"], "Resource": everything}]
         self._clients = {}
         self.owner = self.client(server.keys)
-        self.owner.make_bucket(self.name, object_lock=True)
+        self.owner.make_bucket(self.name, object_lock=has_lock)
 
     def client(self, keys):
         host = self.server.endpoint.partition("://")[2]

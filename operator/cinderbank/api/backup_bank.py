@@ -421,7 +421,7 @@ class ObjectLock(ApiModel):
 
     mode: LockMode
     """Compliance: nobody can end a lock, not even the owner of the store. Governance: whoever has the right
-    s3:BypassGovernanceRetention can."""
+    s3:BypassGovernanceRetention can, and on MinIO whoever may set a lock."""
     days: Annotated[int, Field(ge=1, le=MOST_DAYS)]
     """Each backup can be restored for at least this many days after it was made. Its objects are locked, and paid for, up
     to 11 days longer."""

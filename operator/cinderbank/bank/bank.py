@@ -37,7 +37,7 @@ from cinderbank.bank.reader import BackupReader, find_chunks
 from cinderbank.bank.recall import Recall
 from cinderbank.bank.selection import Search, read_point
 from cinderbank.bank.state import observe, site_of
-from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, TimedStore, is_empty
+from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, TimedStore, first_versions, is_empty
 from cinderbank.bank.versions import SEE_THE_PAST, versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunksFound, PointKey, Selection, VolumeId
@@ -60,6 +60,15 @@ def find_header(store: ObjectStore, *, mends: bool = False) -> BankHeader | None
     InvalidSpec: BankHeaderLost when other objects of a bank exist, BankFormatUnknown when the file is foreign or of a
     newer format. Also raises what the store raises: an outage does not mean that the place is empty.
     """
+    try:
+        return _read_header(store, mends=mends)
+    except InvalidSpec:
+        if (originals := first_versions(store)) is None:
+            raise
+    return _read_header(originals, mends=False)
+
+
+def _read_header(store: ObjectStore, *, mends: bool) -> BankHeader | None:
     whole: list[BankHeader] = []
 
     def parse(body: bytes) -> None:
@@ -83,6 +92,14 @@ def find_header(store: ObjectStore, *, mends: bool = False) -> BankHeader | None
     if not whole and not is_empty(store, *BANK_PREFIXES):
         raise _header_lost(store, "lost")
     return whole[0] if whole else None
+
+
+def no_bank(store: ObjectStore) -> InvalidSpec:
+    """The error for a place at which `find_header` has found none."""
+    why = f"correct endpoint, bucket and prefix. {SEE_THE_PAST}"
+    if isinstance(store, AsOf) and twice.is_there(store.originals, layout.BANK):
+        why = "it was created later, or emptied before. `cinderbank bank history` gives a time for `at`"
+    return InvalidSpec(f"{store.where()} holds no bank; {why}", reason="BankNotFound")
 
 
 def _not_ours(store: ObjectStore, error: CinderbankError) -> InvalidSpec:
@@ -125,8 +142,7 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
         found = find_header(store, mends=True)
         if found is not None:
             return found
-        why = f"{where} holds no bank; correct endpoint, bucket and prefix. {SEE_THE_PAST}"
-        raise InvalidSpec(why, reason="BankNotFound")
+        raise no_bank(store)
     except InvalidSpec as error:
         if error.reason != "BankHeaderLost":
             raise

@@ -38,7 +38,7 @@ from cinderbank.bank.pace import MOST_CHUNKS
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.repair import CopiesCompared, Flaw, Kind, Repair
 from cinderbank.bank.scrub import Damage, Ledger, Ranges
-from cinderbank.bank.store import ARCHIVED_REASON, DataWithheld, side_by_side
+from cinderbank.bank.store import ARCHIVED_REASON, DataWithheld, first_versions, side_by_side
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.jobs import CheckProgress
@@ -297,13 +297,22 @@ class BackupCheck:
         self._checker.tally.chunks += 1
         size_bytes = self._shared.listing.size_of(ref, number)
         if not may_be_chunk(size_bytes, self._reader.geometry.most_plain_bytes(index, is_pack=is_pack)):
+            if self._has_first_version(stored):
+                return stated_bytes
             self._is_lost(stored, index, MISSING if size_bytes is None else BAD)
         # A size that differs from the index is no proof of damage, but a reason to read the chunk.
         elif suspect or size_bytes != stated_bytes or plan.is_sampled(ref, number):
             return size_bytes
         elif refusal := self._shared.listing.access(ref, number, self._reader.keys).refusal:
+            if self._has_first_version(stored):
+                return stated_bytes
             self._is_refused(stored, index, refusal)
         return None
+
+    def _has_first_version(self, stored: StoredObject) -> bool:
+        """In the past, only a read shows whether such an object is lost."""
+        originals = first_versions(self._checker.bank.store)
+        return originals is not None and originals.head(stored.key) is not None
 
     def _read(self, entry: Entry, objects: Sequence[StoredObject]) -> Refusals:
         """Read these packs of a chunk; then all of it, if its full object is the last one. Returns no bytes, which would

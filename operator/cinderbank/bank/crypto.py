@@ -271,6 +271,11 @@ class KeyListing:
         return frozenset().union(*ours) & self.retired
 
 
+def made_seconds(data_key_id: str) -> float:
+    """Return when a data key was made, since 1970."""
+    return int(data_key_id[:12], 16) / 1000
+
+
 def list_keys(store: ObjectStore) -> KeyListing:
     """List the keys of a bank with two LISTs; foreign objects are skipped. Raises DataCorrupt after MAX_KEY_OBJECTS
     objects."""
@@ -301,26 +306,28 @@ def mark_spent(store: ObjectStore, data_key_id: str) -> None:
     twice.put(store, layout.spent_key(data_key_id), to_json({"data_key": data_key_id}, SPENT_NAME))
 
 
-def unwrap(store: ObjectStore, bank_id: str, data_key_id: str, kek: KeyEncryptionKey) -> DataKey | None:
+def unwrap(store: ObjectStore, bank_id: str | None, data_key_id: str, kek: KeyEncryptionKey) -> DataKey | None:
     """Return a data key, unwrapped by this KEK, after comparing its commitment; None when this KEK does not wrap it.
-    Raises DataCorrupt when neither copy can be unwrapped, InvalidSpec (BankKeyOfAnotherBank)."""
+    Raises DataCorrupt when neither copy can be unwrapped, InvalidSpec (BankKeyOfAnotherBank) unless `bank_id` is None."""
     key = layout.wrapped_key(data_key_id, kek.id)
+    return twice.read(store, key, MAX_CONTROL_BYTES, lambda body: unwrap_body(body, bank_id, data_key_id, kek))
 
-    def opened(body: bytes) -> DataKey:
-        found = WrappedKey.parse(body, key)
-        if (found.data_key_id, found.kek_id) != (data_key_id, kek.id):
-            raise DataCorrupt(f"{key}: contains another data key, or one wrapped by another key-encryption key")
-        if found.bank_id != bank_id:
-            raise _of_another_bank(key, found.bank_id, bank_id)
-        secret = kek.unwrap(bank_id, key, found.nonce, found.wrapped, reads_only=found.reads_only)
-        if secret is None:
-            raise DataCorrupt(f"{key}: cannot be unwrapped: it was changed, or was stored under another key")
-        data_key = DataKey(bytes.fromhex(data_key_id), bank_id, secret, found.reads_only)
-        if not hmac.compare_digest(data_key.commitment(), found.commitment):
-            raise DataCorrupt(f"{key}: the unwrapped key does not match its commitment")
-        return data_key
 
-    return twice.read(store, key, MAX_CONTROL_BYTES, opened)
+def unwrap_body(body: bytes, bank_id: str | None, data_key_id: str, kek: KeyEncryptionKey) -> DataKey:
+    """As `unwrap`, for the bytes of one copy."""
+    key = layout.wrapped_key(data_key_id, kek.id)
+    found = WrappedKey.parse(body, key)
+    if (found.data_key_id, found.kek_id) != (data_key_id, kek.id):
+        raise DataCorrupt(f"{key}: contains another data key, or one wrapped by another key-encryption key")
+    if bank_id is not None and found.bank_id != bank_id:
+        raise _of_another_bank(key, found.bank_id, bank_id)
+    secret = kek.unwrap(found.bank_id, key, found.nonce, found.wrapped, reads_only=found.reads_only)
+    if secret is None:
+        raise DataCorrupt(f"{key}: cannot be unwrapped: it was changed, or was stored under another key")
+    data_key = DataKey(bytes.fromhex(data_key_id), found.bank_id, secret, found.reads_only)
+    if not hmac.compare_digest(data_key.commitment(), found.commitment):
+        raise DataCorrupt(f"{key}: the unwrapped key does not match its commitment")
+    return data_key
 
 
 def _of_another_bank(key: str, its_id: str, our_id: str) -> InvalidSpec:

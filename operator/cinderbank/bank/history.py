@@ -15,25 +15,30 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
-from functools import partial
+from functools import cached_property, partial
 from itertools import groupby
 from typing import NamedTuple
 
 from cinderbank.bank import layout, state, twice
 from cinderbank.bank.catalog import both_copies
-from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.chunk import HEADER_BYTES, Header
+from cinderbank.bank.crypto import KeyEncryptionKey, unwrap_body
 from cinderbank.bank.index import StoredObject
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import AttemptRef, SealKey
 from cinderbank.bank.locks import index_parts
 from cinderbank.bank.marks import SEAL_OK, Seal
-from cinderbank.bank.past import Originals, oldest
+from cinderbank.bank.past import Originals
 from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.versions import Version, by_key, of_key
+from cinderbank.bank.store import MAX_CONTROL_BYTES
+from cinderbank.bank.versions import Version, by_key, of_key, oldest
 from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
 
 NEVER, ALWAYS = math.inf, -math.inf
 """The times of an object that was not lost, and of one that has no version at all."""
+SETTLED = timedelta(minutes=1)
+"""From a seal until its writer has finished. The time to open a bank is no later: before a thief destroys anything, he
+may add what misleads a restore, such as reports of damage."""
 
 
 class Fate(StrEnum):
@@ -78,8 +83,9 @@ class Life:
         """A time at which it can be restored, if it is not whole now."""
         if self.hit_at is None:
             return None
-        # Without an end, its chunks were hit before its seal.
-        return just_before(self.until or self.sealed_at + timedelta(seconds=1), self.sealed_at)
+        # Without an end, it was hit before its seal.
+        end = min(self.until, self.sealed_at + SETTLED) if self.until else self.sealed_at + timedelta(seconds=1)
+        return just_before(end, self.sealed_at)
 
     def is_whole_at(self, moment: datetime) -> bool:
         return not self.problem and self.sealed_at <= moment and (self.until is None or moment < self.until)
@@ -97,14 +103,21 @@ def first_damage(lives: Iterable[Life]) -> Life | None:
 
 
 def best_time(lives: Sequence[Life], before: datetime | None = None) -> datetime | None:
-    """Return the time at which to open the bank: after the newest backup, or the newest one `before` a time, and before
-    the next loss, which may be a thief's deletion. None if the bank as it is now is as good."""
+    """Return the time at which to open the bank: soon after the newest backup, or the newest one `before` a time, and
+    before the next loss, which may be a thief's deletion. None if the bank as it is now is as good."""
     usable = [life for life in lives if life.is_whole_at(life.sealed_at) and not (before and life.sealed_at >= before)]
     if not usable:
         return None
     newest = max(usable, key=lambda life: life.sealed_at)
     ends = [life.until for life in lives if life.until and life.until > newest.sealed_at]
-    return just_before(min(ends), newest.sealed_at) if ends else newest.whole_at
+    return just_before(min(*ends, newest.sealed_at + SETTLED), newest.sealed_at) if ends else newest.whole_at
+
+
+def left_out(lives: Iterable[Life], at: datetime | None) -> list[Life]:
+    """Return the newest backup of each volume, if it can be restored only at another time than `at`. None means now."""
+    usable = sorted((it for it in lives if it.fate is Fate.WHOLE or it.whole_at), key=lambda it: it.key.backup_id)
+    newest = {(life.key.site, life.key.volume_id): life for life in usable}
+    return [life for life in newest.values() if life.whole_at and not (at and life.is_whole_at(at))]
 
 
 def _time(seconds: float) -> datetime | None:
@@ -159,6 +172,7 @@ class History:
         """When each object of an attempt seems to have been lost."""
         self._exact: set[StoredObject] = set()
         """Those for which that was confirmed."""
+        self._keys_of_attempts: dict[AttemptRef, Loss] = {}
 
     def backups(self) -> list[SealKey]:
         """Return all that have a version of a seal, by volume."""
@@ -169,16 +183,13 @@ class History:
 
     def lives(self, backups: Iterable[SealKey]) -> Iterator[Life]:
         """Raises what the store raises."""
-        of_keys = self._of_data_keys()
         for _, of_volume in groupby(backups, key=lambda key: (key.site, key.volume_id)):
             self._chunks.clear()
             self._exact.clear()
+            self._keys_of_attempts.clear()
             for key in of_volume:
                 if (found := self._seal(key)) is not None:
-                    sealed_at, seal = found
-                    # Keys that were lost before are those of another bank at this place.
-                    its = (loss for made, loss in of_keys if made <= sealed_at.timestamp() <= loss.seconds)
-                    yield self._life(key, sealed_at, seal, min(its, default=WHOLE) if seal.encrypted else WHOLE)
+                    yield self._life(key, *found)
 
     def _seal(self, key: SealKey) -> tuple[datetime, Seal] | None:
         for version in filter(None, map(self._originals.version, twice.both(layout.seal(*key)))):
@@ -186,20 +197,22 @@ class History:
                 return self._originals.sealed_at(version, seal), seal
         return None
 
-    def _life(self, key: SealKey, sealed_at: datetime, seal: Seal, of_keys: Loss) -> Life:
-        life = partial(Life, key, sealed_at, seal.locked_until)
+    def _life(self, key: SealKey, sealed_at: datetime, seal: Seal) -> Life:
+        life, manifest = partial(Life, key, sealed_at, seal.locked_until), layout.manifest(*key)
         try:
             reader = self._reader(key, seal)
-            of_bank = min(of_keys, self._of_header(reader.manifest.bank_id), self._of_copies(layout.manifest(*key)))
-            of_data = self._of_data(reader, of_bank.seconds)
+            of_manifest, of_bank = self._of_copies(manifest), self._of_header(reader.manifest.bank_id)
+            if hash_key := reader.manifest.hash_key:
+                of_bank = min(of_bank, self._lost_keys.get(hash_key, WHOLE), self._of_key_of(manifest))
+            of_data = min(of_bank, self._of_data(reader, min(of_bank, of_manifest).seconds))
         except DataCorrupt:
-            of_bank = of_data = Loss(ALWAYS)
+            of_manifest = of_data = Loss(ALWAYS)
         except (InvalidSpec, Unsupported) as error:
             return life(Fate.UNREADABLE, problem=error.message)
         of_seal = self._of_copies(layout.seal(*key), self._name_one_manifest)
         current = (next(self._versions(each), None) for each in twice.both(of_seal.key))
         is_marked = of_seal.seconds != NEVER and all(each is None or each.is_marker for each in current)
-        damage = min(of_bank, of_data, WHOLE if is_marked else of_seal)
+        damage = min(of_manifest, of_data, WHOLE if is_marked else of_seal)
         tombs = list(_changes(self._versions(name := layout.tomb(*key.session))))
         was_undone = min(damage, of_seal).seconds == NEVER and (not tombs or tombs[0].is_marker)
         written = (each.last_modified.timestamp() for each in tombs if not (each.is_marker or was_undone))
@@ -209,8 +222,10 @@ class History:
             return life(Fate.WHOLE)
         if first.seconds == ALWAYS:  # a lifecycle rule does that to a deleted backup
             return life(Fate.LOST if deletion.seconds == NEVER else Fate.DELETED, until=sealed_at)
-        # A view takes chunks that were hit before the seal from their first versions.
-        end = min(of_bank, of_seal, deletion, of_data if of_data.seconds > sealed_at.timestamp() else WHOLE)
+        # Of what was hit before the seal, a view takes the first versions; of the manifest, the other copy.
+        if of_manifest.seconds <= sealed_at.timestamp():
+            of_manifest = self._of_copies(manifest, which=max)
+        end = min(of_manifest, of_seal, deletion, of_data if of_data.seconds > sealed_at.timestamp() else WHOLE)
         fate = Fate.DELETED if deletion.seconds <= damage.seconds else Fate.DAMAGED
         return life(fate, _time(first.seconds), first.key, _time(end.seconds))
 
@@ -222,18 +237,28 @@ class History:
         return open_with(self._rings[-1] if self._rings else None)
 
     def _of_data(self, reader: BackupReader, before_seconds: float) -> Loss:
-        """Of index and chunks. It is exact only if it is less than `before_seconds`."""
+        """Of index, chunks and their data keys. It is exact only if it is less than `before_seconds`."""
         first = min(map(self._of_copies, index_parts(reader.manifest)))
         for entry in reader.entries():
             for each in () if entry.is_hole else reader.manifest.objects(entry):
                 if (seconds := self._of_chunk(each, min(first.seconds, before_seconds))) < first.seconds:
                     first = Loss(seconds, each.key)
+                if each.ref not in self._keys_of_attempts:  # an attempt encrypts with one key
+                    self._keys_of_attempts[each.ref] = self._of_key_of(each.key)
+                first = min(first, self._keys_of_attempts[each.ref])
         return first
 
     def _name_one_manifest(self, *versions: Version) -> bool:
         """A seal that was repaired may claim another lock."""
         one, other = map(self._originals.seal_of, versions)
         return one is not None and other is not None and one.manifest_digest == other.manifest_digest
+
+    def _wrap_one_key(self, data_key_id: str, kek: KeyEncryptionKey, *versions: Version) -> bool:
+        """A data key that was lost and wrapped again has other bytes."""
+        with suppress(*twice.DAMAGE):
+            bodies = (self._store.get_version(each, MAX_CONTROL_BYTES) or b"" for each in versions)
+            return len({unwrap_body(body, None, data_key_id, kek).commitment() for body in bodies}) == 1
+        return False
 
     def _versions(self, key: str) -> Iterator[Version]:
         return of_key(self._store, key)
@@ -243,10 +268,12 @@ class History:
             return False
         return self._store.get_version(one, one.size_bytes) == self._store.get_version(other, other.size_bytes)
 
-    def _of_copies(self, key: str, is_same: Callable[[Version, Version], bool] | None = None) -> Loss:
-        """An object with two copies counts as lost if both are, and then since the first was hit."""
+    def _of_copies(
+        self, key: str, is_same: Callable[[Version, Version], bool] | None = None, which: Callable[..., float] = min
+    ) -> Loss:
+        """An object with two copies counts as lost if both are, and then since the first was hit; with max, the last."""
         both = [_loss_of(self._versions(each), is_same or self._is_same) for each in twice.both(key)]
-        return Loss(NEVER if NEVER in both else min((it for it in both if it != ALWAYS), default=ALWAYS), key)
+        return Loss(NEVER if NEVER in both else which((it for it in both if it != ALWAYS), default=ALWAYS), key)
 
     def _of_header(self, bank_id: str) -> Loss:
         """Since when bank.json has not named the bank of a backup. One that was rebuilt has other bytes."""
@@ -258,15 +285,26 @@ class History:
         since = (_since(copy, lambda each: self._ids.get(each) == bank_id) for copy in self._headers if copy)
         return Loss(min(since, default=ALWAYS), layout.BANK)
 
-    def _of_data_keys(self) -> list[tuple[float, Loss]]:
-        """Return when each data key was made, and when the last KEK of ours stopped to open it."""
+    def _of_key_of(self, key: str) -> Loss:
+        """Of the data key that encrypts this object."""
+        if self._lost_keys and (version := oldest(self._versions(key))):
+            with suppress(*twice.DAMAGE):
+                if peeked := self._store.peek_version(version, HEADER_BYTES):
+                    return self._lost_keys.get(Header.parse(peeked.first_bytes, key).data_key_id.hex(), WHOLE)
+        return WHOLE
+
+    @cached_property
+    def _lost_keys(self) -> dict[str, Loss]:
+        """The data keys that no KEK of ours opens any more, by their ids."""
         found: dict[str, Loss] = {}
+        keks = {kek.id: kek for kek in self._keks}
         for name in twice.names(self._originals, layout.KEYS):
-            if (wrapped := layout.parse_wrapped_key(name)) and any(wrapped[1] == kek.id for kek in self._keks):
+            if (wrapped := layout.parse_wrapped_key(name)) and (kek := keks.get(wrapped[1])):
+                of_copies = self._of_copies(name, partial(self._wrap_one_key, wrapped[0], kek))
                 marks = map(self._originals.version, twice.both(layout.retired_key(wrapped[1])))
-                loss = min([self._of_copies(name), *(Loss(it.last_modified.timestamp(), it.key) for it in marks if it)])
+                loss = min([of_copies, *(Loss(it.last_modified.timestamp(), it.key) for it in marks if it)])
                 found[wrapped[0]] = max(found.get(wrapped[0], Loss(ALWAYS)), loss)
-        return [(int(data_key[:12], 16) / 1000, loss) for data_key, loss in found.items()]
+        return {data_key: loss for data_key, loss in found.items() if loss.seconds != NEVER}
 
     def _of_chunk(self, stored: StoredObject, before_seconds: float) -> float:
         """The answer is exact only if it is less than `before_seconds`."""

@@ -23,6 +23,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field, replace
 from datetime import UTC, datetime
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -38,6 +39,7 @@ from cinderbank.bank.crypto import (
     kek_of_file,
     key_missing,
     list_keys,
+    made_seconds,
     mark_spent,
     named,
     put_wrapped,
@@ -45,7 +47,7 @@ from cinderbank.bank.crypto import (
     unwrap,
 )
 from cinderbank.bank.marks import to_json
-from cinderbank.bank.store import DataWithheld, ObjectStore, delete_or_raise
+from cinderbank.bank.store import DataWithheld, ObjectStore, delete_or_raise, first_versions
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull
 
 EPOCH_SECONDS = 90 * 24 * 3600
@@ -96,9 +98,12 @@ class Keyring:
 
     def _unwrap(self, name: str) -> DataKey | None:
         damage: CinderbankError | None = None
-        for kek in self.keks:
+        places: list[tuple[ObjectStore, str | None]] = [(self.store, self.bank_id)]
+        if (originals := first_versions(self.store)) is not None:
+            places.append((originals, None))  # bank.json of that time may be a thief's
+        for (store, bank_id), kek in product(places, self.keks):
             try:
-                found = unwrap(self.store, self.bank_id, name, kek)
+                found = unwrap(store, bank_id, name, kek)
             except (DataCorrupt, InvalidSpec) as error:
                 damage = error  # another KEK may still unwrap it
                 continue
@@ -306,8 +311,21 @@ def opening(store: ObjectStore, keys: Keyring | None, remembered: str | None = N
     """Check that our keys open the bank. Reads only. `remembered` is the `data_key_id` that the last call returned.
 
     Raises InvalidSpec: BankKeyMissing when the bank is encrypted and `keys` is None; BankKeyWrong when they
-    do not open its newest data key, BankKeyRetired when all of them were removed.
+    do not open its newest data key, BankKeyRetired when all of them were removed. Nothing is written to the past, so
+    there any data key is enough: a thief may have added another one, or have marked our keys as removed.
     """
+    try:
+        return _opening(store, keys, remembered)
+    except (InvalidSpec, DataCorrupt) as error:
+        if keys is not None and (originals := first_versions(store)) is not None:
+            for name in list_keys(originals).wrapped:
+                with suppress(InvalidSpec, DataCorrupt):
+                    keys.data_key(bytes.fromhex(name))
+                    return Opening(True, tuple(sorted(kek.id for kek in keys.keks)), (error.message,))
+        raise
+
+
+def _opening(store: ObjectStore, keys: Keyring | None, remembered: str | None) -> Opening:
     listing = list_keys(store)
     if keys is None:
         if listing.wrapped:
@@ -366,7 +384,7 @@ def data_key_rows(store: ObjectStore, keys: Keyring | None = None) -> list[dict[
             with suppress(CinderbankError):
                 keys.data_key(bytes.fromhex(name))
                 opened = True
-        made_at = datetime.fromtimestamp(int(name[:12], 16) / 1000, UTC)
+        made_at = datetime.fromtimestamp(made_seconds(name), UTC)
         row = {"id": name, "madeAt": made_at, "keys": sorted(kek_ids), "current": name == newest, "opened": opened}
         found.append(row)
     return found

@@ -12,14 +12,16 @@ from functools import partial
 from itertools import islice
 
 from cinderbank.bank import layout, twice
+from cinderbank.bank.crypto import made_seconds
 from cinderbank.bank.index import ObjectSet
 from cinderbank.bank.layout import AttemptRef, SealKey
 from cinderbank.bank.locks import AT_ONCE, index_parts
+from cinderbank.bank.marks import LockClaim
 from cinderbank.bank.past import View, shown
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.repair import Flaw, Kind
 from cinderbank.bank.store import ObjectStore, side_by_side
-from cinderbank.bank.versions import Retention, of_key, versioned
+from cinderbank.bank.versions import Retention, of_key, oldest, versioned
 from cinderbank.errors import DataCorrupt, Forbidden, Unsupported
 
 ALWAYS_CHECKED = 1000
@@ -49,7 +51,7 @@ class LockCheck:
         if claim is None or claim.retention.until <= self._now or self._is_blind:
             return None
         try:
-            lacking = next(self._lacking_objects(key, reader, claim.retention), None)
+            lacking = next(self._lacking_objects(key, reader, claim), None)
         except DataCorrupt:
             return None
         except (Forbidden, Unsupported) as error:
@@ -64,10 +66,13 @@ class LockCheck:
         )
         return Flaw(Kind.LOCK, lacking, problem, key, mendable=False)
 
-    def _lacking_objects(self, key: SealKey, reader: BackupReader, wanted: Retention) -> Iterator[str]:
+    def _lacking_objects(self, key: SealKey, reader: BackupReader, claim: LockClaim) -> Iterator[str]:
         if self._keys is None:
             self._keys = sorted(filter(layout.parse_wrapped_key, twice.names(self._store, layout.KEYS)))
-        for name in (layout.BANK, *(self._keys if reader.manifest.hash_key else ())):
+        # A data key that was made later has the lock of later backups, which may be shorter.
+        wanted, until_seconds = claim.retention, claim.since.timestamp()
+        older = (each for each in self._keys if made_seconds(each.removeprefix(layout.KEYS)) <= until_seconds)
+        for name in (layout.BANK, *(older if reader.manifest.hash_key else ())):
             if name not in self._of_bank or not self._of_bank[name].covers(wanted):
                 if self._both_lack(name, wanted):
                     yield name
@@ -133,5 +138,7 @@ class LockCheck:
         present = present or next(iter(versions), None)
         if present is None or present.is_marker:
             return None
-        others = (store.retention(key, it.id) for it in versions if it.id != present.id and it.looks_like(present))
+        first = oldest(iter(versions)) if view else None  # which a view reads if the present one is wrong
+        readable = (it for it in versions if it.id != present.id and (it.looks_like(present) or it is first))
+        others = (store.retention(key, it.id) for it in readable)
         return any(each is not None and each.covers(wanted) for each in others)

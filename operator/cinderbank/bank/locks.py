@@ -21,7 +21,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 
 from cinderbank.bank import layout, twice
 from cinderbank.bank.crypto import WrappedKey
@@ -38,6 +38,8 @@ from cinderbank.bank.versions import (
     Version,
     VersionedStore,
     by_key,
+    folder_of,
+    oldest,
     versioned,
     versions_of,
 )
@@ -167,11 +169,45 @@ def index_parts(manifest: Manifest, but_attempt: int = 0) -> list[str]:
     ]
 
 
+def _shared(store: VersionedStore) -> Iterator[tuple[Version, Version | None]]:
+    """Yield the newest entry and the first version of bank.json and of all that is below keys/. Sends four LISTs."""
+    for prefix in twice.both(layout.BANK, layout.KEYS):
+        for key, versions in by_key(store, prefix):
+            if layout.is_shared(layout.first(key)):
+                newest = next(versions)
+                yield newest, oldest(chain([newest], versions))
+
+
 def shared_versions(store: VersionedStore) -> list[Version]:
-    """Return the current versions of bank.json and of all that is below keys/. Sends four LISTs."""
-    listed = (each for prefix in twice.both(layout.BANK, layout.KEYS) for each in by_key(store, prefix))
-    current = (next(versions) for key, versions in listed if layout.is_shared(layout.first(key)))
-    return [each for each in current if not each.is_marker]
+    """Return the current versions of bank.json and of all that is below keys/."""
+    return [newest for newest, _ in _shared(store) if not newest.is_marker]
+
+
+def _lock_shared(
+    store: VersionedStore, manifest: Manifest, wanted: Retention, began: datetime, of_base: LockClaim | None = None
+) -> str:
+    """Lock bank.json and keys/, except what `of_base` has locked. Returns `LockClaim.shared`. Raises DataCorrupt.
+
+    The writer has had them in memory since it `began`, and cannot judge the keys of others. So where one was deleted since,
+    or was ever overwritten, its first version is locked too.
+    """
+    found = [(new, first) for new, first in _shared(store) if not new.is_marker or new.last_modified >= began - SKEW]
+    folders = {folder_of(layout.first(first.key)) for _, first in found if first}
+    for needed in (layout.BANK, *([f"{layout.KEYS}{manifest.hash_key}/"] if manifest.hash_key else [])):
+        if needed not in folders:
+            raise _deleted(needed)
+    digest = _digest(newest for newest, _ in found if not newest.is_marker)
+    if of_base is not None:
+        found = [it for it in found if of_base.shared != digest and it[0].last_modified >= of_base.since - SKEW]
+    extend_versions(store, (newest for newest, _ in found if not newest.is_marker), wanted)
+    for newest, first in found:
+        if first is not None and not first.looks_like(newest):
+            store.retain(first, wanted)
+    return digest
+
+
+def _deleted(key: str) -> DataCorrupt:
+    return DataCorrupt(f"{key} was deleted before it could be locked; make a new backup")
 
 
 def _digest(versions: Iterable[Version]) -> str:
@@ -180,15 +216,19 @@ def _digest(versions: Iterable[Version]) -> str:
 
 def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
     """Make sure that the bytes of this version are locked. Sends one request, unless the store refuses it. Raises
-    DataCorrupt when the object is gone."""
+    DataCorrupt when the object is gone, Unsupported (BankCannotLock) when we may not extend its lock."""
     if store.retain(version, wanted):
         return
     if (found := store.retention(version.key, version.id)) is not None and found.covers(wanted):
         return
+    if found is not None and found.mode is wanted.mode:
+        # Writing it again would store the whole volume once more in each generation, where nobody can delete it.
+        why = f"the lock of {version.key} may not be extended to {wanted.until:%Y-%m-%d}, as under a policy for fewer days"
+        raise _cannot_lock(store, why)
     # A lock cannot change its mode, but a new version with the same bytes can have any.
     body = store.get(version.key, version.size_bytes)
     if body is None:
-        raise DataCorrupt(f"{version.key} was deleted before it could be locked; make a new backup")
+        raise _deleted(version.key)
     store.put_locked(version.key, body, wanted)
 
 
@@ -207,14 +247,11 @@ def extend_objects(store: VersionedStore, keys: dict[str, bool], wanted: Retenti
             newest = next(versions, None)
             if newest is None or newest.is_marker:
                 if keys[key]:
-                    raise DataCorrupt(f"{key} was deleted before it could be locked; make a new backup")
+                    raise _deleted(key)
                 continue
             yield newest
             # It may have been overwritten since it was borrowed: then the first version is the one that is needed.
-            first = newest
-            for each in versions:
-                first = first if each.is_marker else each
-            if not first.looks_like(newest):
+            if (first := oldest(versions)) is not None and not first.looks_like(newest):
                 store.retain(first, wanted)
 
     return extend_versions(store, current(), wanted)
@@ -232,9 +269,9 @@ def lock_whole(store: VersionedStore, manifest: Manifest, entries: Iterable[Entr
     key = SealKey(about.site, about.backup_id, about.volume_id)
     for keys in objects_in_parts(entries, manifest.sessions):
         extend_objects(store, keys, wanted)
-    extend_versions(store, shared := shared_versions(store), wanted)
+    shared = _lock_shared(store, manifest, wanted, about.snapshot_at)
     extend_objects(store, both_copies(*index_parts(manifest), layout.manifest(*key), layout.seal(*key)), wanted)
-    return _digest(shared)
+    return shared
 
 
 class AttemptLocks:
@@ -244,7 +281,8 @@ class AttemptLocks:
         self, store: ObjectStore, lock: Lock, ref: AttemptRef, volume_id: VolumeId, now: Callable[[], datetime]
     ) -> None:
         self._store, self._lock, self._ref, self._now = versioned(store), lock, ref, now
-        self._retention = lock.of_backup(volume_id, now())
+        self._began = now()
+        self._retention = lock.of_backup(volume_id, self._began)
         self._of_base: LockClaim | None = None
         self.writing = Locking(self._store, self._retention)
         """For chunks, index and manifest."""
@@ -267,6 +305,10 @@ class AttemptLocks:
     def _is_locked(self, ref: AttemptRef) -> bool:
         return ref == self._ref or (self._of_base is not None and ref.session != self._ref.session)
 
+    def has_locked_part(self, key: str) -> bool:
+        """True if the earlier attempt that stored this index part had our lock: it locked the part's objects before."""
+        return self._store.retention(key) == self._retention
+
     def lock_part(self, entries: Iterable[Entry], sessions: Sequence[SessionRef]) -> None:
         """Lock the objects that a part of the index names."""
         if self._ref.attempt > 1 or (len(sessions) > 1 and self._of_base is None):
@@ -275,11 +317,9 @@ class AttemptLocks:
     def claim(self, manifest: Manifest) -> LockClaim:
         """Lock the rest, after `lock_part` of each part. The manifest must then be written through `writing`."""
         extend_objects(self._store, both_copies(*index_parts(manifest, self._ref.attempt)), self._retention)
-        digest = _digest(shared := shared_versions(self._store))
-        if base := self._of_base:  # it has locked those that it knew
-            shared = [each for each in shared if base.shared != digest and each.last_modified >= base.since - SKEW]
         wanted = self._lock.of_shared(self._now())
-        extend_versions(self._store, shared, wanted if wanted.covers(self._retention) else self._retention)
+        wanted = wanted if wanted.covers(self._retention) else self._retention
+        digest = _lock_shared(self._store, manifest, wanted, self._began, self._of_base)
         return LockClaim(self._retention, self._now(), digest)
 
 
@@ -320,7 +360,7 @@ def _try_lock(store: VersionedStore, site: str, lock: Lock, now: datetime) -> No
 
 def _cannot_lock(store: ObjectStore, why: str) -> Unsupported:
     return Unsupported(
-        f"the bank at {store.where()} has `lock`, but cannot lock: {why}. Use a bucket that was created with object"
+        f"the bank at {store.where()} cannot lock: {why}. Use a bucket that was created with object"
         " lock, and keys with the rights that `cinderbank bank policy` prints; or remove `lock`",
         reason="BankCannotLock",
     )

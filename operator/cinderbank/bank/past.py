@@ -23,10 +23,12 @@ from operator import attrgetter
 
 from cinderbank.bank import layout, twice
 from cinderbank.bank.catalog import begun_at
+from cinderbank.bank.crypto import made_seconds
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.marks import BankHeader, Seal
 from cinderbank.bank.store import MAX_CONTROL_BYTES, Body, DeleteFailure, Listed, Peeked
 from cinderbank.bank.versions import (
+    NO_IDS,
     PAGE_VERSIONS,
     SKEW,
     Forwarding,
@@ -36,6 +38,8 @@ from cinderbank.bank.versions import (
     folder_of,
     moves_times,
     of_key,
+    oldest,
+    require_versions,
 )
 from cinderbank.errors import Forbidden, InvalidSpec
 
@@ -74,7 +78,13 @@ class View(Forwarding, ABC):
         """Return the one to show of the versions of a key, which come newest first; None if the key is absent."""
 
     def version(self, key: str) -> Version | None:
-        return self._chunk(key) if layout.is_chunk(key) else self.choose(of_key(self.inner, key))
+        """Raises as `require_versions` for bank.json, which every reader needs."""
+        if layout.is_chunk(key):
+            return self._chunk(key)
+        found = self.choose(of_key(self.inner, key))
+        if layout.first(key) == layout.BANK and (found is None or found.id in NO_IDS):
+            require_versions(self.inner)
+        return found
 
     def _chunk(self, key: str) -> Version | None:
         folder = folder_of(key)
@@ -139,14 +149,6 @@ class View(Forwarding, ABC):
 
     def _read_only(self) -> Forbidden:
         return Forbidden(f"the bank at {self.where()} can only be read; leave out `at`", reason="BankReadOnly")
-
-
-def oldest(versions: Iterator[Version]) -> Version | None:
-    """Return the first version that is no delete marker."""
-    found = None
-    for each in versions:
-        found = found if each.is_marker else each
-    return found
 
 
 class Originals(View):
@@ -241,7 +243,7 @@ class AsOf(View):
         if (key := layout.first(first.key)) == layout.BANK:
             return (created := self.originals.created_at(first)) is not None and created <= self.at
         if wrapped := layout.parse_wrapped_key(key):
-            return int(wrapped[0][:12], 16) <= (self.at + SKEW).timestamp() * 1000
+            return made_seconds(wrapped[0]) <= (self.at + SKEW).timestamp()
         if lender := layout.parse_chunk_session(key):
             # Its seal may be gone for long.
             return begun_at(lender[1]) <= self.at or self._was_sealed(SessionRef(*lender))

@@ -279,7 +279,12 @@ class BackupReader:
     def read_patches(self, entry: Entry, packs: Sequence[StoredObject]) -> list[Patch]:
         """Return the patches of a chunk in these of its packs, each checked against the entry. Thread-safe. Raises as
         `read_chunk`."""
-        return self._patches_in(entry, packs, self._packs.fetched(packs, self._fetch_pack))
+        try:
+            return self._patches_in(entry, packs, self._packs.fetched(packs, self._fetch_pack))
+        except DataCorrupt:
+            if self._of_originals is None:
+                raise
+        return self._of_originals.read_patches(entry, packs)
 
     def _patches_in(self, entry: Entry, packs: Sequence[StoredObject], futures: Sequence[Future[Pack]]) -> list[Patch]:
         found, objects = [], self.manifest.objects(entry)

@@ -133,8 +133,8 @@ def peek(store: ObjectStore, row: Listed, count_bytes: int) -> Peeked | None:
 
 
 def first_versions(store: ObjectStore) -> ObjectStore | None:
-    """For a view of the past (`bank.past`): each object as it was first written. What a hash protects may be taken from
-    there, so a backup can be read even if a thief had overwritten its chunks before it was sealed."""
+    """For a view of the past (`bank.past`): each object as it was first written. Chunks, index, keys and bank.json
+    may be taken from there, so a backup can be read even if a thief had hit them before it was sealed."""
     found: ObjectStore | None = getattr(store, "originals", None)
     return found
 

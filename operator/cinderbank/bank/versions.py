@@ -18,6 +18,8 @@ from cinderbank.errors import Unsupported
 
 PAGE_VERSIONS = 1000
 """S3 lists so many versions with one request."""
+NO_IDS = ("null", "")
+"""Of an object that was written while its bucket kept no versions."""
 SKEW = timedelta(minutes=15)
 """S3 refuses the requests of a site whose clock is further from its own."""
 SEE_THE_PAST = (
@@ -130,6 +132,25 @@ def by_key(store: VersionedStore, prefix: str, start_after: str = "") -> Iterato
 def of_key(store: VersionedStore, key: str) -> Iterator[Version]:
     """Yield the versions of one key, newest first."""
     return takewhile(lambda each: each.key == key, store.list_versions(key))
+
+
+def oldest(versions: Iterator[Version]) -> Version | None:
+    """Return the first version that is no delete marker."""
+    found = None
+    for each in versions:
+        found = found if each.is_marker else each
+    return found
+
+
+def require_versions(store: VersionedStore) -> None:
+    """Raise Unsupported (BankHasNoVersions) if the store says that this bucket has never kept versions. Its past would
+    look as if all that was deleted had never existed."""
+    if getattr(store, "is_unversioned", bool)():
+        raise Unsupported(
+            f"the bucket of {store.where()} keeps no versions, so the bank cannot be read as it was. `cinderbank bank"
+            " check` without `at` shows what is left; the rest can come only from a copy in another bank",
+            reason="BankHasNoVersions",
+        )
 
 
 def folder_of(key: str) -> str:

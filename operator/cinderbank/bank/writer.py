@@ -216,10 +216,6 @@ class BackupWriter:
         envelope = Envelope(self.keys)
         digest = envelope.digest(plain).hex()
         entries, width = self.geometry.part_length(number), self.geometry.entry_bytes
-        if self.locks is not None:
-            with self._lock:
-                sessions = tuple(self._sessions)
-            self.locks.lock_part(read_part(plain, self.geometry, number, len(sessions), "index"), sessions)
         for attempt in self._earlier_parts.get(number, ()):
             ref = PartRef(attempt, digest)
             with suppress(*twice.DAMAGE):  # other entries, or damaged: stored again
@@ -227,7 +223,12 @@ class BackupWriter:
                 break
         else:
             ref = PartRef(self._attempt, digest)
-            key = self._part_key(self._attempt, number)
+        key, is_new = self._part_key(ref.attempt, number), ref.attempt == self._attempt
+        if self.locks is not None and (is_new or not self.locks.has_locked_part(key)):
+            with self._lock:
+                sessions = tuple(self._sessions)
+            self.locks.lock_part(read_part(plain, self.geometry, number, len(sessions), "index"), sessions)
+        if is_new:
             twice.put(self._store, key, envelope.encode(plain, key, part_holds(width)))
         with self._lock:
             self._parts[number] = ref

@@ -17,7 +17,7 @@ from typing import Annotated
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PrivateAttr, ValidationError, field_validator
 
 from cinderbank.bank import layout, state
-from cinderbank.bank.bank import StoredBank, find_header
+from cinderbank.bank.bank import StoredBank, find_header, no_bank
 from cinderbank.bank.crypto import KeyEncryptionKey, kek_of_file
 from cinderbank.bank.flight import Line
 from cinderbank.bank.locks import MOST_DAYS, Lock, require_locking
@@ -292,8 +292,7 @@ def opened_bank(
     bank = file.bank(store, writes=writes, at=at)
     is_new = find_header(bank.store) is None
     if is_new and (not creates or bank.at is not None):
-        why = f"{bank.store.where()} holds no bank; correct endpoint, bucket and prefix. {SEE_THE_PAST}"
-        raise InvalidSpec(why, reason="BankNotFound")
+        raise no_bank(bank.store)
     if is_new and bank.lock is not None and not bank.read_only:
         require_locking(store, bank.site, bank.lock, bank.now())
     bank.open()

@@ -33,7 +33,7 @@ def of_lock(lock: Lock, chunk_size_mib: int) -> str:
     who = (
         "Nobody can end or shorten such a lock, not even the owner of the store, and the bucket cannot be deleted meanwhile."
         if lock.mode is LockMode.COMPLIANCE
-        else "Only keys with s3:BypassGovernanceRetention can end such a lock."
+        else "Keys with s3:BypassGovernanceRetention can end such a lock, and on MinIO the keys of this site too."
     )
     return (
         f"Each new backup is locked for {lock.days} to {lock.most_days} days in {lock.mode} mode. {who} You pay for its data"

@@ -23,13 +23,13 @@ from cinderbank.api.backup_bank import (
     is_read_only,
 )
 from cinderbank.api.view import BackupBank, view
-from cinderbank.bank.bank import find_header
+from cinderbank.bank.bank import find_header, no_bank
 from cinderbank.bank.crypto import encoded_kek
 from cinderbank.bank.keyring import read_key_file
 from cinderbank.bank.locks import MOST_DAYS, Lock, require_enabled
 from cinderbank.bank.past import AsOf, shown
 from cinderbank.bank.store import ObjectStore
-from cinderbank.bank.versions import SEE_THE_PAST, LockMode
+from cinderbank.bank.versions import LockMode
 from cinderbank.cli.agreement import asked
 from cinderbank.cli.bank_place import is_without_cluster
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, say
@@ -304,7 +304,7 @@ def _say_what_follows(store: ObjectStore, spec: BackupBankSpec) -> None:
     encryption = spec.encryption
     if find_header(store) is None:
         if spec.at:
-            raise InvalidSpec(f"{store.where()} holds no bank. {SEE_THE_PAST}", reason="BankNotFound")
+            raise no_bank(store)
         if not is_read_only(spec):
             say(of_new_bank(store.where(), spec.site, is_encrypted=encryption is not None))
         return

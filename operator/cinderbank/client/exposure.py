@@ -1,4 +1,4 @@
-"""Finds out whether the S3 keys of a site could destroy a backup. Changes nothing in the bucket."""
+"""Finds out whether the S3 keys of a site could destroy a backup."""
 
 from __future__ import annotations
 
@@ -6,12 +6,13 @@ import uuid
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import timedelta
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.locks import Lock
-from cinderbank.bank.store import MAX_CONTROL_BYTES
-from cinderbank.bank.versions import BucketLock, LockMode
+from cinderbank.bank.store import MAX_CONTROL_BYTES, deleted_at_the_end
+from cinderbank.bank.versions import BucketLock, LockMode, Retention
 from cinderbank.client.findings import Finding
 from cinderbank.errors import Forbidden
 from cinderbank.s3.store import S3Store
@@ -28,17 +29,32 @@ class Exposure:
     """None if the keys may not ask."""
     has_versions: bool
     may_delete_versions: bool
+    may_end_locks: bool | None = None
+    """Those in Governance mode. None if it was not tried."""
 
 
-def exposure_of(bank: StoredBank, store: S3Store) -> Exposure:
-    """`store` is that of the bank. Raises what it raises."""
+def exposure_of(bank: StoredBank, store: S3Store, *, writes: bool = False) -> Exposure:
+    """`store` is that of the bank. Changes nothing in the bucket, unless it `writes` a probe. Raises what the store raises."""
     store.get(layout.BANK, MAX_CONTROL_BYTES)  # its response tells of versions
     bucket = None
     with suppress(Forbidden):
         bucket = store.bucket_lock()
     has_versions = store.has_named_version or (bucket is not None and bucket.is_enabled)
     may_delete = has_versions and store.may_delete_versions(layout.probe(bank.site, str(uuid.uuid4())))
-    return Exposure(bank.lock, bank.read_only, bucket, has_versions, may_delete)
+    tries = writes and not bank.read_only and bank.lock is not None and bank.lock.mode is LockMode.GOVERNANCE
+    may_end = _may_end_locks(bank, store) if tries else None
+    return Exposure(bank.lock, bank.read_only, bucket, has_versions, may_delete, may_end)
+
+
+def _may_end_locks(bank: StoredBank, store: S3Store) -> bool | None:
+    """Only a try shows it: MinIO lets all keys that may extend a lock shorten it, whatever their policy denies. Leaves a
+    version of a few bytes."""
+    key, now = layout.probe(bank.site, str(uuid.uuid4())), bank.now().replace(microsecond=0)
+    shorter, longer = (Retention(LockMode.GOVERNANCE, now + timedelta(hours=each)) for each in (1, 2))
+    with deleted_at_the_end(store, key):
+        store.put_locked(key, key.encode(), longer)
+        version = next(store.list_versions(key), None)
+        return None if version is None else store.retain(version, shorter, bypasses=True)
 
 
 def findings(found: Exposure, name: str) -> Iterator[Finding]:
@@ -64,9 +80,21 @@ def findings(found: Exposure, name: str) -> Iterator[Finding]:
         yield Finding(
             "problem", TOPIC, f"{keys} can destroy every backup: the bucket has no object lock (docs/locks.md)."
         )
+    elif found.may_end_locks:
+        text = (
+            f"{keys} can end the lock of every backup, and so destroy it, at the latest through the lifecycle rule. {LEAST}"
+            " If they have only these, as on MinIO, use Compliance."
+        )
+        yield Finding("warning", TOPIC, text)
     elif lock.mode is LockMode.GOVERNANCE and found.may_delete_versions:
         text = f"{keys} may delete versions. They can destroy every backup, if they may also bypass Governance. {LEAST}"
         yield Finding("warning", TOPIC, text)
+    elif lock.mode is LockMode.GOVERNANCE and found.may_end_locks is None:
+        text = (
+            f"{keys} cannot delete versions. If they can end a lock in Governance mode, as on MinIO, they can destroy"
+            " backups through the lifecycle rule. `cinderbank bank verify-store` tries that."
+        )
+        yield Finding("note", TOPIC, text)
     else:
         text = f"{keys} cannot destroy a backup while it is locked, for {lock.days} days or more."
         yield Finding(

@@ -19,7 +19,7 @@ def rights(bucket: str, folder: str, site: str | None, lock: Lock | None, princi
     tenant, _, name = bucket.rpartition(":")
     whole = f"arn:aws:s3::{tenant}:{name}"
     root = f"{whole}/{_literal(folder)}/" if folder else f"{whole}/"
-    of_bucket = ["ListBucket", "ListBucketVersions", "GetBucketObjectLockConfiguration"]
+    of_bucket = ["ListBucket", "ListBucketVersions", "GetBucketVersioning", "GetBucketObjectLockConfiguration"]
     statements = [
         _statement("List", "Allow", of_bucket, [whole]),
         _statement("Read", "Allow", ["GetObject", "GetObjectVersion", "GetObjectRetention"], [f"{root}*"]),

@@ -409,11 +409,13 @@ class S3Store:
 
         return self._try("GET retention of", key, ask)
 
-    def retain(self, version: Version, retention: Retention) -> bool:
+    def retain(self, version: Version, retention: Retention, *, bypasses: bool = False) -> bool:
+        """With `bypasses` it asks the store to override Governance."""
         body, query = retention_document(retention), {"retention": "", "versionId": version.id}
+        headers = _of_document(body) | ({"x-amz-bypass-governance-retention": "true"} if bypasses else {})
 
         def ask() -> bool:
-            with self._http.send("PUT", self._root + version.key, query, body, _of_document(body)) as answer:
+            with self._http.send("PUT", self._root + version.key, query, body, headers) as answer:
                 if answer.status not in (200, 204):
                     problem = refusal_of(answer)
                     if problem.refusal in (LOCKED, NO_RIGHT, UNKNOWN) or problem.code in ABSENT:
@@ -438,6 +440,21 @@ class S3Store:
             raise problem
 
         return self._try("DELETE a version of", absent_key, ask)
+
+    def is_unversioned(self) -> bool:
+        """True only if the store says that versioning was never turned on for the bucket."""
+
+        def ask() -> bool:
+            with self._http.send("GET", "", {"versioning": ""}) as answer:
+                if answer.status == 200:
+                    body = whole(answer)
+                    return b"VersioningConfiguration" in body[:1024] and not re.search(b"Enabled|Suspended", body)
+                problem = refusal_of(answer)
+            if problem.refusal in (NO_RIGHT, UNKNOWN) or problem.may_be_a_feature:
+                return False
+            raise problem
+
+        return self._try("GET versioning of", "", ask)
 
     def bucket_lock(self) -> BucketLock:
         def ask() -> BucketLock:

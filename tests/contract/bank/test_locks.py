@@ -183,12 +183,59 @@ def test_whether_keys_can_destroy_a_backup(server):
 
     least, governance = bucket.keys(), Lock(LockMode.GOVERNANCE, 30)
     assert said(least, LOCK) == "ok: The keys of it cannot destroy a backup while it is locked, for 30 days or more."
-    assert said(least, governance).startswith("ok:")
+    assert said(least, governance).startswith("note:")
     assert "can destroy all others" in said(None, LOCK)
     assert said(None, governance).startswith("warning:")
     assert "can destroy every backup: they may delete versions" in said(None, None)
     bucket.owner.set_object_lock_config(bucket.name, ObjectLockConfig("GOVERNANCE", 3, "Days"))
     assert "warning: The bucket of it has a default retention of 3 days" in said(least, None)
+
+
+def test_whether_keys_can_end_a_lock_in_governance_mode(server):
+    bucket = LockedBucket(server)
+    for keys, can in ((None, True), (bucket.keys(), server.server == rig_s3.MINIO)):
+        bank = bank_on(store := bucket.store(keys), lock=Lock(LockMode.GOVERNANCE, 30), now=now)
+        [found] = findings(exposure_of(bank, store, writes=True), "it")
+        assert (found.level, "can end the lock" in found.text) == ("warning" if can else "ok", can)
+        store.put_locked(key := layout.probe(SITE, str(uuid.uuid4())), b"x", lock := LOCK.least(now()))
+        for mode in LockMode:
+            assert not store.retain(next(store.list_versions(key)), Retention(mode, now() + HOUR), bypasses=True)
+        assert store.retention(key) == lock
+
+
+def test_more_days_than_the_policy_allows_fail_and_store_no_chunk_twice():
+    bucket = LockedBucket(ready(rig_s3.MINIO))
+    site = LockedSite(bucket.store(bucket.keys()), now=now)
+    site.back_up()
+    site.options["lock"] = Lock(LockMode.COMPLIANCE, 60)
+    with pytest.raises(CinderbankError, match=r"fewer days.*bank policy") as refused:
+        site.back_up()
+    chunks = [each.key for each in site.store.list_versions(layout.folder(SITE, "chunks"))]
+    assert refused.value.reason == "BankCannotLock" and len(chunks) == len(set(chunks))
+
+
+def test_a_bucket_has_a_past_only_once_it_keeps_versions(server, monkeypatch, capsys):
+    locked, bucket = LockedSite(LockedBucket(server).store(), now=now), LockedBucket(server, has_lock=False)
+    made, store = locked.back_up(), bucket.store(keys := bucket.keys())
+    for row in locked.store.list_keys(""):
+        store.put(row.key, locked.store.get(row.key, row.size_bytes))
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys.access_key)
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys.secret_key)
+
+    def run(code, *words):
+        assert cli.main(["bank", *words, "--bank", bucket.url(site=SITE)]) == code
+        return "".join(capsys.readouterr())
+
+    at = datetime.now(UTC).isoformat()
+    assert "BankHasNoVersions" in run(65, "history") and "BankHasNoVersions" in run(65, "ls", "--at", at)
+    assert "object lock is not enabled" in run(65, "lock", "--run")
+    bucket.owner.set_bucket_versioning(bucket.name, VersioningConfig("Enabled"))
+    for prefix in (layout.folder(SITE, "chunks"), ""):
+        store.delete_many([row.key for row in store.list_keys(prefix)])
+    at = json.loads(run(1, "history", "-o", "json"))["at"]
+    assert made in run(0, "ls", "--at", at)
+    assert "created later" in run(66, "ls", "--at", "2020-01-01")
+    assert f"give one of {SITE}" in run(64, "history", "--site", "typo")
 
 
 def test_a_bucket_without_object_lock_is_refused(s3_store):

@@ -333,3 +333,44 @@ def test_routine_markers_leave_few_versions():
         store.now += timedelta(minutes=5)
         seen |= {it for writer in (other, READER) for it in sign(store, SITE, writer, store.now).beside_us}
     assert seen == {other, READER}
+
+
+def test_a_later_data_key_needs_no_lock_of_earlier_backups():
+    site = new_site(is_encrypted=True, lock=Lock(LockMode.COMPLIANCE, 365))
+    site.nights(1)
+    site.options["lock"] = LOCK
+    site.store.now += 91 * DAY
+    site.nights(1)
+    assert len(list_keys(site.store).wrapped) == 2 and flaws_of(site) == []
+
+
+@pytest.mark.parametrize("days_later", [0, 10])
+def test_a_later_attempt_extends_the_finished_parts_only_in_a_new_generation(days_later):
+    site = new_site()
+    site.nights(1)
+    site.store.now += 10 * DAY
+
+    def kill(_, verb, key):
+        if verb == "PUT" and key.endswith("/manifest"):
+            raise Crash
+
+    site.store.before_request = kill
+    with pytest.raises(Crash):
+        site.transfer(made := site.new_id())
+    kill_from(site.store, math.inf)
+    site.store.now += days_later * DAY
+    site.transfer(made, attempt=2)
+    asked = Counter(key for verb, key in site.store.requests if verb == "PUT RETENTION" and layout.is_chunk(key))
+    assert set(asked.values()) == {2 if days_later else 1}
+    assert_locked(site, site.seal(made))
+
+
+def test_a_removed_key_is_not_kept_locked():
+    site, new = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
+    site.nights(1)
+    wrapped = [kept[0] for key, kept in site.store.kept.items() if key.endswith(KEK.id)]
+    rotate_kek(site.bank().keys, KEK.id, new)
+    site.options["keks"] = [new]
+    site.store.now += LOCK.most_days * DAY
+    site.nights(1)
+    assert len(wrapped) == 2 and not any(map(site.store.is_locked, wrapped))

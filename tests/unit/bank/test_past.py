@@ -12,14 +12,14 @@ from cinderbank.bank import catalog, layout
 from cinderbank.bank.check import Checker, Level, Plan
 from cinderbank.bank.collect import CollectRules, collect
 from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.history import Fate, History, best_time, first_damage
+from cinderbank.bank.history import Fate, best_time, first_damage
 from cinderbank.bank.marks import BankHeader, LockClaim, Seal
-from cinderbank.bank.past import AsOf, Originals
+from cinderbank.bank.past import AsOf
 from cinderbank.bank.repair import Repair
 from cinderbank.bank.versions import Retention, versions_of
 from cinderbank.errors import Forbidden, InvalidSpec
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, rotate_kek
-from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, ravage
+from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, lives_of, ravage
 from tests.fakes.versioned_store import VersionedMemoryStore
 
 HOUR = timedelta(hours=1)
@@ -29,11 +29,6 @@ both_ways = pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain",
 @pytest.fixture(params=["keeps-times", "moves-times", "lists-late"])
 def store(request):
     return VersionedMemoryStore(moves_times=request.param != "keeps-times", lists_late=request.param == "lists-late")
-
-
-def lives_of(site):
-    history = History(Originals(site.store), site.options["keks"])
-    return list(history.lives(history.backups()))
 
 
 def aged(store, nights=15, keeps=100, **options):

@@ -35,6 +35,10 @@ WAY_OUT = (
     " chunks again. `cinderbank bank export BACKUP_ID FILE --salvage` writes what is left; `cinderbank bank delete"
     f" BACKUP_ID --yes` deletes the backup. {SEE_THE_PAST}"
 )
+IN_THE_PAST = (
+    "This is the bank as it was, so repair nothing. Backups that are ok can be restored. For the others,"
+    " `cinderbank bank history` may have another time."
+)
 
 
 def _level(text: str) -> tuple[Level, float]:
@@ -196,7 +200,9 @@ def _print_tally(checker: Checker, flaws: Sequence[Flaw], arguments: argparse.Na
         f"(level {level}; {tally.chunks} chunks checked, {tally.chunks_read} read, "
         f"{shown_bytes(tally.bytes_read)})"
     )
-    if tally.damaged:
+    if checker.bank.at is not None and (tally.damaged or tally.flaws):
+        print(aimed(IN_THE_PAST, arguments), file=sys.stderr)
+    elif tally.damaged:
         print(aimed(WAY_OUT, arguments), file=sys.stderr)
     for problem in checker.problems:
         print(problem, file=sys.stderr)

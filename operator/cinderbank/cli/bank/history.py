@@ -6,8 +6,9 @@ import argparse
 import sys
 from typing import Any
 
-from cinderbank.bank.history import Fate, History, Life, best_time, first_damage
+from cinderbank.bank.history import Fate, History, Life, best_time, first_damage, left_out
 from cinderbank.bank.past import Originals, shown
+from cinderbank.bank.versions import require_versions
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import FILTER
 from cinderbank.cli.bank_file import open_store
@@ -37,7 +38,14 @@ def history(arguments: argparse.Namespace) -> int:
                 " bucket has kept no versions, and only a copy in another bank can help",
                 reason="BankNotFound",
             )
-        backups, lives = [key for key in found.backups() if arguments.site in (None, key.site)], list[Life]()
+        require_versions(store)
+        of_all_sites, lives = found.backups(), list[Life]()
+        backups = [key for key in of_all_sites if arguments.site in (None, key.site)]
+        if of_all_sites and not backups:
+            sites = ", ".join(sorted({key.site for key in of_all_sites}))
+            raise InvalidSpec(
+                f"--site {arguments.site}: no backup of that site has a version here; give one of {sites}"
+            )
         for life in found.lives(backups):
             lives.append(life)
             bar.tell(100 * len(lives) / len(backups), f"{len(lives)} backups")
@@ -53,6 +61,7 @@ def history(arguments: argparse.Namespace) -> int:
         "wholeThen": at and sum(life.is_whole_at(at) for life in lives),
         "beforeDamage": earlier and shown(earlier),
         "wholeAtOtherTimes": sum(bool(life.whole_at and not (at and life.is_whole_at(at))) for life in hit),
+        "newestAtOtherTimes": [_row(life) for life in left_out(lives, at)],
     }
     if problems := [life.problem for life in hit if life.problem]:
         print(answers.clean(f"{len(problems)} backups could not be read: {problems[0]}"), file=sys.stderr)
@@ -92,3 +101,6 @@ def _print_summary(summary: dict[str, Any]) -> None:
         print("Backups that are whole with --at {at}: {wholeThen}, with the newest one.".format(**summary))
     if summary["wholeAtOtherTimes"]:
         print("Backups that need the time in their column AT: {wholeAtOtherTimes}.".format(**summary))
+    if newest := summary["newestAtOtherTimes"]:
+        print("\nEach of these is the newest backup of its volume, and `restore --all` misses it without its own time:")
+        answers.print_table("backupID site volumeID state since at", newest)

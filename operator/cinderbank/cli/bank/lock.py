@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import argparse
 import sys
+from contextlib import suppress
 
 from cinderbank.bank import catalog, state
-from cinderbank.bank.locks import lock_whole
+from cinderbank.bank.locks import lock_whole, require_enabled
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.versions import versioned
 from cinderbank.cli import answers
@@ -14,7 +15,7 @@ from cinderbank.cli.bank.arguments import RUN_OR_NOT
 from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
-from cinderbank.errors import DataCorrupt
+from cinderbank.errors import DataCorrupt, Forbidden
 
 
 @options(RUN_OR_NOT, *BANK_AND_OUTPUT)
@@ -38,6 +39,8 @@ def lock(arguments: argparse.Namespace) -> int:
                     continue
                 until = sealed.seal.locked_until
                 if arguments.run:
+                    with suppress(Forbidden):  # we may lock without the right to ask
+                        require_enabled(bank.store)
                     reader = BackupReader.of_seal(bank.store, *key.session, sealed, bank.keys)
                     lock_whole(versioned(bank.store), reader.manifest, reader.entries(), sealed.seal.lock.retention)
             except DataCorrupt as error:

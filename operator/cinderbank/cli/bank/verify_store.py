@@ -26,7 +26,7 @@ def verify_store(arguments: argparse.Namespace) -> int:
     with open_store(arguments.bank) as (file, store):
         bank = opened_bank(file, store, writes=True, creates=False)
         health = validate(bank)
-        keys = [each.text for each in findings(exposure_of(bank, store), "this bank")]
+        keys = [each.text for each in findings(exposure_of(bank, store, writes=True), "this bank")]
         document: dict[str, Any] = {
             "bankID": bank.open().bank_id,
             "where": bank.store.where(),

@@ -1,0 +1,189 @@
+"""Tests that the runbook holds against a thief who is at work while backups are still being made."""
+
+from __future__ import annotations
+
+import uuid
+from contextlib import suppress
+from datetime import timedelta
+from itertools import count
+
+import pytest
+
+from cinderbank.bank import layout, state, twice
+from cinderbank.bank.check import Checker, Level, Plan
+from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
+from cinderbank.bank.history import Fate, best_time, left_out
+from cinderbank.bank.keyring import add_kek, opening
+from cinderbank.bank.marks import BankHeader
+from cinderbank.bank.repair import Kind
+from cinderbank.bank.scrub import report_drill
+from cinderbank.errors import CinderbankError, DataCorrupt
+from cinderbank.facts import BackupSelector
+from tests.fakes.backups import SITE, VOLUME
+from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, lives_of, ravage
+from tests.fakes.versioned_store import VersionedMemoryStore
+
+HOUR = timedelta(hours=1)
+OTHER_KEK = KeyEncryptionKey(bytes(32))
+both_stores = pytest.mark.parametrize("is_ceph", [False, True], ids=["minio", "ceph"])
+
+
+def new_site(is_ceph=False, **options):
+    return LockedSite(VersionedMemoryStore(moves_times=is_ceph, lists_late=is_ceph), 3, is_encrypted=True, **options)
+
+
+def attack(store, how, part):
+    keys = [key for key in store.objects if part in key]
+    if how == "retire":
+        twice.put(store, layout.retired_key(KEK.id), b"?")
+    if how in ("delete", "retire"):
+        store.delete_many(keys)
+        return
+    for key in keys:
+        store.put(key, BankHeader.new(store.now).dump() if how == "replace" else b"?" * len(store.objects[key]))
+
+
+def is_readable(site, backup_id):
+    with suppress(CinderbankError):
+        return site.read(backup_id) == site.content
+    return False
+
+
+def assert_the_runbook_gives(site, backup_id):
+    """After the worst, on the last day of its lock."""
+    site.store.now += LOCK.days * DAY
+    ravage(site.store, site.store.destroy, site.store.now)
+    bank, flaws = site.bank(at=(at := best_time(lives_of(site)))), []
+    assert opening(bank.store, bank.keys).encrypted
+    assert bank.select(BackupSelector(VOLUME, require_verified=True)).backup_id == backup_id
+    assert site.read(backup_id, at=at) == site.content
+    for level in (Level.EXISTENCE, Level.FULL):
+        assert Checker(bank, Plan(level, backup_id=backup_id), lambda _: None, flaws.append).run().ok == 1
+    assert Kind.LOCK not in {flaw.kind for flaw in flaws}
+
+
+def back_up_under(site, attacks, before_request):
+    """Returns the id if the backup was completed, and whether the attack has happened."""
+    operator, store, numbers = site.bank(), site.store, count()
+    operator.previous(SITE, VOLUME)  # it keeps the header and the keys in memory
+    site.change()
+
+    def strike(*_):
+        if next(numbers) == before_request:
+            attacks()
+
+    store.before_request, made = strike, site.new_id()
+    try:
+        site.transfer(made)
+        operator.seal(SITE, made, VOLUME)
+    except CinderbankError:
+        made = None
+    store.before_request = lambda *_: None
+    return made, next(numbers) > before_request
+
+
+@both_stores
+@pytest.mark.parametrize(
+    ("how", "part"),
+    [
+        *((how, part) for how in ("delete", "overwrite") for part in ("keys/", "bank.json", "/chunks/", "a/backups/")),
+        ("retire", "keys/"),
+        ("replace", "bank.json"),
+    ],
+)
+@pytest.mark.parametrize("step", [11, pytest.param(1, marks=pytest.mark.nightly)])
+def test_a_backup_that_completes_comes_back_whenever_the_thief_has_struck(is_ceph, how, part, step):
+    completed = 0
+    for number in count(0, step):
+        site = new_site(is_ceph)
+        site.nights(1)
+        site.store.now += 20 * DAY
+        made, has_struck = back_up_under(site, lambda site=site: attack(site.store, how, part), number)
+        if not has_struck:
+            break
+        if made:
+            completed += 1
+            assert (lives_of(site)[-1].fate is Fate.WHOLE) == is_readable(site, made), number
+            assert_the_runbook_gives(site, made)
+    assert completed
+
+
+@pytest.mark.parametrize("part", ["keys/", "bank.json"])
+def test_no_lock_is_claimed_for_what_has_no_version_left(part):
+    site = new_site(lock=None)
+    site.transfer(made := site.new_id())
+    operator = site.bank(lock=LOCK)
+    operator.observe(SITE, made)
+    for version in [each for each in site.store.list_versions("") if part in each.key]:
+        site.store.destroy(version)
+    with pytest.raises(DataCorrupt, match="deleted before it could be locked"):
+        operator.seal(SITE, made, VOLUME)
+    assert state.read_seal(site.store, SITE, made) is None
+
+
+@both_stores
+def test_one_copy_of_a_key_is_hit_days_before_the_other(is_ceph):
+    site = new_site(is_ceph)
+    site.nights(1)
+    attack(site.store, "overwrite", "second/keys/")
+    *_, made = site.nights(3)
+    attack(site.store, "delete", "keys/")
+    assert {life.fate for life in lives_of(site)} == {Fate.DAMAGED}
+    assert_the_runbook_gives(site, made)
+
+
+def test_a_lost_data_key_damages_just_the_backups_that_need_it():
+    site = new_site()
+    for number in range(3):
+        site.store.now += 91 * DAY
+        site.content = site.rng.randbytes(len(site.content)) if number == 1 else site.content
+        site.nights(1)
+    attack(site.store, "delete", sorted(list_keys(site.store).wrapped)[1])
+    site.nights(1)
+    assert [life.fate for life in lives_of(site)] == [Fate.WHOLE, Fate.DAMAGED, Fate.DAMAGED, Fate.WHOLE]
+
+
+@both_stores
+def test_the_key_in_the_safe_opens_the_past_although_it_was_overwritten_long_ago(is_ceph):
+    site = new_site(is_ceph)
+    site.nights(1)
+    add_kek(site.bank().keys, OTHER_KEK)
+    attack(site.store, "overwrite", OTHER_KEK.id)
+    site.store.now += 25 * DAY
+    [made] = site.nights(1)
+    site.options["keks"] = [OTHER_KEK]
+    assert_the_runbook_gives(site, made)
+
+
+@both_stores
+def test_a_report_of_damage_that_the_thief_adds_does_not_hide_the_newest_backup(is_ceph):
+    site = new_site(is_ceph)
+    _, made = site.nights(2)
+    site.store.now += HOUR
+    report_drill(site.store, SITE, str(uuid.uuid4()), layout.SealKey(SITE, made, VOLUME), site.store.now)
+    site.store.now += HOUR
+    site.store.delete_many(list(site.store.objects))
+    assert site.bank(at=best_time(lives_of(site))).select(BackupSelector(VOLUME)).backup_id == made
+
+
+@pytest.mark.parametrize("wipes", [False, True])
+def test_a_volume_that_was_deleted_before_the_last_backup_of_another_is_named(wipes):
+    site = new_site()
+    other = LockedSite(site.store, is_encrypted=True, volume_id=str(uuid.UUID(int=7)))
+    for each in site.nights(2):
+        site.bank().delete(SITE, each)
+    other.bank().delete(SITE, other.nights(1)[0])
+    other.nights(1)
+    if wipes:
+        site.store.delete_many(list(site.store.objects))
+    [life] = left_out(lives := lives_of(site), best_time(lives))
+    assert site.read(life.key.backup_id, at=life.whole_at) == site.content
+
+
+def test_a_data_key_that_was_wrapped_again_is_not_lost():
+    site = new_site()
+    site.nights(1)
+    add_kek(site.bank().keys, OTHER_KEK)
+    attack(site.store, "delete", KEK.id)
+    add_kek(site.bank(keks=[OTHER_KEK]).keys, KEK)
+    assert [life.fate for life in lives_of(site)] == [Fate.WHOLE]
