@@ -99,7 +99,7 @@ def test_a_file_is_fetched_through_the_backup_bank(
         point = point_name("main", PointKey("site-a", guest.backup_id, VolumeId(guest.volume_id)))
         scene.at_b.patch("bank", "main", {"spec": {"catalog": {"interval": "5s"}}})
         scene.at_b.wait("rp", point, lambda found: condition(found, "Ready").get("status") == "True", seconds=240)
-        source = f"point/{point}"
+        source = f"point/{point} --bank main"
     programs = (Path(sys.executable), tree.bin / "guestfish")
     command = f"cinderbank files get {source} /etc/os-release /etc/debian_version --to found"
     shell(command, tmp_path, *programs, KUBECONFIG=str(person.kubeconfig))

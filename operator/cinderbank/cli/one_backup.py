@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.copy_ids import newest_copy
 from cinderbank.bank.reader import BackupReader
 from cinderbank.cli.answers import clean
 from cinderbank.cli.bank_file import open_backup, open_bank
@@ -54,7 +55,7 @@ _WORDS = (
 def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[StoredBank, BackupReader]]:
     """Says on stderr which backup it is. Within the block SIGTERM and SIGHUP raise SystemExit, so that its pin is deleted.
     Raises InvalidSpec, SourceGone, and what the bank raises."""
-    place, site, namespace = arguments.bank, arguments.site, ""
+    place, site, namespace, may_be_copy = arguments.bank, arguments.site, "", False
     if arguments.as_of and (given.startswith(OBJECTS) or layout.is_backup_id(given)):
         raise InvalidSpec(f"{given} is one backup; with --as-of, name the volume instead")
     if isinstance(place, ClusterBank):
@@ -62,11 +63,14 @@ def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[Stor
 
         namespace = bank_in_cluster.namespace_of(place)
         if given.startswith(OBJECTS):
+            may_be_copy = bool(place.name)
             place, site, given = bank_in_cluster.backup_of(place, given)
     elif given.startswith(OBJECTS):
         raise InvalidSpec(f"{given} needs a cluster; with a bank file give the volume, or the id of the backup")
     with _ending_cleanly(), open_bank(place, writes=True, at=arguments.at) as bank:
-        if not layout.is_backup_id(given):
+        if may_be_copy:
+            given = newest_copy(bank.store, site, BackupId(given))
+        elif not layout.is_backup_id(given):
             chosen = _newest(bank, given, namespace, site, arguments.as_of)
             site, given = chosen.site, chosen.backup_id
             for each in chosen.warnings:

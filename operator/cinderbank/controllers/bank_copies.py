@@ -6,14 +6,14 @@ import logging
 from collections.abc import Callable, Container, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from hashlib import sha256
 from typing import Any
 
 from cinderbank.api.backup_bank import COPIED, BackupBankSpec, BackupBankStatus, CopiesStatus, CopyTo, PlainCopy
 from cinderbank.bank import layout, scrub, state
 from cinderbank.bank.bank import LOOK_SECONDS, StoredBank
 from cinderbank.bank.catalog import Filter, begun_at, of_site
-from cinderbank.bank.layout import CROCKFORD, SealKey
+from cinderbank.bank.copy_ids import MOST_IDS, copy_ids
+from cinderbank.bank.layout import SealKey
 from cinderbank.bank.marks import SEAL_OK, SEAL_VOID, Cause
 from cinderbank.bank.store import ObjectStore, is_older
 from cinderbank.controllers.bank import NEXT_SECONDS, NOT_STARTED, POLL_SECONDS, is_served, not_started
@@ -44,8 +44,6 @@ log = logging.getLogger(__name__)
 KEPT_AFTER_DELETION = timedelta(days=7)
 """Copies are kept this long after their backup was deleted: time to notice a mistake or an attack. Must be shorter than
 the lifetime of a tombstone (30 days)."""
-MOST_IDS = 8
-"""Number of ids that copies of one backup can use, one after the other."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,18 +52,6 @@ class Unwanted:
 
     backup_id: BackupId
     copy_id: BackupId
-
-
-def copy_ids(backup_id: BackupId) -> Iterator[BackupId]:
-    """Yields the ids that a copy can have, in the order of their use. The first one is the id of the backup itself.
-
-    A bank never accepts an id twice. So if a copy was deleted there, or its session was ended, the new copy gets the
-    next id. All ids start with the time of the backup, and every operator computes the same ones.
-    """
-    yield backup_id
-    for number in range(1, MOST_IDS):
-        digest = sha256(f"{backup_id}/{number}".encode()).digest()
-        yield BackupId(backup_id[:10] + "".join(CROCKFORD[byte & 31] for byte in digest[:16]))
 
 
 def compare(

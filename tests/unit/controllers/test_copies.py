@@ -12,6 +12,7 @@ import pytest
 
 from cinderbank.bank import layout, state
 from cinderbank.bank.check import Checker, Level, Plan
+from cinderbank.bank.copy_ids import newest_copy
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.marks import VOID, Cause, Tomb
 from cinderbank.controllers.bank_copies import KEPT_AFTER_DELETION, CopyReconciler, copy_ids
@@ -349,6 +350,7 @@ def test_a_copy_that_the_other_bank_has_ended_is_made_anew_under_another_id(how:
     house.settle()
     own, second, *_ = copy_ids(OLD)
     assert house.copies() == {second}
+    assert [newest_copy(each, SITE, OLD) for each in (house.banks.source, house.banks.target)] == [OLD, second]
     assert (own, second[:10], layout.is_backup_id(second)) == (OLD, OLD[:10], True)
     assert house.copied() == ("True", "Copied")
     house.pass_time(timedelta(days=40))
