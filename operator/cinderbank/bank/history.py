@@ -28,17 +28,14 @@ from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import AttemptRef, SealKey
 from cinderbank.bank.locks import index_parts
 from cinderbank.bank.marks import SEAL_OK, Seal
-from cinderbank.bank.past import Originals
+from cinderbank.bank.past import SETTLED, AsOf, Originals
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import MAX_CONTROL_BYTES
-from cinderbank.bank.versions import Version, by_key, of_key, oldest
+from cinderbank.bank.versions import Version, by_key, has_same_bytes, of_key, oldest
 from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
 
 NEVER, ALWAYS = math.inf, -math.inf
 """The times of an object that was not lost, and of one that has no version at all."""
-SETTLED = timedelta(minutes=1)
-"""From a seal until its writer has finished. The time to open a bank is no later: before a thief destroys anything, he
-may add what misleads a restore, such as reports of damage."""
 
 
 class Fate(StrEnum):
@@ -113,13 +110,6 @@ def best_time(lives: Sequence[Life], before: datetime | None = None) -> datetime
     return just_before(min(*ends, newest.sealed_at + SETTLED), newest.sealed_at) if ends else newest.whole_at
 
 
-def left_out(lives: Iterable[Life], at: datetime | None) -> list[Life]:
-    """Return the newest backup of each volume, if it can be restored only at another time than `at`. None means now."""
-    usable = sorted((it for it in lives if it.fate is Fate.WHOLE or it.whole_at), key=lambda it: it.key.backup_id)
-    newest = {(life.key.site, life.key.volume_id): life for life in usable}
-    return [life for life in newest.values() if life.whole_at and not (at and life.is_whole_at(at))]
-
-
 def _time(seconds: float) -> datetime | None:
     return datetime.fromtimestamp(seconds, UTC) if math.isfinite(seconds) else None
 
@@ -161,6 +151,7 @@ class History:
 
     def __init__(self, originals: Originals, keks: Sequence[KeyEncryptionKey]) -> None:
         self._originals, self._store, self._keks = originals, originals.inner, keks
+        self._is_same = partial(has_same_bytes, self._store)
         self._headers = [list(_changes(self._versions(each))) for each in twice.both(layout.BANK)]
         headers = {it: originals.header_of(it) for copy in self._headers for it in copy if not it.is_marker}
         self._ids = {version: header.bank_id for version, header in headers.items() if header}
@@ -190,6 +181,22 @@ class History:
             for key in of_volume:
                 if (found := self._seal(key)) is not None:
                     yield self._life(key, *found)
+
+    def left_out(self, lives: Iterable[Life], at: datetime | None) -> list[Life]:
+        """Return the newest backup of each volume, if it can be restored only at another time than `at`. None means now."""
+        usable = sorted((it for it in lives if it.fate is Fate.WHOLE or it.whole_at), key=lambda it: it.key.backup_id)
+        newest = {(life.key.site, life.key.volume_id): life for life in usable}.values()
+        if at is None:
+            return [life for life in newest if life.whole_at]
+        view = AsOf(self._store, at, at)
+
+        def is_shown(key: SealKey) -> bool:
+            """A Life does not know of a loss that was repaired."""
+            with suppress(*twice.DAMAGE):
+                return state.committed(view, *key) is not None and state.has_manifest(view, key)
+            return False
+
+        return [life for life in newest if not (life.is_whole_at(at) and is_shown(life.key))]
 
     def _seal(self, key: SealKey) -> tuple[datetime, Seal] | None:
         for version in filter(None, map(self._originals.version, twice.both(layout.seal(*key)))):
@@ -262,11 +269,6 @@ class History:
 
     def _versions(self, key: str) -> Iterator[Version]:
         return of_key(self._store, key)
-
-    def _is_same(self, one: Version, other: Version) -> bool:
-        if one.size_bytes != other.size_bytes:
-            return False
-        return self._store.get_version(one, one.size_bytes) == self._store.get_version(other, other.size_bytes)
 
     def _of_copies(
         self, key: str, is_same: Callable[[Version, Version], bool] | None = None, which: Callable[..., float] = min

@@ -312,16 +312,20 @@ def opening(store: ObjectStore, keys: Keyring | None, remembered: str | None = N
 
     Raises InvalidSpec: BankKeyMissing when the bank is encrypted and `keys` is None; BankKeyWrong when they
     do not open its newest data key, BankKeyRetired when all of them were removed. Nothing is written to the past, so
-    there any data key is enough: a thief may have added another one, or have marked our keys as removed.
+    there any of its data keys is enough: a thief may have added one, or have marked our keys as removed.
     """
     try:
         return _opening(store, keys, remembered)
     except (InvalidSpec, DataCorrupt) as error:
         if keys is not None and (originals := first_versions(store)) is not None:
-            for name in list_keys(originals).wrapped:
+            listing = list_keys(store)
+            removed = tuple(sorted(listing.retired & {kek.id for kek in keys.keks}))
+            for name in listing.wrapped or list_keys(originals).wrapped:
                 with suppress(InvalidSpec, DataCorrupt):
                     keys.data_key(bytes.fromhex(name))
-                    return Opening(True, tuple(sorted(kek.id for kek in keys.keks)), (error.message,))
+                    return Opening(
+                        True, tuple(sorted(listing.kek_ids - listing.retired)), (error.message,), None, removed
+                    )
         raise
 
 

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from datetime import datetime
 from functools import partial
-from itertools import islice
 
 from cinderbank.bank import layout, twice
 from cinderbank.bank.crypto import made_seconds
@@ -21,13 +20,11 @@ from cinderbank.bank.past import View, shown
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.repair import Flaw, Kind
 from cinderbank.bank.store import ObjectStore, side_by_side
-from cinderbank.bank.versions import Retention, of_key, oldest, versioned
+from cinderbank.bank.versions import Retention, has_locked_twin, of_key, oldest, versioned
 from cinderbank.errors import DataCorrupt, Forbidden, Unsupported
 
 ALWAYS_CHECKED = 1000
 """So many chunks of each volume and generation are checked, whatever the sample."""
-MOST_VERSIONS = 100
-"""Of one object, that are searched for a lock."""
 
 
 class LockCheck:
@@ -134,11 +131,8 @@ class LockCheck:
             return None
         if (found := store.retention(key, present.id if present else "")) is not None and found.covers(wanted):
             return True
-        versions = list(islice(of_key(store, key), MOST_VERSIONS))
-        present = present or next(iter(versions), None)
+        present = present or next(of_key(store, key), None)
         if present is None or present.is_marker:
             return None
-        first = oldest(iter(versions)) if view else None  # which a view reads if the present one is wrong
-        readable = (it for it in versions if it.id != present.id and (it.looks_like(present) or it is first))
-        others = (store.retention(key, it.id) for it in readable)
-        return any(each is not None and each.covers(wanted) for each in others)
+        first = oldest(of_key(store, key)) if view else None  # which a view reads if the present one is wrong
+        return any(has_locked_twin(store, each, wanted) for each in (present, first) if each)

@@ -39,6 +39,8 @@ from cinderbank.bank.versions import (
     VersionedStore,
     by_key,
     folder_of,
+    has_locked_twin,
+    locks_of,
     oldest,
     versioned,
     versions_of,
@@ -100,7 +102,8 @@ class Locking(Forwarding):
 
 class LockingKeys(Forwarding):
     """The store through which keys/ is written. A KEK that is added must open every backup as long as that is locked, as
-    the other KEKs may be removed afterwards. bank.json tells how long that is, also if `days` was lowered."""
+    the other KEKs may be removed afterwards. The versions of bank.json tell how long that is in each mode, also if the
+    setting was changed."""
 
     def __init__(self, store: VersionedStore, lock: Lock, now: Callable[[], datetime]) -> None:
         super().__init__(store)
@@ -109,8 +112,14 @@ class LockingKeys(Forwarding):
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
         wanted, name = self._lock.of_shared(self._now()), layout.first(key)
         is_added = layout.parse_wrapped_key(name) is not None and WrappedKey.parse(joined(body), name).reads_only
-        if is_added and (of_header := self.inner.retention(layout.BANK)):
-            wanted = Retention(wanted.mode, max(wanted.until, of_header.until))
+        earlier = [lock for _, lock in locks_of(self.inner, layout.BANK)] if is_added else []
+        longest = {each.mode: each for each in sorted([wanted, *earlier], key=lambda each: each.until)}
+        wanted = longest.pop(wanted.mode)
+        for other in longest.values():  # a version has one mode
+            if other.until > self._now() + SKEW and not wanted.covers(other):
+                if not self.inner.put_locked(key, body, other, if_absent):
+                    return False
+                if_absent = False
         return self.inner.put_locked(key, body, wanted, if_absent)
 
 
@@ -220,6 +229,8 @@ def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
     if store.retain(version, wanted):
         return
     if (found := store.retention(version.key, version.id)) is not None and found.covers(wanted):
+        return
+    if has_locked_twin(store, version, wanted):
         return
     if found is not None and found.mode is wanted.mode:
         # Writing it again would store the whole volume once more in each generation, where nobody can delete it.

@@ -16,7 +16,7 @@ from collections import OrderedDict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import cached_property, lru_cache
 from itertools import islice
 from operator import attrgetter
@@ -45,6 +45,9 @@ from cinderbank.errors import Forbidden, InvalidSpec
 
 KEPT_VERSIONS = 50_000
 """Of chunks, so that reading one takes one request: some 20 MiB."""
+SETTLED = timedelta(minutes=1)
+"""From a seal until its writer has finished. The time to open a bank is no later: before a thief destroys anything, he
+may add what misleads a restore, such as reports of damage."""
 
 
 def shown(moment: datetime) -> str:
@@ -195,7 +198,7 @@ class Originals(View):
     def sealed_at(self, version: Version, seal: Seal | None) -> datetime:
         """Return when the first version of a seal was written."""
         claim = seal.lock if seal else None
-        if claim is None or claim.since >= version.last_modified or not self.has_moved_times(claim.since):
+        if claim is None or claim.since >= version.last_modified or not self.has_moved_times(claim.since + SETTLED):
             return version.last_modified
         return claim.since
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
-from itertools import groupby, takewhile
+from itertools import groupby, islice, takewhile
 from operator import attrgetter
 from typing import Protocol, runtime_checkable
 
@@ -18,6 +18,8 @@ from cinderbank.errors import Unsupported
 
 PAGE_VERSIONS = 1000
 """S3 lists so many versions with one request."""
+MOST_VERSIONS = 100
+"""Of one object, that are searched for a lock."""
 NO_IDS = ("null", "")
 """Of an object that was written while its bucket kept no versions."""
 SKEW = timedelta(minutes=15)
@@ -140,6 +142,29 @@ def oldest(versions: Iterator[Version]) -> Version | None:
     for each in versions:
         found = found if each.is_marker else each
     return found
+
+
+def has_same_bytes(store: VersionedStore, one: Version, other: Version) -> bool:
+    """Reads both only if their sizes are equal and their ETags are not."""
+    if one.is_marker or other.is_marker or one.size_bytes != other.size_bytes:
+        return False
+    if one.looks_like(other):
+        return True
+    body = store.get_version(one, one.size_bytes)
+    return body is not None and body == store.get_version(other, other.size_bytes)
+
+
+def locks_of(store: VersionedStore, key: str) -> Iterator[tuple[Version, Retention]]:
+    """Yield those of the newest MOST_VERSIONS of a key that have a lock. Sends a request for each version."""
+    for version in islice(of_key(store, key), MOST_VERSIONS):
+        if not version.is_marker and (found := store.retention(key, version.id)) is not None:
+            yield version, found
+
+
+def has_locked_twin(store: VersionedStore, version: Version, wanted: Retention) -> bool:
+    """True if any version with the same bytes has this lock, as after a change of the mode."""
+    locked = (each for each, found in locks_of(store, version.key) if found.covers(wanted))
+    return any(has_same_bytes(store, each, version) for each in locked)
 
 
 def require_versions(store: VersionedStore) -> None:

@@ -346,7 +346,7 @@ def test_a_later_data_key_needs_no_lock_of_earlier_backups():
 
 @pytest.mark.parametrize("days_later", [0, 10])
 def test_a_later_attempt_extends_the_finished_parts_only_in_a_new_generation(days_later):
-    site = new_site()
+    site = new_site(part_entries=64)
     site.nights(1)
     site.store.now += 10 * DAY
 
@@ -374,3 +374,36 @@ def test_a_removed_key_is_not_kept_locked():
     site.store.now += LOCK.most_days * DAY
     site.nights(1)
     assert len(wrapped) == 2 and not any(map(site.store.is_locked, wrapped))
+
+
+@pytest.mark.parametrize("has_own_etags", [False, True])
+@pytest.mark.parametrize("nights", [0, 1])
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        (Lock(LockMode.GOVERNANCE, 300), Lock(LockMode.COMPLIANCE, 5)),
+        (LOCK, Lock(LockMode.GOVERNANCE, 60)),
+        (GOVERNANCE, LOCK),
+    ],
+)
+def test_after_a_change_of_the_mode_a_new_key_keeps_each_claim(before, after, nights, has_own_etags):
+    site = LockedSite(store := VersionedMemoryStore(has_own_etags=has_own_etags), is_encrypted=True, lock=before)
+    [first] = site.nights(1)
+    content, site.options["lock"] = site.content, after
+    site.nights(nights)
+    rotate_kek(site.bank().keys, KEK.id, new := KeyEncryptionKey(bytes(32)))
+    site.options["keks"] = [new]
+    site.nights(1)
+    assert flaws_of(site, Level.FULL) == []
+    for lock in filter(None, (each.retention for kept in store.kept.values() for each in kept)):
+        assert any(asked.of_shared(store.now).covers(lock) for asked in (before, after))
+
+    store.requests.clear()
+    for each in site.contents:
+        reader = BackupReader.open(store, SITE, each, site.bank().keys)
+        lock_whole(store, reader.manifest, reader.entries(), reader.lock.retention)
+    assert not [key for verb, key in store.requests if verb == "PUT" and layout.is_chunk(key)]
+
+    at = store.now = site.claim(first).retention.until - DAY
+    ravage(store, store.destroy, at)
+    assert site.read(first, at=at) == content

@@ -12,12 +12,13 @@ import pytest
 from cinderbank.bank import layout, state, twice
 from cinderbank.bank.check import Checker, Level, Plan
 from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
-from cinderbank.bank.history import Fate, best_time, left_out
+from cinderbank.bank.history import Fate, History, best_time
 from cinderbank.bank.keyring import add_kek, opening
 from cinderbank.bank.marks import BankHeader
+from cinderbank.bank.past import Originals
 from cinderbank.bank.repair import Kind
 from cinderbank.bank.scrub import report_drill
-from cinderbank.errors import CinderbankError, DataCorrupt
+from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupSelector
 from tests.fakes.backups import SITE, VOLUME
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, lives_of, ravage
@@ -41,6 +42,10 @@ def attack(store, how, part):
         return
     for key in keys:
         store.put(key, BankHeader.new(store.now).dump() if how == "replace" else b"?" * len(store.objects[key]))
+
+
+def left_out(site):
+    return History(Originals(site.store), [KEK]).left_out(lives := lives_of(site), best_time(lives))
 
 
 def is_readable(site, backup_id):
@@ -176,7 +181,7 @@ def test_a_volume_that_was_deleted_before_the_last_backup_of_another_is_named(wi
     other.nights(1)
     if wipes:
         site.store.delete_many(list(site.store.objects))
-    [life] = left_out(lives := lives_of(site), best_time(lives))
+    [life] = left_out(site)
     assert site.read(life.key.backup_id, at=life.whole_at) == site.content
 
 
@@ -187,3 +192,37 @@ def test_a_data_key_that_was_wrapped_again_is_not_lost():
     attack(site.store, "delete", KEK.id)
     add_kek(site.bank(keks=[OTHER_KEK]).keys, KEK)
     assert [life.fate for life in lives_of(site)] == [Fate.WHOLE]
+
+
+def test_a_volume_whose_seal_was_repaired_after_the_last_backup_is_named():
+    site = new_site()
+    _, made = site.nights(2)
+    site.store.now += HOUR
+    seals = {key: body for key, body in site.store.objects.items() if f"seals/{made}" in key}
+    site.store.delete_many(list(seals))
+    LockedSite(site.store, is_encrypted=True, volume_id=str(uuid.UUID(int=7))).nights(1)
+    site.store.now += HOUR
+    for key, body in seals.items():
+        site.store.put(key, body)
+    site.store.delete_many(list(site.store.objects))
+    [life] = left_out(site)
+    assert site.read(life.key.backup_id, at=life.whole_at) == site.content
+
+
+def test_the_key_of_a_later_bank_at_the_same_place_does_not_open_the_past():
+    site = new_site()
+    site.nights(1)
+    at = site.store.now
+    site.store.delete_many(list(site.store.objects))
+    site.options["keks"] = [OTHER_KEK]
+    site.nights(1)
+    bank = site.bank(at=at)
+    with pytest.raises(InvalidSpec, match=f"is opened by key.*{KEK.id}"):
+        opening(bank.store, bank.keys)
+
+
+def test_the_first_backup_of_a_site_whose_clock_is_slow():
+    site = new_site(now=lambda: site.store.now - timedelta(minutes=2))
+    site.bank().open()
+    site.store.now += timedelta(seconds=90)
+    assert_the_runbook_gives(site, site.back_up())

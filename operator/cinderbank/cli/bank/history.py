@@ -6,7 +6,7 @@ import argparse
 import sys
 from typing import Any
 
-from cinderbank.bank.history import Fate, History, Life, best_time, first_damage, left_out
+from cinderbank.bank.history import Fate, History, Life, best_time, first_damage
 from cinderbank.bank.past import Originals, shown
 from cinderbank.bank.versions import require_versions
 from cinderbank.cli import answers
@@ -49,8 +49,9 @@ def history(arguments: argparse.Namespace) -> int:
         for life in found.lives(backups):
             lives.append(life)
             bar.tell(100 * len(lives) / len(backups), f"{len(lives)} backups")
+        left_out = found.left_out(lives, at := best_time(lives))
     hit = sorted((life for life in lives if life.fate is not Fate.WHOLE), key=lambda life: life.key.backup_id)
-    damage, at = first_damage(lives), best_time(lives)
+    damage = first_damage(lives)
     began = damage.hit_at if damage else None
     earlier = best_time(lives, began) if began else None
     summary = {
@@ -61,7 +62,8 @@ def history(arguments: argparse.Namespace) -> int:
         "wholeThen": at and sum(life.is_whole_at(at) for life in lives),
         "beforeDamage": earlier and shown(earlier),
         "wholeAtOtherTimes": sum(bool(life.whole_at and not (at and life.is_whole_at(at))) for life in hit),
-        "newestAtOtherTimes": [_row(life) for life in left_out(lives, at)],
+        "newestAtOtherTimes": [_row(life) for life in left_out],
+        "newerUnreadable": sum(bool(life.problem and at and life.sealed_at > at) for life in hit),
     }
     if problems := [life.problem for life in hit if life.problem]:
         print(answers.clean(f"{len(problems)} backups could not be read: {problems[0]}"), file=sys.stderr)
@@ -98,7 +100,10 @@ def _print_summary(summary: dict[str, Any]) -> None:
         print("Backups were still made after that. For those from before, use --at {beforeDamage}.".format(**summary))
     print("Backups that are whole now: {wholeNow}.".format(**summary))
     if summary["at"]:
-        print("Backups that are whole with --at {at}: {wholeThen}, with the newest one.".format(**summary))
+        rest = "with the newest one"
+        if count := summary["newerUnreadable"]:
+            rest = f"but NOT the {count} newer ones that are Unreadable: try the bank's present key first"
+        print(f"Backups that are whole with --at {summary['at']}: {summary['wholeThen']}, {rest}.")
     if summary["wholeAtOtherTimes"]:
         print("Backups that need the time in their column AT: {wholeAtOtherTimes}.".format(**summary))
     if newest := summary["newestAtOtherTimes"]:
