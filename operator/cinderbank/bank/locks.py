@@ -15,6 +15,7 @@ generation and not one each night. Volumes begin their generations at different 
 from __future__ import annotations
 
 import hashlib
+import logging
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
@@ -40,6 +41,7 @@ from cinderbank.bank.versions import (
     by_key,
     folder_of,
     has_locked_twin,
+    has_same_bytes,
     locks_of,
     oldest,
     versioned,
@@ -47,6 +49,8 @@ from cinderbank.bank.versions import (
 )
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
 from cinderbank.facts import VolumeId
+
+log = logging.getLogger(__name__)
 
 DAY = timedelta(days=1)
 MOST_DAYS = 3650
@@ -210,9 +214,19 @@ def _lock_shared(
         found = [it for it in found if of_base.shared != digest and it[0].last_modified >= of_base.since - SKEW]
     extend_versions(store, (newest for newest, _ in found if not newest.is_marker), wanted)
     for newest, first in found:
-        if first is not None and not first.looks_like(newest):
-            store.retain(first, wanted)
+        if first is not None and not _keeps_first(store, first, newest, wanted):
+            # No error, as a key that was removed and a bank.json that was rebuilt look the same.
+            log.warning("%s was deleted or replaced, and its first version cannot get this backup's lock", first.key)
     return digest
+
+
+def _keeps_first(store: VersionedStore, first: Version, newest: Version, wanted: Retention) -> bool:
+    """Lock the bytes that an object had first, unless `newest` has them. Returns False if no version of them can get this
+    lock. After a change of the mode only the one can that was written again."""
+    if first.looks_like(newest) or store.retain(first, wanted) or has_same_bytes(store, first, newest):
+        return True
+    twins = ((each, lock) for each, lock in locks_of(store, first.key) if has_same_bytes(store, each, first))
+    return any(lock.covers(wanted) or store.retain(each, wanted) for each, lock in twins)
 
 
 def _deleted(key: str) -> DataCorrupt:
@@ -237,7 +251,7 @@ def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
         why = f"the lock of {version.key} may not be extended to {wanted.until:%Y-%m-%d}, as under a policy for fewer days"
         raise _cannot_lock(store, why)
     # A lock cannot change its mode, but a new version with the same bytes can have any.
-    body = store.get(version.key, version.size_bytes)
+    body = store.get_version(version, version.size_bytes)
     if body is None:
         raise _deleted(version.key)
     store.put_locked(version.key, body, wanted)
@@ -262,8 +276,8 @@ def extend_objects(store: VersionedStore, keys: dict[str, bool], wanted: Retenti
                 continue
             yield newest
             # It may have been overwritten since it was borrowed: then the first version is the one that is needed.
-            if (first := oldest(versions)) is not None and not first.looks_like(newest):
-                store.retain(first, wanted)
+            if (first := oldest(versions)) and not _keeps_first(store, first, newest, wanted) and keys[key]:
+                raise DataCorrupt(f"{key} was overwritten before it could be locked; make a new backup")
 
     return extend_versions(store, current(), wanted)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import uuid
 from contextlib import suppress
+from dataclasses import replace
 from datetime import timedelta
 from itertools import count
 
@@ -18,6 +19,7 @@ from cinderbank.bank.marks import BankHeader
 from cinderbank.bank.past import Originals
 from cinderbank.bank.repair import Kind
 from cinderbank.bank.scrub import report_drill
+from cinderbank.bank.versions import LockMode
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupSelector
 from tests.fakes.backups import SITE, VOLUME
@@ -109,6 +111,25 @@ def test_a_backup_that_completes_comes_back_whenever_the_thief_has_struck(is_cep
         if made:
             completed += 1
             assert (lives_of(site)[-1].fate is Fate.WHOLE) == is_readable(site, made), number
+            assert_the_runbook_gives(site, made)
+    assert completed
+
+
+@both_stores
+@pytest.mark.parametrize(("part", "nights"), [("keys/", 1), ("bank.json", 1), ("/chunks/", 1), ("/chunks/", 0)])
+def test_a_thief_who_strikes_while_locks_of_the_other_mode_last(is_ceph, part, nights):
+    completed = 0
+    for number in count(0, 8):
+        site = new_site(is_ceph, lock=replace(LOCK, mode=LockMode.GOVERNANCE))
+        site.nights(1)
+        site.options["lock"] = LOCK
+        site.nights(nights)
+        site.store.now += 20 * DAY
+        made, has_struck = back_up_under(site, lambda site=site: attack(site.store, "overwrite", part), number)
+        if not has_struck:
+            break
+        if made:
+            completed += 1
             assert_the_runbook_gives(site, made)
     assert completed
 
