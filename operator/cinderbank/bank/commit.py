@@ -120,7 +120,7 @@ def claim_of(
         return manifest.lock
     about = manifest.description
     retention, reader = lock.of_backup(about.volume_id, now()), BackupReader(store, about.site, manifest, keys)
-    shared = lock_whole(versioned(store), manifest, reader.entries(), retention)
+    shared = lock_whole(versioned(store), manifest, reader.entries(), retention, keys)
     return LockClaim(retention, now(), shared)
 
 

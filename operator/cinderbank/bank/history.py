@@ -21,11 +21,11 @@ from typing import NamedTuple
 
 from cinderbank.bank import layout, state, twice
 from cinderbank.bank.catalog import both_copies
-from cinderbank.bank.chunk import HEADER_BYTES, Header
 from cinderbank.bank.crypto import KeyEncryptionKey, unwrap_body
 from cinderbank.bank.index import StoredObject
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import AttemptRef, SealKey
+from cinderbank.bank.lock_proof import data_key_of
 from cinderbank.bank.locks import index_parts
 from cinderbank.bank.marks import SEAL_OK, Seal
 from cinderbank.bank.past import SETTLED, AsOf, Originals
@@ -289,10 +289,8 @@ class History:
 
     def _of_key_of(self, key: str) -> Loss:
         """Of the data key that encrypts this object."""
-        if self._lost_keys and (version := oldest(self._versions(key))):
-            with suppress(*twice.DAMAGE):
-                if peeked := self._store.peek_version(version, HEADER_BYTES):
-                    return self._lost_keys.get(Header.parse(peeked.first_bytes, key).data_key_id.hex(), WHOLE)
+        if self._lost_keys and (name := data_key_of(self._store, key)):
+            return self._lost_keys.get(name, WHOLE)
         return WHOLE
 
     @cached_property

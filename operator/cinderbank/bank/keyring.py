@@ -54,6 +54,10 @@ EPOCH_SECONDS = 90 * 24 * 3600
 """The age after which new backups use a new data key, so that one lost data key exposes less. This is done only where
 all KEKs that unwrap the current one are configured: otherwise a recovery key kept in a safe could not open new backups,
 and nobody would notice."""
+IF_IT_HAD_NO_KEY = (
+    "If the bank never had a key, a thief has added this one: `cinderbank restore` and `cinderbank bank copy` with a bank"
+    " file and --at read plain backups without it"
+)
 
 
 @dataclass(eq=False, repr=False)
@@ -169,7 +173,8 @@ class Keyring:
         # The oldest data key that we can unwrap keys the hashes, so that equal chunks are found across changes of the
         # data key.
         first = opened[0] if opened else current
-        return BackupKeys(self, current, first.id.hex(), first.hash_key())
+        usable = frozenset(each.id.hex() for each in (*opened, current))
+        return BackupKeys(self, current, first.id.hex(), first.hash_key(), usable)
 
     def current(self, listing: KeyListing) -> DataKey | None:
         """Return the data key that encrypts new backups; None when a new one must be created.
@@ -275,6 +280,8 @@ class BackupKeys:
     hash_key_id: str | None
     """The id of the data key that the chunk hashes are keyed by. Only backups with the same id share chunks."""
     _hash_key: bytes | None = field(repr=False)
+    usable_ids: frozenset[str] = frozenset()
+    """Of the data keys that opened when a new backup began: it may borrow chunks under each."""
 
     @property
     def current(self) -> DataKey:
@@ -317,7 +324,9 @@ def opening(store: ObjectStore, keys: Keyring | None, remembered: str | None = N
     try:
         return _opening(store, keys, remembered)
     except (InvalidSpec, DataCorrupt) as error:
-        if keys is not None and (originals := first_versions(store)) is not None:
+        if (originals := first_versions(store)) is not None:
+            if keys is None:
+                raise InvalidSpec(f"{error.message}. {IF_IT_HAD_NO_KEY}", reason=error.reason) from error
             listing = list_keys(store)
             removed = tuple(sorted(listing.retired & {kek.id for kek in keys.keks}))
             for name in listing.wrapped or list_keys(originals).wrapped:

@@ -11,7 +11,7 @@ from datetime import datetime
 from functools import partial
 
 from cinderbank.bank import layout, twice
-from cinderbank.bank.crypto import made_seconds
+from cinderbank.bank.crypto import KeyListing, list_keys, made_seconds
 from cinderbank.bank.index import ObjectSet
 from cinderbank.bank.layout import AttemptRef, SealKey
 from cinderbank.bank.locks import AT_ONCE, index_parts
@@ -38,7 +38,7 @@ class LockCheck:
         self._is_blind = False
         self._of_bank: dict[str, Retention] = {}
         """What each of the objects that all backups need was seen to have."""
-        self._keys: list[str] | None = None
+        self._keys: KeyListing | None = None
         self._generation: tuple[str, Retention] | None = None
         self._seen, self._count, self._lacking = ObjectSet(), 0, ObjectSet()
 
@@ -63,13 +63,20 @@ class LockCheck:
         )
         return Flaw(Kind.LOCK, lacking, problem, key, mendable=False)
 
-    def _lacking_objects(self, key: SealKey, reader: BackupReader, claim: LockClaim) -> Iterator[str]:
+    def _wrapped_keys(self, hash_key: str | None, claim: LockClaim) -> Iterator[str]:
+        """Yield those that a claim covers. No backup uses a data key that is older than its hash key, and one that was made
+        later has the lock of later backups, which may be shorter."""
+        if hash_key is None:
+            return
         if self._keys is None:
-            self._keys = sorted(filter(layout.parse_wrapped_key, twice.names(self._store, layout.KEYS)))
-        # A data key that was made later has the lock of later backups, which may be shorter.
-        wanted, until_seconds = claim.retention, claim.since.timestamp()
-        older = (each for each in self._keys if made_seconds(each.removeprefix(layout.KEYS)) <= until_seconds)
-        for name in (layout.BANK, *(older if reader.manifest.hash_key else ())):
+            self._keys = list_keys(self._store)
+        for name, kek_ids in self._keys.wrapped.items():
+            if hash_key <= name and made_seconds(name) <= claim.since.timestamp():
+                yield from (layout.wrapped_key(name, each) for each in sorted(kek_ids - self._keys.retired or kek_ids))
+
+    def _lacking_objects(self, key: SealKey, reader: BackupReader, claim: LockClaim) -> Iterator[str]:
+        wanted = claim.retention
+        for name in (layout.BANK, *self._wrapped_keys(reader.manifest.hash_key, claim)):
             if name not in self._of_bank or not self._of_bank[name].covers(wanted):
                 if self._both_lack(name, wanted):
                     yield name

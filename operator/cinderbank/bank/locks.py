@@ -27,11 +27,14 @@ from itertools import chain, islice
 from cinderbank.bank import layout, twice
 from cinderbank.bank.crypto import WrappedKey
 from cinderbank.bank.index import Entry
+from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.lock_proof import Ends, Needs, data_key_of
 from cinderbank.bank.manifest import Manifest
 from cinderbank.bank.marks import LockClaim
 from cinderbank.bank.store import Body, Listed, ObjectStore, deleted_at_the_end, joined, side_by_side
 from cinderbank.bank.versions import (
+    SEE_THE_PAST,
     SKEW,
     Forwarding,
     LockMode,
@@ -182,7 +185,7 @@ def index_parts(manifest: Manifest, but_attempt: int = 0) -> list[str]:
     ]
 
 
-def _shared(store: VersionedStore) -> Iterator[tuple[Version, Version | None]]:
+def _shared(store: VersionedStore) -> Iterator[Ends]:
     """Yield the newest entry and the first version of bank.json and of all that is below keys/. Sends four LISTs."""
     for prefix in twice.both(layout.BANK, layout.KEYS):
         for key, versions in by_key(store, prefix):
@@ -197,7 +200,7 @@ def shared_versions(store: VersionedStore) -> list[Version]:
 
 
 def _lock_shared(
-    store: VersionedStore, manifest: Manifest, wanted: Retention, began: datetime, of_base: LockClaim | None = None
+    store: VersionedStore, needs: Needs, wanted: Retention, began: datetime, of_base: LockClaim | None = None
 ) -> str:
     """Lock bank.json and keys/, except what `of_base` has locked. Returns `LockClaim.shared`. Raises DataCorrupt.
 
@@ -205,19 +208,27 @@ def _lock_shared(
     or was ever overwritten, its first version is locked too.
     """
     found = [(new, first) for new, first in _shared(store) if not new.is_marker or new.last_modified >= began - SKEW]
-    folders = {folder_of(layout.first(first.key)) for _, first in found if first}
-    for needed in (layout.BANK, *([f"{layout.KEYS}{manifest.hash_key}/"] if manifest.hash_key else [])):
-        if needed not in folders:
-            raise _deleted(needed)
     digest = _digest(newest for newest, _ in found if not newest.is_marker)
-    if of_base is not None:
-        found = [it for it in found if of_base.shared != digest and it[0].last_modified >= of_base.since - SKEW]
-    extend_versions(store, (newest for newest, _ in found if not newest.is_marker), wanted)
-    for newest, first in found:
+    if of_base is not None and of_base.shared == digest:
+        return digest
+    due = [ends for ends in found if of_base is None or ends[0].last_modified >= of_base.since - SKEW]
+    extend_versions(store, (newest for newest, _ in due if not newest.is_marker), wanted)
+    for newest, first in due:
         if first is not None and not _keeps_first(store, first, newest, wanted):
-            # No error, as a key that was removed and a bank.json that was rebuilt look the same.
-            log.warning("%s was deleted or replaced, and its first version cannot get this backup's lock", first.key)
+            _keep_in_old_mode(store, first, wanted.until)
+    if unmet := needs.first_unmet(store, found):
+        raise DataCorrupt(f"{unmet} was overwritten or deleted before it could be locked. {SEE_THE_PAST}")
     return digest
+
+
+def _keep_in_old_mode(store: VersionedStore, first: Version, until: datetime) -> None:
+    """For a wrapped key that was hit before it got the new mode: it may be that of the KEK in the safe. Writing it again
+    could bring a removed key back."""
+    if layout.parse_wrapped_key(layout.first(first.key)) is None:
+        return
+    held = store.retention(first.key, first.id)
+    if held is None or (held.until < until and not store.retain(first, Retention(held.mode, until))):
+        log.warning("%s was deleted or replaced, and the lock of its first version cannot be extended", first.key)
 
 
 def _keeps_first(store: VersionedStore, first: Version, newest: Version, wanted: Retention) -> bool:
@@ -287,14 +298,22 @@ def both_copies(*keys: str) -> dict[str, bool]:
     return dict.fromkeys(sorted(twice.both(*keys)), False)
 
 
-def lock_whole(store: VersionedStore, manifest: Manifest, entries: Iterable[Entry], wanted: Retention) -> str:
-    """Lock all that a backup needs and that exists, whatever was locked before. Idempotent. Returns
-    `LockClaim.shared`."""
+def lock_whole(
+    store: VersionedStore, manifest: Manifest, entries: Iterable[Entry], wanted: Retention, keys: Keyring | None = None
+) -> str:
+    """Lock all that a backup needs and that exists, whatever was locked before. With `keys` it proves that the locked data
+    keys open. Idempotent. Returns `LockClaim.shared`."""
     about = manifest.description
     key = SealKey(about.site, about.backup_id, about.volume_id)
-    for keys in objects_in_parts(entries, manifest.sessions):
-        extend_objects(store, keys, wanted)
-    shared = _lock_shared(store, manifest, wanted, about.snapshot_at)
+    samples: dict[str, str] = {}  # an attempt has one folder, and encrypts with one data key
+    for objects in objects_in_parts(entries, manifest.sessions):
+        extend_objects(store, objects, wanted)
+        samples |= {folder_of(each): each for each, is_needed in objects.items() if is_needed}
+    needs = Needs(wanted)
+    if keys is not None and manifest.hash_key is not None:
+        used = (data_key_of(store, each) for each in (layout.manifest(*key), *index_parts(manifest), *samples.values()))
+        needs = Needs(wanted, keys, {manifest.hash_key, *filter(None, used)})
+    shared = _lock_shared(store, needs, wanted, about.snapshot_at)
     extend_objects(store, both_copies(*index_parts(manifest), layout.manifest(*key), layout.seal(*key)), wanted)
     return shared
 
@@ -303,11 +322,18 @@ class AttemptLocks:
     """Locks what one attempt at a backup writes and borrows. Thread-safe."""
 
     def __init__(
-        self, store: ObjectStore, lock: Lock, ref: AttemptRef, volume_id: VolumeId, now: Callable[[], datetime]
+        self,
+        store: ObjectStore,
+        lock: Lock,
+        ref: AttemptRef,
+        volume_id: VolumeId,
+        now: Callable[[], datetime],
+        keys: BackupKeys | None = None,
     ) -> None:
         self._store, self._lock, self._ref, self._now = versioned(store), lock, ref, now
         self._began = now()
         self._retention = lock.of_backup(volume_id, self._began)
+        self._needs = Needs(self._retention, keys.ring, keys.usable_ids) if keys else Needs(self._retention)
         self._of_base: LockClaim | None = None
         self.writing = Locking(self._store, self._retention)
         """For chunks, index and manifest."""
@@ -344,7 +370,7 @@ class AttemptLocks:
         extend_objects(self._store, both_copies(*index_parts(manifest, self._ref.attempt)), self._retention)
         wanted = self._lock.of_shared(self._now())
         wanted = wanted if wanted.covers(self._retention) else self._retention
-        digest = _lock_shared(self._store, manifest, wanted, self._began, self._of_base)
+        digest = _lock_shared(self._store, self._needs, wanted, self._began, self._of_base)
         return LockClaim(self._retention, self._now(), digest)
 
 

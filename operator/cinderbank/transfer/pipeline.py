@@ -373,7 +373,7 @@ class Attempt:
         self._bank_id = bank.open().bank_id
         self._intent = intent
         ref = AttemptRef(*session, number)
-        locks = AttemptLocks(store, bank.lock, ref, about.volume_id, bank.now) if bank.lock else None
+        locks = AttemptLocks(store, bank.lock, ref, about.volume_id, bank.now, keys) if bank.lock else None
         writing, lending = (locks.writing, locks.lending) if locks else (store, store)
         self._writer = BackupWriter(writing, session, about.volume_id, number, geometry, keys, journal.note, locks)
         self._earlier = Resumption(lending, session, number, source, geometry, keys)

@@ -15,7 +15,7 @@ from minio.versioningconfig import VersioningConfig
 from minio.xml import unmarshal
 
 from cinderbank import cli
-from cinderbank.bank import layout
+from cinderbank.bank import layout, twice
 from cinderbank.bank.crypto import encoded_kek
 from cinderbank.bank.health import validate
 from cinderbank.bank.locks import Lock
@@ -214,11 +214,7 @@ def test_more_days_than_the_policy_allows_fail_and_store_no_chunk_twice():
     assert refused.value.reason == "BankCannotLock" and len(chunks) == len(set(chunks))
 
 
-def test_a_bucket_has_a_past_only_once_it_keeps_versions(server, monkeypatch, capsys):
-    locked, bucket = LockedSite(LockedBucket(server).store(), now=now), LockedBucket(server, has_lock=False)
-    made, store = locked.back_up(), bucket.store(keys := bucket.keys())
-    for row in locked.store.list_keys(""):
-        store.put(row.key, locked.store.get(row.key, row.size_bytes))
+def commands_on(bucket, keys, monkeypatch, capsys):
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys.access_key)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys.secret_key)
 
@@ -226,6 +222,15 @@ def test_a_bucket_has_a_past_only_once_it_keeps_versions(server, monkeypatch, ca
         assert cli.main(["bank", *words, "--bank", bucket.url(site=SITE)]) == code
         return "".join(capsys.readouterr())
 
+    return run
+
+
+def test_a_bucket_has_a_past_only_once_it_keeps_versions(server, monkeypatch, capsys):
+    locked, bucket = LockedSite(LockedBucket(server).store(), now=now), LockedBucket(server, has_lock=False)
+    made, store = locked.back_up(), bucket.store(keys := bucket.keys())
+    for row in locked.store.list_keys(""):
+        store.put(row.key, locked.store.get(row.key, row.size_bytes))
+    run = commands_on(bucket, keys, monkeypatch, capsys)
     at = datetime.now(UTC).isoformat()
     assert "BankHasNoVersions" in run(65, "history") and "BankHasNoVersions" in run(65, "ls", "--at", at)
     assert "object lock is not enabled" in run(65, "lock", "--run")
@@ -236,6 +241,41 @@ def test_a_bucket_has_a_past_only_once_it_keeps_versions(server, monkeypatch, ca
     assert made in run(0, "ls", "--at", at)
     assert "created later" in run(66, "ls", "--at", "2020-01-01")
     assert f"give one of {SITE}" in run(64, "history", "--site", "typo")
+
+
+def test_history_and_check_say_what_their_time_misses(server, monkeypatch, capsys):
+    bucket = LockedBucket(server)
+    store = bucket.store(keys := bucket.keys())
+    gone, hit, encrypted = (
+        LockedSite(store, volume_id=str(uuid.UUID(int=n)), is_encrypted=n == 3, now=lambda: datetime.now(UTC))
+        for n in (1, 2, 3)
+    )
+    gone.bank().delete(SITE, deleted := gone.back_up())
+    damaged = hit.back_up()
+    store.put(layout.chunk(SITE, damaged, 1, 0), b"?")
+    encrypted.back_up()
+    run = commands_on(bucket, keys, monkeypatch, capsys)
+    summary, second_table = run(1, "history").split("`restore --all` misses it")
+    assert deleted in second_table and damaged not in second_table
+    assert "but NOT the 1 newer ones that are Unreadable" in summary
+    for each in twice.both(layout.manifest(SITE, damaged, hit.volume_id)):
+        store.put(each, b"?")
+    assert "repair nothing" in run(1, "check", "--at", datetime.now(UTC).isoformat())
+
+
+def test_no_lock_is_claimed_for_a_key_that_was_overwritten_before_it_got_the_new_mode(server):
+    bucket = LockedBucket(server)
+    site = LockedSite(
+        store := bucket.store(bucket.keys()), is_encrypted=True, now=now, lock=replace(LOCK, mode=LockMode.GOVERNANCE)
+    )
+    site.back_up()
+    site.transfer(made := site.new_id())
+    operator = site.bank(lock=LOCK)
+    operator.previous(SITE, site.volume_id)  # it keeps the key in memory
+    for key in twice.both(*twice.names(store, layout.KEYS)):
+        store.put(key, b"?")
+    with pytest.raises(CinderbankError, match="overwritten or deleted before it could be locked"):
+        operator.seal(SITE, made, site.volume_id)
 
 
 def test_a_bucket_without_object_lock_is_refused(s3_store):

@@ -6,7 +6,8 @@ import uuid
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
-from itertools import count
+from functools import partial
+from itertools import count, product
 
 import pytest
 
@@ -14,7 +15,7 @@ from cinderbank.bank import layout, state, twice
 from cinderbank.bank.check import Checker, Level, Plan
 from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.history import Fate, History, best_time
-from cinderbank.bank.keyring import add_kek, opening
+from cinderbank.bank.keyring import add_kek, opening, replace_kek
 from cinderbank.bank.marks import BankHeader
 from cinderbank.bank.past import Originals
 from cinderbank.bank.repair import Kind
@@ -27,6 +28,7 @@ from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, lives_of, ravage
 from tests.fakes.versioned_store import VersionedMemoryStore
 
 HOUR = timedelta(hours=1)
+GOVERNANCE = replace(LOCK, mode=LockMode.GOVERNANCE)
 OTHER_KEK = KeyEncryptionKey(bytes(32))
 both_stores = pytest.mark.parametrize("is_ceph", [False, True], ids=["minio", "ceph"])
 
@@ -44,6 +46,8 @@ def attack(store, how, part):
         return
     for key in keys:
         store.put(key, BankHeader.new(store.now).dump() if how == "replace" else b"?" * len(store.objects[key]))
+        for older in store.kept[key][1:] if how == "supplant" else ():
+            store.destroy(older.version)
 
 
 def left_out(site):
@@ -56,8 +60,8 @@ def is_readable(site, backup_id):
     return False
 
 
-def assert_the_runbook_gives(site, backup_id):
-    """After the worst, on the last day of its lock."""
+def assert_the_runbook_gives(site, backup_id, weaker_kek_ids=()):
+    """After the worst, on the last day of its lock. A check may report the locks of `weaker_kek_ids` only."""
     site.store.now += LOCK.days * DAY
     ravage(site.store, site.store.destroy, site.store.now)
     bank, flaws = site.bank(at=(at := best_time(lives_of(site)))), []
@@ -66,11 +70,11 @@ def assert_the_runbook_gives(site, backup_id):
     assert site.read(backup_id, at=at) == site.content
     for level in (Level.EXISTENCE, Level.FULL):
         assert Checker(bank, Plan(level, backup_id=backup_id), lambda _: None, flaws.append).run().ok == 1
-    assert Kind.LOCK not in {flaw.kind for flaw in flaws}
+    assert [flaw for flaw in flaws if flaw.kind is Kind.LOCK and not flaw.key.endswith(weaker_kek_ids)] == []
 
 
 def back_up_under(site, attacks, before_request):
-    """Returns the id if the backup was completed, and whether the attack has happened."""
+    """Returns the id if the backup was completed, and the number of requests."""
     operator, store, numbers = site.bank(), site.store, count()
     operator.previous(SITE, VOLUME)  # it keeps the header and the keys in memory
     site.change()
@@ -86,7 +90,19 @@ def back_up_under(site, attacks, before_request):
     except CinderbankError:
         made = None
     store.before_request = lambda *_: None
-    return made, next(numbers) > before_request
+    return made, next(numbers)
+
+
+def completed_under(make_site, how, part, step):
+    """Yield site and id of each backup that completes although the thief strikes before one of its requests."""
+    undisturbed, requests = back_up_under(make_site(), None, None)
+    completed = 0
+    for number in range(requests - 1, -1, -step):
+        site = make_site()
+        if made := back_up_under(site, partial(attack, site.store, how, part), number)[0]:
+            completed += 1
+            yield site, made
+    assert undisturbed and completed
 
 
 @both_stores
@@ -100,38 +116,96 @@ def back_up_under(site, attacks, before_request):
 )
 @pytest.mark.parametrize("step", [11, pytest.param(1, marks=pytest.mark.nightly)])
 def test_a_backup_that_completes_comes_back_whenever_the_thief_has_struck(is_ceph, how, part, step):
-    completed = 0
-    for number in count(0, step):
+    def site_in_a_new_generation():
         site = new_site(is_ceph)
         site.nights(1)
         site.store.now += 20 * DAY
-        made, has_struck = back_up_under(site, lambda site=site: attack(site.store, how, part), number)
-        if not has_struck:
-            break
-        if made:
-            completed += 1
-            assert (lives_of(site)[-1].fate is Fate.WHOLE) == is_readable(site, made), number
-            assert_the_runbook_gives(site, made)
-    assert completed
+        return site
+
+    for site, made in completed_under(site_in_a_new_generation, how, part, step):
+        assert (lives_of(site)[-1].fate is Fate.WHOLE) == is_readable(site, made)
+        assert_the_runbook_gives(site, made)
 
 
 @both_stores
-@pytest.mark.parametrize(("part", "nights"), [("keys/", 1), ("bank.json", 1), ("/chunks/", 1), ("/chunks/", 0)])
-def test_a_thief_who_strikes_while_locks_of_the_other_mode_last(is_ceph, part, nights):
-    completed = 0
-    for number in count(0, 8):
-        site = new_site(is_ceph, lock=replace(LOCK, mode=LockMode.GOVERNANCE))
+@pytest.mark.parametrize(
+    ("before", "after", "nights"),
+    [(GOVERNANCE, LOCK, 0), (GOVERNANCE, LOCK, 1), (LOCK, GOVERNANCE, 0)],
+    ids=["first in compliance", "second in compliance", "first in governance"],
+)
+@pytest.mark.parametrize(
+    ("how", "part"),
+    [*product(("delete", "overwrite"), ("keys/", "bank.json")), ("replace", "bank.json"), ("overwrite", "/chunks/")],
+)
+@pytest.mark.parametrize("step", [23, pytest.param(1, marks=pytest.mark.nightly)])
+def test_a_thief_who_strikes_while_locks_of_the_other_mode_last(is_ceph, before, after, nights, how, part, step):
+    def site_with_a_new_mode():
+        site = new_site(is_ceph, lock=before)
         site.nights(1)
-        site.options["lock"] = LOCK
+        site.options["lock"] = after
         site.nights(nights)
         site.store.now += 20 * DAY
-        made, has_struck = back_up_under(site, lambda site=site: attack(site.store, "overwrite", part), number)
-        if not has_struck:
-            break
-        if made:
-            completed += 1
-            assert_the_runbook_gives(site, made)
-    assert completed
+        return site
+
+    for site, made in completed_under(site_with_a_new_mode, how, part, step):
+        assert_the_runbook_gives(site, made)
+
+
+@pytest.mark.parametrize("before", [None, LOCK], ids=["never locked", "locks have ended"])
+@pytest.mark.parametrize("part", ["keys/", "bank.json"])
+@pytest.mark.parametrize("step", [13, pytest.param(1, marks=pytest.mark.nightly)])
+def test_a_thief_who_leaves_only_his_own_version_of_what_has_no_lock_yet(before, part, step):
+    def site_without_locks():
+        site = new_site(lock=before)
+        site.nights(1)
+        site.options["lock"] = LOCK
+        site.store.now += 50 * DAY
+        return site
+
+    for site, made in completed_under(site_without_locks, "supplant", part, step):
+        assert_the_runbook_gives(site, made)
+
+
+@pytest.mark.parametrize("who_locks", ["transfer", "seal"])
+@pytest.mark.parametrize("number", range(3), ids=["hashes", "borrowed chunks", "new chunks"])
+def test_no_lock_is_claimed_without_each_data_key_that_the_backup_needs(who_locks, number):
+    site = new_site(lock=None)
+    for _ in range(3):
+        site.store.now += 91 * DAY
+        site.content = site.rng.randbytes(len(site.content)) if len(site.contents) == 1 else site.content
+        site.nights(1)
+    data_key, operator, made = sorted(list_keys(site.store).wrapped)[number], site.bank(lock=LOCK), site.new_id()
+    operator.writing_keys().data_key(bytes.fromhex(data_key))  # it keeps the key in memory
+
+    def strike(_, verb, key):
+        if verb == "PUT" and key == layout.index_part(SITE, made, VOLUME, 1, 0):
+            attack(site.store, "supplant", data_key)
+
+    site.store.before_request, site.options["lock"] = strike, LOCK if who_locks == "transfer" else None
+    with pytest.raises(DataCorrupt, match=f"keys/{data_key}/ was overwritten or deleted before it could be locked"):
+        site.transfer(made)
+        operator.seal(SITE, made, VOLUME)
+    assert state.read_seal(site.store, SITE, made) is None
+
+
+@pytest.mark.parametrize(("before", "after"), [(GOVERNANCE, LOCK), (LOCK, GOVERNANCE)])
+@pytest.mark.parametrize("work", ["key replaced", "key wrapped again", "header rebuilt"])
+def test_work_on_the_keys_just_before_a_change_of_the_mode_is_not_taken_for_a_thief(before, after, work):
+    site = new_site(lock=before)
+    site.nights(1)
+    site.store.now += 20 * DAY
+    if work == "key replaced":
+        replace_kek(site.bank().keys, KEK.id, OTHER_KEK)
+        site.options["keks"] = [OTHER_KEK]
+    elif work == "key wrapped again":
+        add_kek(site.bank().keys, OTHER_KEK)
+        attack(site.store, "delete", KEK.id)
+        add_kek(site.bank(keks=[OTHER_KEK]).keys, KEK)
+    else:
+        twice.put(site.store, layout.BANK, replace(site.bank().open(), created=site.store.now.isoformat()).dump())
+    site.options["lock"] = after
+    site.back_up()
+    assert_the_runbook_gives(site, site.back_up())
 
 
 @pytest.mark.parametrize("part", ["keys/", "bank.json"])
@@ -170,15 +244,17 @@ def test_a_lost_data_key_damages_just_the_backups_that_need_it():
 
 
 @both_stores
-def test_the_key_in_the_safe_opens_the_past_although_it_was_overwritten_long_ago(is_ceph):
-    site = new_site(is_ceph)
+@pytest.mark.parametrize(("before", "after"), [(LOCK, LOCK), (GOVERNANCE, LOCK), (LOCK, GOVERNANCE)])
+def test_the_key_in_the_safe_opens_the_past_although_it_was_overwritten_long_ago(is_ceph, before, after):
+    site = new_site(is_ceph, lock=before)
     site.nights(1)
     add_kek(site.bank().keys, OTHER_KEK)
     attack(site.store, "overwrite", OTHER_KEK.id)
     site.store.now += 25 * DAY
+    site.options["lock"] = after
     [made] = site.nights(1)
     site.options["keks"] = [OTHER_KEK]
-    assert_the_runbook_gives(site, made)
+    assert_the_runbook_gives(site, made, (OTHER_KEK.id,) if before == GOVERNANCE else ())
 
 
 @both_stores
@@ -247,3 +323,14 @@ def test_the_first_backup_of_a_site_whose_clock_is_slow():
     site.bank().open()
     site.store.now += timedelta(seconds=90)
     assert_the_runbook_gives(site, site.back_up())
+
+
+def test_a_key_that_the_thief_adds_to_a_plain_bank_does_not_close_its_past():
+    site = LockedSite(VersionedMemoryStore(), 3)
+    [made] = site.nights(1)
+    site.bank(keks=[OTHER_KEK]).writing_keys()
+    bank = site.bank(at=site.store.now)
+    with pytest.raises(InvalidSpec, match=r"never had a key.*bank file and --at") as refused:
+        opening(bank.store, bank.keys)
+    assert refused.value.reason == "BankKeyMissing"
+    assert bank.select(BackupSelector(VOLUME)).backup_id == made and site.read(made, at=bank.at) == site.content

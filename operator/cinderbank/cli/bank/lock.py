@@ -42,7 +42,8 @@ def lock(arguments: argparse.Namespace) -> int:
                     with suppress(Forbidden):  # we may lock without the right to ask
                         require_enabled(bank.store)
                     reader = BackupReader.of_seal(bank.store, *key.session, sealed, bank.keys)
-                    lock_whole(versioned(bank.store), reader.manifest, reader.entries(), sealed.seal.lock.retention)
+                    claimed = sealed.seal.lock.retention
+                    lock_whole(versioned(bank.store), reader.manifest, reader.entries(), claimed, bank.keys)
             except DataCorrupt as error:
                 problem = error.message
             rows.append(
