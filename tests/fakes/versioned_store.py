@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from itertools import count
 
 from cinderbank.bank.store import Peeked, joined
-from cinderbank.bank.versions import BucketLock, Retention, Version
+from cinderbank.bank.versions import BucketLock, LockMode, Retention, Version
 from cinderbank.errors import DataCorrupt, Retryable
 from tests.fakes.object_store import MemoryStore
 
@@ -130,3 +130,9 @@ class VersionedMemoryStore(MemoryStore):
             it for it in self.kept[version.key] if it.version.id != version.id or self.is_locked(it)
         ]
         self._show(version.key)
+
+    def end_governance(self):
+        """As the owner of the bucket can."""
+        for each in (each for kept in self.kept.values() for each in kept):
+            if each.retention and each.retention.mode is LockMode.GOVERNANCE:
+                each.retention = None

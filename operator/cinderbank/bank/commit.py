@@ -36,7 +36,7 @@ from cinderbank.bank.inventory import read_rolls
 from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.listing import ChunkListing
-from cinderbank.bank.locks import Lock, lock_whole, under
+from cinderbank.bank.locks import Lock, lock_whole, reliable_claim, under
 from cinderbank.bank.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
 from cinderbank.bank.marks import SEAL_OK, BaseRef, Intent, LockClaim, Seal, to_json
 from cinderbank.bank.patching import merged_layers, patches_kept
@@ -112,12 +112,12 @@ def seal(
 def claim_of(
     store: ObjectStore, manifest: Manifest, keys: Keyring | None, lock: Lock | None, now: Callable[[], datetime]
 ) -> LockClaim | None:
-    """Return what the seal of this backup may claim. Mostly its transfer has locked all. If that was too long ago, or
-    before the bank had `lock`, this locks each object now."""
+    """Return what the seal of this backup may claim. Mostly its transfer has locked all. If that was too long ago, in
+    another bucket, or before the bank had `lock`, this locks each object now."""
     if lock is None:
         return None
-    if manifest.lock is not None and manifest.lock.retention.covers(lock.least(now())):
-        return manifest.lock
+    if claim := reliable_claim(versioned(store), manifest, lock.least(now())):
+        return claim
     about = manifest.description
     retention, reader = lock.of_backup(about.volume_id, now()), BackupReader(store, about.site, manifest, keys)
     shared = lock_whole(versioned(store), manifest, reader.entries(), retention, keys)

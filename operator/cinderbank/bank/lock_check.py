@@ -11,7 +11,7 @@ from datetime import datetime
 from functools import partial
 
 from cinderbank.bank import layout, twice
-from cinderbank.bank.crypto import KeyListing, list_keys, made_seconds
+from cinderbank.bank.crypto import made_seconds
 from cinderbank.bank.index import ObjectSet
 from cinderbank.bank.layout import AttemptRef, SealKey
 from cinderbank.bank.locks import AT_ONCE, index_parts
@@ -38,7 +38,7 @@ class LockCheck:
         self._is_blind = False
         self._of_bank: dict[str, Retention] = {}
         """What each of the objects that all backups need was seen to have."""
-        self._keys: KeyListing | None = None
+        self._keys: list[tuple[str, str]] | None = None
         self._generation: tuple[str, Retention] | None = None
         self._seen, self._count, self._lacking = ObjectSet(), 0, ObjectSet()
 
@@ -69,10 +69,13 @@ class LockCheck:
         if hash_key is None:
             return
         if self._keys is None:
-            self._keys = list_keys(self._store)
-        for name, kek_ids in self._keys.wrapped.items():
+            names = twice.names(self._store, layout.KEYS)
+            removed = set(map(layout.parse_retired_key, names))
+            wrapped = sorted(filter(None, map(layout.parse_wrapped_key, names)))
+            self._keys = [(name, kek_id) for name, kek_id in wrapped if kek_id not in removed] or wrapped
+        for name, kek_id in self._keys:
             if hash_key <= name and made_seconds(name) <= claim.since.timestamp():
-                yield from (layout.wrapped_key(name, each) for each in sorted(kek_ids - self._keys.retired or kek_ids))
+                yield layout.wrapped_key(name, kek_id)
 
     def _lacking_objects(self, key: SealKey, reader: BackupReader, claim: LockClaim) -> Iterator[str]:
         wanted = claim.retention

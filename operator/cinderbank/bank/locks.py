@@ -43,7 +43,6 @@ from cinderbank.bank.versions import (
     VersionedStore,
     by_key,
     folder_of,
-    has_locked_twin,
     has_same_bytes,
     locks_of,
     oldest,
@@ -215,19 +214,22 @@ def _lock_shared(
     extend_versions(store, (newest for newest, _ in due if not newest.is_marker), wanted)
     for newest, first in due:
         if first is not None and not _keeps_first(store, first, newest, wanted):
-            _keep_in_old_mode(store, first, wanted.until)
+            _keep_in_governance(store, first, wanted.until)
     if unmet := needs.first_unmet(store, found):
-        raise DataCorrupt(f"{unmet} was overwritten or deleted before it could be locked. {SEE_THE_PAST}")
+        raise DataCorrupt(
+            f"{unmet} was overwritten or deleted before it could be locked. If a key was removed from the bank"
+            f" meanwhile, make a new backup. {SEE_THE_PAST}"
+        )
     return digest
 
 
-def _keep_in_old_mode(store: VersionedStore, first: Version, until: datetime) -> None:
-    """For a wrapped key that was hit before it got the new mode: it may be that of the KEK in the safe. Writing it again
-    could bring a removed key back."""
+def _keep_in_governance(store: VersionedStore, first: Version, until: datetime) -> None:
+    """For a wrapped key that was hit before it got the new mode: it may be that of the KEK in the safe. But it may also be a
+    removed key, so it is not written again, and gets no lock in Compliance mode that the setting does not ask for."""
     if layout.parse_wrapped_key(layout.first(first.key)) is None:
         return
-    held = store.retention(first.key, first.id)
-    if held is None or (held.until < until and not store.retain(first, Retention(held.mode, until))):
+    wanted, held = Retention(LockMode.GOVERNANCE, until), store.retention(first.key, first.id)
+    if not (held and (held.covers(wanted) or (held.mode is wanted.mode and store.retain(first, wanted)))):
         log.warning("%s was deleted or replaced, and the lock of its first version cannot be extended", first.key)
 
 
@@ -236,8 +238,13 @@ def _keeps_first(store: VersionedStore, first: Version, newest: Version, wanted:
     lock. After a change of the mode only the one can that was written again."""
     if first.looks_like(newest) or store.retain(first, wanted) or has_same_bytes(store, first, newest):
         return True
-    twins = ((each, lock) for each, lock in locks_of(store, first.key) if has_same_bytes(store, each, first))
-    return any(lock.covers(wanted) or store.retain(each, wanted) for each, lock in twins)
+    return _keeps_twin(store, first, wanted)
+
+
+def _keeps_twin(store: VersionedStore, refused: Version, wanted: Retention) -> bool:
+    """True if any version with the same bytes has this lock, or gets it."""
+    twins = ((each, lock) for each, lock in locks_of(store, refused.key) if has_same_bytes(store, each, refused))
+    return any(lock.covers(wanted) or (each.id != refused.id and store.retain(each, wanted)) for each, lock in twins)
 
 
 def _deleted(key: str) -> DataCorrupt:
@@ -255,7 +262,7 @@ def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
         return
     if (found := store.retention(version.key, version.id)) is not None and found.covers(wanted):
         return
-    if has_locked_twin(store, version, wanted):
+    if _keeps_twin(store, version, wanted):
         return
     if found is not None and found.mode is wanted.mode:
         # Writing it again would store the whole volume once more in each generation, where nobody can delete it.
@@ -318,6 +325,19 @@ def lock_whole(
     return shared
 
 
+def reliable_claim(store: VersionedStore, manifest: Manifest, wanted: Retention) -> LockClaim | None:
+    """Return the claim of this manifest, if it is long enough and was made in this bucket."""
+    claim, about = manifest.lock, manifest.description
+    if claim is None or not claim.retention.covers(wanted):
+        return None
+    if claim.shared == _digest(shared_versions(store)):
+        return claim
+    # The keys have changed; or the bank was copied into this bucket, with its claims and without its locks. A default
+    # retention of the bucket would have another date.
+    found = store.retention(layout.manifest(about.site, about.backup_id, about.volume_id))
+    return claim if found == claim.retention else None
+
+
 class AttemptLocks:
     """Locks what one attempt at a backup writes and borrows. Thread-safe."""
 
@@ -342,16 +362,7 @@ class AttemptLocks:
 
     def borrow_from(self, base: Manifest) -> None:
         """Rely on the locks of this backup, if they are long enough."""
-        claim, about = base.lock, base.description
-        if claim is None or not claim.retention.covers(self._retention):
-            return
-        if claim.shared != _digest(shared_versions(self._store)):
-            # The keys have changed; or the bank was copied into this bucket, with its claims and without its locks.
-            found = self._store.retention(layout.manifest(about.site, about.backup_id, about.volume_id))
-            # A default retention of the bucket would have another date.
-            if found != claim.retention:
-                return
-        self._of_base = claim
+        self._of_base = reliable_claim(self._store, base, self._retention)
 
     def _is_locked(self, ref: AttemptRef) -> bool:
         return ref == self._ref or (self._of_base is not None and ref.session != self._ref.session)

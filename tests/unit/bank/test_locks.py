@@ -41,10 +41,12 @@ def new_site(**options):
 
 
 def lacking(site, backup_id):
-    """The objects whose current version lacks what the seal claims."""
+    """The objects whose present bytes have no version with what the seal claims."""
     wanted, kept = site.claim(backup_id).retention, site.store.kept
     return {
-        key for key in site.needs(backup_id) if not (kept[key][0].retention and kept[key][0].retention.covers(wanted))
+        key
+        for key in site.needs(backup_id)
+        if not any(it.body == kept[key][0].body and it.retention and it.retention.covers(wanted) for it in kept[key])
     }
 
 
@@ -407,3 +409,43 @@ def test_after_a_change_of_the_mode_a_new_key_keeps_each_claim(before, after, ni
     at = store.now = site.claim(first).retention.until - DAY
     ravage(store, store.destroy, at)
     assert site.read(first, at=at) == content
+
+
+@pytest.mark.parametrize("has_own_etags", [False, True])
+def test_two_sites_with_different_modes_keep_one_version_in_each(has_own_etags):
+    store = VersionedMemoryStore(has_own_etags=has_own_etags)
+    sites = [
+        LockedSite(store, 3, is_encrypted=True, lock=lock, volume_id=str(uuid.UUID(int=number)))
+        for number, lock in enumerate((LOCK, GOVERNANCE))
+    ]
+    for _ in range(25):
+        newest = [site.nights(1)[0] for site in sites]
+    assert {len(kept) for key, kept in store.kept.items() if layout.is_shared(layout.first(key))} == {2}
+    assert flaws_of(sites[0], Level.FULL) == []
+    at = store.now = store.now + 29 * DAY
+    store.end_governance()
+    ravage(store, store.destroy, at)
+    assert sites[0].read(newest[0], at=at) == sites[0].content
+
+
+def test_a_bank_in_governance_mode_extends_no_lock_in_compliance_mode():
+    site = new_site(is_encrypted=True, lock=(short := Lock(LockMode.COMPLIANCE, 2)))
+    site.nights(1)
+    site.options["lock"] = Lock(LockMode.GOVERNANCE, 365)
+    rotate_kek(site.bank().keys, KEK.id, new := KeyEncryptionKey(bytes(32)))
+    site.options["keks"] = [new]
+    site.back_up()
+    locks = filter(None, (each.retention for kept in site.store.kept.values() for each in kept))
+    assert max(it.until for it in locks if it.mode is short.mode) <= short.of_shared(site.store.now).until
+
+
+@both_ways
+def test_a_bank_that_was_moved_between_transfer_and_seal_is_locked_by_the_seal(is_encrypted):
+    site = new_site(is_encrypted=is_encrypted)
+    site.nights(1)
+    site.transfer(made := site.new_id())
+    old, site.store = site.store, VersionedMemoryStore()
+    site.store.now = old.now
+    for key, body in reversed(old.objects.items()):
+        site.store.put(key, body)
+    assert_locked(site, site.seal(made))

@@ -148,6 +148,8 @@ def test_a_thief_who_strikes_while_locks_of_the_other_mode_last(is_ceph, before,
         return site
 
     for site, made in completed_under(site_with_a_new_mode, how, part, step):
+        if after == LOCK:
+            site.store.end_governance()
         assert_the_runbook_gives(site, made)
 
 
@@ -244,14 +246,14 @@ def test_a_lost_data_key_damages_just_the_backups_that_need_it():
 
 
 @both_stores
-@pytest.mark.parametrize(("before", "after"), [(LOCK, LOCK), (GOVERNANCE, LOCK), (LOCK, GOVERNANCE)])
-def test_the_key_in_the_safe_opens_the_past_although_it_was_overwritten_long_ago(is_ceph, before, after):
+@pytest.mark.parametrize("before", [LOCK, GOVERNANCE])
+def test_the_key_in_the_safe_opens_the_past_although_it_was_overwritten_long_ago(is_ceph, before):
     site = new_site(is_ceph, lock=before)
     site.nights(1)
     add_kek(site.bank().keys, OTHER_KEK)
     attack(site.store, "overwrite", OTHER_KEK.id)
     site.store.now += 25 * DAY
-    site.options["lock"] = after
+    site.options["lock"] = LOCK
     [made] = site.nights(1)
     site.options["keks"] = [OTHER_KEK]
     assert_the_runbook_gives(site, made, (OTHER_KEK.id,) if before == GOVERNANCE else ())
