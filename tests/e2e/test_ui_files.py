@@ -71,7 +71,7 @@ def temporary(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 
 
 def make_disk(folder: Path) -> Path:
-    """Two partitions with ext4."""
+    """Two partitions with ext4, and one with NTFS."""
     for each in ("data/home", "data/many", "data/damaged", "boot/grub"):
         (folder / each).mkdir(parents=True)
     for name, content in FILES.items():
@@ -80,9 +80,12 @@ def make_disk(folder: Path) -> Path:
         (folder / f"data/many/{number:03}").touch()
     (folder / "data/home/more").symlink_to("/many")
     (folder / "data/damaged/large").write_bytes(LARGE)
+    (ntfs := folder / "ntfs").write_bytes(bytes(11 * MIB))
+    debian_tree.ensure().run("mkfs.ntfs", "-q", "-F", "-Q", ntfs)
     with (disk := folder / "disk").open("wb") as file:
-        file.truncate(120 * MIB)
-    debian_tree.ensure().run("sh", "-c", f"printf ',16MiB\\n,100MiB\\n' | sfdisk -q --no-tell-kernel {disk}")
+        file.seek(117 * MIB)
+        file.write(ntfs.read_bytes())
+    debian_tree.ensure().run("sh", "-c", f"printf ',16MiB\\n,100MiB\\n,,7\\n' | sfdisk -q --no-tell-kernel {disk}")
     for name, first_mib, size in (("boot", 1, "16M"), ("data", 17, "100M")):
         options = ["-L", name, "-E", f"offset={first_mib * MIB},nodiscard", "-d", folder / name]
         subprocess.run(["mkfs.ext4", "-qF", "-b4096", *options, disk, size], check=True)
@@ -140,9 +143,9 @@ def test_a_user_browses_a_backup_and_downloads_from_it(
             browser.click("Files uploads")
             browser.wait("Starting a virtual machine", "#files")
             browser.wait("home/", "#files")
-            for name, folder in (("sda1", "grub/"), ("sda2", "home/")):
+            for name, text in (("sda3", "journal of NTFS is not replayed"), ("sda1", "grub/"), ("sda2", "home/")):
                 Select(browser.driver.find_element("css selector", "#files select")).select_by_value(name)
-                browser.wait(folder, "#files")
+                browser.wait(text, "#files")
             browser.click("Open home")
             for name in (r"caf\xe9.bin 3 MiB", "<img src=x", r"two\x0alines", r"invoice\xe2\x80\xaefdp", "→ /many"):
                 browser.wait(name, "#files")
