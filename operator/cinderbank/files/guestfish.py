@@ -28,7 +28,10 @@ END_SECONDS = 10.0
 _PRIVATE = ("AWS_", "MINIO_", "OS_", "KUBE", "LIBGUESTFS_DEBUG", "LIBGUESTFS_TRACE")
 """Variables that may hold secrets, or would fill stderr."""
 _MAY_CHATTER = ("set-memsize", "add-drive", "run")
+_PING = "ping-daemon"
 _ERROR = re.compile(r"(?:\*stdin\*:\d+: )?libguestfs: error: ")
+_ADVICE = re.compile(r"Do:\s+export LIBGUESTFS_DEBUG.{0,500}?mailing list\.", re.DOTALL)
+"""Of no use, as that variable is not passed on, and so long that it would crowd out the cause."""
 _SPECIAL = re.compile(rb'[\x00-\x1f\x7f"\\]')
 
 
@@ -36,6 +39,10 @@ class GuestfishError(ResourceFailed):
     """The message is that of libguestfs."""
 
     default_reason = "FilesUnreadable"
+
+
+class CommandFailed(GuestfishError):
+    """The virtual machine still answers. Only this error says something about the volume."""
 
 
 def require_program() -> str:
@@ -85,16 +92,23 @@ class Guestfish:
                 bufsize=0,
             )
         self._is_busy = False
+        self._handled_bytes = 0
+        """Of stderr: what belongs to finished commands. It may write at any time, also before the first one."""
+        self._cause_of_end = ""
 
     @property
     def is_usable(self) -> bool:
-        """False once it has ended, or the output of a command was not read to its end."""
+        """False once it or its virtual machine has ended, or the output of a command was not read to its end."""
+        return self._is_listening and not self._cause_of_end
+
+    @property
+    def _is_listening(self) -> bool:
         return not self._is_busy and self._process.poll() is None
 
     def close(self) -> None:
         """End it and its virtual machine. Idempotent."""
         process = self._process
-        if self.is_usable and process.stdin is not None:
+        if self._is_listening and process.stdin is not None:
             # For root it keeps its sockets in /tmp, whatever it is told, and removes them only if it ends by itself.
             with suppress(OSError, ValueError, subprocess.TimeoutExpired):
                 process.stdin.write(b"-set-autosync false\nexit\n")
@@ -117,15 +131,16 @@ class Guestfish:
         return bytes(found)
 
     def stream(self, command: str, *arguments: bytes | str) -> Iterator[bytes]:
-        """Yield the output of a command; `-` as a file name means that output. Raises GuestfishError at its end."""
+        """Yield the output of a command; `-` as a file name means that output. Raises CommandFailed at its end, and
+        GuestfishError (GuestfishFailed) if no further command can work."""
         words = [each if isinstance(each, bytes) else os.fsencode(each) for each in arguments]
         # With the dash an error does not end guestfish.
         line, mark = b" ".join([b"-" + command.encode(), *map(quoted, words)]), secrets.token_hex(16).encode()
         if len(line) > MOST_LINE_BYTES or any(b"\0" in each for each in words):
             raise InvalidSpec("the path is too long, or has a NUL; take a folder above it")
         if not self.is_usable:
-            raise GuestfishError(self._said(0) or "guestfish has ended")
-        stdin, stdout, said_bytes = self._process.stdin, self._process.stdout, self._errors.stat().st_size
+            raise self._ended(self._take_stderr())
+        stdin, stdout = self._process.stdin, self._process.stdout
         assert stdin is not None and stdout is not None
         self._is_busy, end, held = True, mark + b"\n", b""
         try:
@@ -137,21 +152,34 @@ class Guestfish:
                     raise BrokenPipeError
                 held = held[-len(end) :] + piece
         except (BrokenPipeError, ValueError):  # the latter after `close`
-            raise GuestfishError(self._said(said_bytes) or "guestfish has ended") from None
+            raise self._ended(self._take_stderr()) from None
         self._is_busy = False
         # What starts a virtual machine may chatter. All other commands are silent unless they fail.
-        if said := self._said(said_bytes, only_errors=command in _MAY_CHATTER):
-            raise GuestfishError(said)
+        if said := self._take_stderr(only_errors=command in _MAY_CHATTER):
+            raise CommandFailed(said) if command == _PING or self._machine_answers() else self._ended(said)
         if rest := held[: -len(end)]:
             yield rest
 
-    def _said(self, from_bytes: int, *, only_errors: bool = False) -> str:
-        """Return what it has written to stderr, without its prefixes."""
+    def _machine_answers(self) -> bool:
+        """guestfish outlives a qemu that was killed, and then fails each command."""
+        try:
+            self.ask(_PING)
+        except GuestfishError:
+            return False
+        return True
+
+    def _ended(self, said: str) -> GuestfishError:
+        self._cause_of_end = said or self._cause_of_end or "guestfish has ended"
+        return GuestfishError(self._cause_of_end, reason="GuestfishFailed")
+
+    def _take_stderr(self, *, only_errors: bool = False) -> str:
+        """Return what it has written to stderr since the last call, without its prefixes."""
         with suppress(FileNotFoundError), self._errors.open("rb") as file:
+            from_bytes, self._handled_bytes = self._handled_bytes, file.seek(0, os.SEEK_END)
             file.seek(from_bytes)
-            text = file.read(1 << 20).decode(errors="replace")
+            text = file.read(min(self._handled_bytes - from_bytes, 1 << 20)).decode(errors="replace")
             if only_errors and not _ERROR.search(text):
                 return ""
-            said = " ".join(_ERROR.sub("", text).split())
+            said = " ".join(_ERROR.sub("", _ADVICE.sub("", text)).split())
             return said if len(said) <= 600 else f"{said[:300]} ... {said[-300:]}"
         return ""

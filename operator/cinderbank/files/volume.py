@@ -22,7 +22,15 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.reader import BackupReader
 from cinderbank.disk.server import served
 from cinderbank.errors import CinderbankError, SourceGone, Unsupported
-from cinderbank.files.guestfish import MOST_LINE_BYTES, Guestfish, GuestfishError, as_list, quoted, require_program
+from cinderbank.files.guestfish import (
+    MOST_LINE_BYTES,
+    CommandFailed,
+    Guestfish,
+    GuestfishError,
+    as_list,
+    quoted,
+    require_program,
+)
 from cinderbank.files.members import PIECE_BYTES, Member, attribute_field, name_of, raw_of, shown
 from cinderbank.process import private_folder
 
@@ -126,17 +134,17 @@ class Volume:
 
     @property
     def is_usable(self) -> bool:
-        """False after a stream of members was left before its end."""
+        """False after the virtual machine has ended, or a stream of members was left before its end."""
         return self._fish.is_usable
 
     def _look(self) -> list[FileSystem]:
         partitions, found = self._lines("list-partitions"), []
         for device in (*(partitions or self._lines("list-devices")), *self._lines("lvs")):
             kind = label = b""
-            with suppress(GuestfishError):
+            with suppress(CommandFailed):
                 kind = self._fish.ask("vfs-type", device).strip()
                 label = self._fish.ask("vfs-label", device).removesuffix(b"\n")
-            with suppress(GuestfishError):  # a logical volume with extents on another volume
+            with suppress(CommandFailed):  # a logical volume with extents on another volume
                 size_bytes = int(self._fish.ask("blockdev-getsize64", device))
                 found.append(FileSystem(device.removeprefix("/dev/"), shown(kind), shown(label), size_bytes))
         return found
@@ -167,7 +175,7 @@ class Volume:
                 with self._reading():
                     self._fish.ask("umount-all")
                     self._fish.ask("mount-options", options, f"/dev/{chosen.name}", "/")
-            except GuestfishError as error:
+            except CommandFailed as error:
                 raise Unsupported(
                     f"{chosen} cannot be mounted: {error.message}. It is damaged, or newer than the kernel that libguestfs"
                     f" uses here. {INSTEAD}",
@@ -201,7 +209,7 @@ class Volume:
         """Follow links as the server would, within the file system. tar would follow them out of it."""
         try:
             return self._fish.ask("realpath", join(b"/", path)).removesuffix(b"\n")
-        except GuestfishError as error:
+        except CommandFailed as error:
             if _is_absent(error):
                 raise self._not_found(path) from None
             raise
@@ -247,7 +255,7 @@ class Volume:
                     records = [self._fish.ask("lstatns", join(folder, some[0]))]
                 else:
                     records = self._fish.ask("lstatnslist", folder, as_list(some)).split(b"}")
-            except GuestfishError as error:
+            except CommandFailed as error:
                 if _is_absent(error):
                     continue
                 raise
@@ -293,7 +301,7 @@ class Volume:
     def _attributes(self, path: bytes) -> dict[str, str]:
         """Return those of `user.`, as tar has them. The list itself shows their values only for people."""
         found = {}
-        with suppress(GuestfishError):  # FAT has none
+        with suppress(CommandFailed):  # FAT has none
             for name in _ATTRIBUTE.findall(self._fish.ask("lgetxattrs", path)):
                 found[attribute_field(name)] = name_of(self._fish.ask("lgetxattr", path, name))
         return found
@@ -347,7 +355,8 @@ class Volume:
         except (tarfile.TarError, GuestfishError) as error:
             for _ in stream:  # its own error says more
                 pass
-            raise self._errors[0] if self._errors else GuestfishError(str(error)) from None
+            own = error if isinstance(error, GuestfishError) else GuestfishError(str(error))
+            raise self._errors[0] if self._errors else own from None
 
 
 def top_name(path: bytes, otherwise: str) -> bytes:
@@ -355,7 +364,7 @@ def top_name(path: bytes, otherwise: str) -> bytes:
     return basename(path) or otherwise.encode()
 
 
-def _is_absent(error: GuestfishError) -> bool:
+def _is_absent(error: CommandFailed) -> bool:
     # The cause is at the end, after the path.
     return error.message.endswith(("No such file or directory", "Not a directory", "symbolic links", "name too long"))
 

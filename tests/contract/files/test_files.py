@@ -18,6 +18,7 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import psutil
 import pytest
 
 from cinderbank.bank import layout
@@ -230,6 +231,23 @@ def test_a_file_system_that_the_kernel_refuses_is_named(tree, folder):
     subprocess.run(["debugfs", "-w", "-R", "ssv feature_incompat 0x400002c2", image], check=True, capture_output=True)
     with volume_of(image) as volume, pytest.raises(Unsupported, match=r"cannot be mounted: .*newer than the kernel"):
         volume.mount()
+
+
+@pytest.mark.parametrize("program", ["guestfish", "qemu"])
+def test_a_killed_machine_is_not_taken_for_a_missing_file(tree, tmp_path, program):
+    subprocess.run(["mkfs.ext4", "-q", image := empty(tmp_path / "image", 16 * MIB)], check=True)
+    others = set(psutil.Process().children(recursive=True))
+    with volume_of(image) as volume:
+        volume.mount()
+        with pytest.raises(SourceGone, match="has no"):
+            volume.find(b"/none")
+        own = set(psutil.Process().children(recursive=True)) - others
+        min((each for each in own if each.name().startswith(program)), key=psutil.Process.create_time).kill()
+        for _ in range(2):
+            with pytest.raises(GuestfishError) as ended:
+                volume.find(b"/lost+found")
+            assert "LIBGUESTFS_DEBUG" not in ended.value.message
+            assert ended.value.reason == "GuestfishFailed" and not volume.is_usable
 
 
 def test_a_lost_chunk_fails_its_files_and_no_others(tree, folder, tmp_path):
