@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from cinderbank.api.backup_bank import BackupBankSpec, BankFound, EncryptionStatus
+from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.bank_status import EncryptionStatus
+from cinderbank.api.bank_verdict import BankFound
 from cinderbank.bank.health import OtherWriters
 from cinderbank.controllers.bank import BankReconciler
 from cinderbank.errors import AuthRefused, Forbidden, InvalidSpec, Unavailable

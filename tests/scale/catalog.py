@@ -18,7 +18,8 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from cinderbank.api.backup_bank import BackupBankSpec, BackupBankStatus
+from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.marks import Tomb

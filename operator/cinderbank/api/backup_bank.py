@@ -2,36 +2,30 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import Annotated, Literal, Self
+from typing import TYPE_CHECKING, Annotated, Literal, Self
 
 from pydantic import Field, model_validator
 from pydantic_core import PydanticCustomError
 
+from cinderbank import moved
 from cinderbank.api.bank_check import SAMPLE_RULE, CheckLevel
-from cinderbank.bank.health import OtherWriters
-from cinderbank.bank.keyring import Opening
+from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.bank.locks import MOST_DAYS
 from cinderbank.bank.versions import LockMode
 from cinderbank.config import ENDPOINT_PATTERN, ROLE_PATTERN
-from cinderbank.errors import CinderbankError, InvalidSpec, StoreFull, Unavailable, Unsupported
-from cinderbank.facts import BackupCount, Condition, StoreCapabilities, VolumeId
+from cinderbank.facts import VolumeId
 from cinderbank.model import (
     AGE,
     MESSAGE,
     REASON,
     WAITING,
     ApiModel,
-    BackupULID,
     CASecretRef,
     Column,
-    Conditions,
-    Count,
     Duration,
     Matching,
-    ObjectName,
     ObjectRef,
     Resource,
     SiteName,
@@ -44,7 +38,6 @@ from cinderbank.model import (
     rule,
 )
 from cinderbank.ports.bank import Choice
-from cinderbank.runs.conditions import blocked
 
 MAX_ENTRIES = 10_000
 
@@ -106,173 +99,6 @@ class Catalog(ApiModel):
             volume_ids=frozenset(VolumeId(each.lower()) for each in selector.volume_ids),
             since=since,
         )
-
-
-class CatalogStatus(ApiModel):
-    """Result of the last sync of the bank's RecoveryPoints."""
-
-    observed_generation: Count | None = None
-    """The metadata.generation whose spec.catalog the last sync used."""
-    last_sync_time: Time | None = None
-    """When a sync was last completed."""
-    last_try_time: Time | None = None
-    """When a sync was last tried, successfully or not."""
-    backups: Count = 0
-    """Number of backups in the bank that match the selector."""
-    recovery_points: Count = 0
-    """Number of these backups that have a RecoveryPoint."""
-    left_out: Count = 0
-    """Number of these backups without a RecoveryPoint because of maxEntries."""
-    volumes: Count | None = None
-    """Number of volumes that these backups are of, counted up to 20000."""
-    volumes_left_out: Count | None = None
-    """Number of these volumes without a RecoveryPoint. 0 means that the catalogue shows every volume."""
-    pending: Count = 0
-    """Number of RecoveryPoints that are still to be created or deleted; the sync continues."""
-    unreadable: Count = 0
-    """Number of RecoveryPoints whose backup cannot be read here, for example because it is damaged or encrypted with
-    another key. Their condition Ready says why."""
-    names_taken: Count = 0
-    """Number of backups without a RecoveryPoint because another object already has its name."""
-    foreign_keys: Count | None = None
-    """Deprecated, without a successor: keys among the seals that are not seals are ignored, and not counted."""
-    reason: Annotated[str, Field(max_length=64)] | None = None
-    """Why the last sync failed; unset if it succeeded."""
-    message: Annotated[str, Field(max_length=1024)] | None = None
-    """The same in words, with the way out."""
-
-
-COPIED = "Copied"
-
-
-class Counts(ApiModel):
-    """Contents of the bank at the last validation."""
-
-    backups: Count
-    """Number of backups; 100000 stands for that many or more."""
-    stored_bytes: Count | None = None
-    """Bytes that these backups have added to the bank. Chunks of a deleted backup that later backups still use are not
-    counted. In a bank with many backups it takes several validations until this is known."""
-    stored: Annotated[str, Field(max_length=32)] | None = None
-    """storedBytes in a readable form, for example 1.2 TiB."""
-    newest_backup_id: Annotated[str, Field(max_length=26)] | None = None
-    """Id of the newest backup."""
-    newest_snapshot_time: Time | None = None
-    """Snapshot time of the newest backup."""
-
-
-class Capabilities(ApiModel):
-    """Features of the S3 store, as tested. The test runs at the first validation, after a change of the spec and after
-    an error, unless accessMode is ReadOnly."""
-
-    read_after_write: bool = True
-    """True if an object can be read as soon as it is written. Required."""
-    list_after_write: bool = True
-    """True if an object is listed as soon as it is written. Required."""
-    delete_visible: bool = True
-    """True if an object is gone as soon as it is deleted. Required."""
-    conditional_put: bool
-    """True if the store can refuse to overwrite an object (If-None-Match), also when several clients write at once. The
-    bank is safe without it."""
-    range_reads: bool | None = None
-    """Deprecated, without a successor: the bank does not need reads of a part of an object, so they are not tested."""
-
-
-class EncryptionStatus(ApiModel):
-    """Encryption of the bank. Ids of keys are not secret."""
-
-    encrypted: bool
-    """True if new backups are encrypted."""
-    key_ids: Annotated[list[Annotated[str, Field(max_length=16)]], Field(max_length=64)]
-    """Ids of the keys that open the bank; `cinderbank bank key ls` lists them, too."""
-    newest_data_key_id: Annotated[str, Field(max_length=32, pattern="^[0-9a-f]{32}$")] | None = None
-    """Id of the data key that encrypts new backups, as found by the last validation. Older data keys are never used for
-    new backups again, even if objects in the bucket are changed or deleted."""
-    removed_key_ids: Annotated[list[Annotated[str, Field(max_length=16)]], Field(max_length=64)] = Field(
-        default_factory=list
-    )
-    """Ids of keys that were in the Secret when they were removed from the bank. They are never used again, whatever the
-    bucket contains."""
-
-
-class MaintenanceStatus(ApiModel):
-    """Result of the last collection, which frees space in the bank."""
-
-    last_run_time: Time | None = None
-    """When the last collection ended."""
-    freed_objects: Count = 0
-    """Number of objects that it deleted."""
-    freed_bytes: Count = 0
-    """Size of these objects in bytes. The store may free the space later."""
-    refused_deletes: Count = 0
-    """Number of objects that the store refused to delete (because of an object lock or a policy); the next collection
-    tries again."""
-    complete: bool = True
-    """False if there is more to free; the next collection continues."""
-    kept_volumes: Count = 0
-    """Number of volumes for which nothing was freed, because something that may need their chunks is lost or cannot be
-    read. The next collection tries again."""
-    kept_message: Annotated[str, Field(max_length=1024)] | None = None
-    """The reason for the first of these volumes, with the command that helps."""
-    refused_reason: Annotated[str, Field(max_length=64)] | None = None
-    """Why the collection failed and deleted nothing; unset if it ran."""
-    refused_message: Annotated[str, Field(max_length=1024)] | None = None
-    """The same in words, with the way out."""
-
-
-class CopiesStatus(ApiModel):
-    """State of the copies in the bank of spec.copyTo."""
-
-    bank: ObjectName
-    """Name of the BackupBank with the copies."""
-    missing: Count | None = None
-    """Number of backups of spec.site without a copy; unset until both banks have been compared."""
-    oldest_missing_id: BackupULID | None = None
-    """Id of the oldest backup without a copy; unset if every backup has one."""
-    oldest_missing_time: Time | None = None
-    """When that backup was started."""
-    last_success_time: Time | None = None
-    """When a copy was last completed."""
-    reason: Annotated[str, Field(max_length=64)] | None = None
-    """Why the last copy failed or why no copy can be made; unset after a success."""
-    message: Annotated[str, Field(max_length=1024)] | None = None
-    """The same in words, with the way out."""
-
-
-class BackupBankStatus(ApiModel):
-    """What the operator found in the bank; written by the operator only."""
-
-    observed_generation: Count | None = None
-    """The metadata.generation that this status describes."""
-    conditions: Conditions | None = None
-    """Ready is True if the bank can be used as spec.accessMode says. Copied is True if the bank of spec.copyTo has
-    every backup. SiteShared is present only while another operator writes to the bank as spec.site. RolledBack is
-    present for a week after the newest data key was found missing from the bucket."""
-    bank_id: Annotated[str, Field(max_length=64)] | None = None
-    """Id of the bank, which is stored in the bucket. If the bucket suddenly has another id, the operator stops using
-    it, so that two banks are never mixed."""
-    format_version: Count | None = None
-    """Version of the bank's format, for example 1."""
-    patches: bool | None = None
-    """True if new backups store only the changed blocks of a chunk; see spec.patches."""
-    counts: Counts | None = None
-    """Contents of the bank, of all sites."""
-    site_counts: Counts | None = None
-    """Contents of the bank that belong to spec.site."""
-    capabilities: Capabilities | None = None
-    """Features of the S3 store, as tested."""
-    encryption: EncryptionStatus | None = None
-    """Encryption of the bank, and the keys that open it."""
-    last_validation_time: Time | None = None
-    """When the bank was last validated."""
-    maintenance: MaintenanceStatus | None = None
-    """Result of the last collection, which frees space in the bank."""
-    next_check_time: Time | None = None
-    """When the next BankCheck of spec.maintenance.check is created."""
-    catalog: CatalogStatus | None = None
-    """Result of the last sync of the bank's RecoveryPoints."""
-    copies: CopiesStatus | None = None
-    """State of the copies in the bank of spec.copyTo; unset without it."""
 
 
 ACCESS_KEY_ID = "access-key-id"
@@ -594,122 +420,5 @@ BACKUP_BANK = Resource(
 )
 
 
-# Derives the conditions of a BackupBank from a validation. Pure functions.
-#
-# A bank that was good and cannot be reached now stays usable, as running transfers handle the outage themselves. A
-# wrong bank is not used any more: nothing may be written to it or deleted from it.
-
-SITE_SHARED = "SiteShared"
-"""Condition, present only while True: another operator writes with the same site name. Backups continue."""
-
-ROLLED_BACK = "RolledBack"
-"""Condition, present only while True: keys that the bucket had are missing. Backups continue with a new data key."""
-
-NONE, UNENCRYPTED, ALONE = BackupCount(), Opening(encrypted=False, kek_ids=()), OtherWriters()
-
-
-@dataclass(frozen=True, slots=True)
-class BankFound:
-    """Result of the validation of a bank that could be read. `capabilities` says whether the store is suitable."""
-
-    bank_id: str
-    counts: BackupCount = NONE
-    """Backups of all sites."""
-    site_counts: BackupCount = NONE
-    capabilities: StoreCapabilities | None = None
-    """Features of the store, as tested now or before; None if they were never tested."""
-    problems: tuple[str, ...] = ()
-    keys: Opening = UNENCRYPTED
-    """How our keys open the bank. Its removed keys include those of earlier validations."""
-    others: OtherWriters = ALONE
-    """Other operators that write with our site name."""
-    full: str | None = None
-    """The error message of a store that is full; None if it accepted our writes."""
-    has_patches: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class BankVerdict:
-    conditions: tuple[Condition, ...]
-    found: BankFound | None
-    """None: the status keeps the values of the last successful validation."""
-    ready: bool
-
-    @property
-    def is_served(self) -> bool:
-        """True if the bank can be read and deleted from. A full bank counts, as it needs its maintenance most."""
-        return self.ready or (self.found is not None and self.found.full is not None)
-
-
-def judge_bank(found: BankFound | CinderbankError, remembered_id: str | None, was_shared: bool = False) -> BankVerdict:
-    """Returns the conditions of a BackupBank, Ready first. `remembered_id` is the bankID in its status; `was_shared`
-    says whether its condition SiteShared is True."""
-    if isinstance(found, CinderbankError):
-        return BankVerdict(blocked(found), None, False)
-    if remembered_id is not None and found.bank_id != remembered_id:
-        other = InvalidSpec(
-            f"the bucket contains bank {found.bank_id}, but it was {remembered_id} before; correct"
-            " endpoint, bucket and prefix, or create a new BackupBank for it",
-            reason="BankIdMismatch",
-        )
-        return BankVerdict(blocked(other), None, False)
-    if found.capabilities is not None and not found.capabilities.fit:
-        # Stalled and not only retried: new backups would not be safe.
-        unfit = Unsupported("; ".join(found.problems), reason="BankNotConsistent")
-        return BankVerdict(blocked(unfit), found, False)
-    shared = (*_site_shared(found, was_shared), *_rolled_back(found))
-    if found.full is not None:
-        # Not Stalled: backups wait, while restores and deletions continue, and deletions free space.
-        return BankVerdict((*blocked(StoreFull(found.full)), *shared), found, False)
-    message = "; ".join(("The bank can be used", *found.problems, *(each.message for each in shared)))
-    return BankVerdict((Condition("Ready", "True", "Validated", message), *shared), found, True)
-
-
-def _site_shared(found: BankFound, was_shared: bool) -> tuple[Condition, ...]:
-    """Starts when both writers have written in turn, and ends when the other one has written nothing for a day."""
-    others = found.others.lately if was_shared else found.others.beside_us
-    if not others:
-        return ()
-    message = (
-        "another operator writes to this bank with the same site name, so each can delete backups of the other,"
-        f" and the counts of the site include both: {', '.join(others[:5])} (the uid of that cluster's"
-        " namespace kube-system, or of its BackupBank). No data is lost by this alone. Create a new BackupBank"
-        " with another site name for one of them (docs/banks.md); this condition ends a day after the other"
-        " operator last wrote"
-    )
-    return (Condition(SITE_SHARED, "True", "SiteNameShared", message),)
-
-
-def _rolled_back(found: BankFound) -> tuple[Condition, ...]:
-    lost = found.keys.lost_data_key_id
-    if lost is None:
-        return ()
-    message = (
-        f"the bucket was rolled back to an older state, or objects were deleted from it: data key {lost}, which"
-        " encrypted the newest backups, is gone. New backups use a new data key. To read backups with the lost"
-        f" one again, restore the objects below keys/{lost}/ from a copy of the bucket or from their older"
-        " versions. If this was not done on purpose, change the S3 credentials (docs/security.md)"
-    )
-    return (Condition(ROLLED_BACK, "True", "DataKeyLost", message),)
-
-
-def refusal(
-    name: str, *, bank_id: str | None, not_ready: tuple[str, str] | None, stalled: bool, deleting: bool
-) -> CinderbankError | None:
-    """Returns why a backup or restore cannot use this BackupBank now; None if it can.
-
-    `not_ready` is the reason and message of its condition Ready if that is False. They are repeated on the backup, so
-    that users need not look at another object.
-    """
-    if deleting:
-        return InvalidSpec(f"BackupBank {name} is being deleted", reason="BankNotReady")
-    if not_ready is None:
-        if bank_id is not None:
-            return None
-        return Unavailable(f"BackupBank {name} has not been validated yet", reason="BankNotReady")
-    reason, message = not_ready
-    text = f"BackupBank {name}: {message}"
-    if stalled:
-        return InvalidSpec(text, reason=reason)
-    # A bank that was valid before is tried: it may work again before its next validation.
-    return Unavailable(text, reason=reason) if bank_id is None else None
+if not TYPE_CHECKING:
+    __getattr__ = moved.names_of(__name__)

@@ -24,8 +24,9 @@ from typing import Annotated, Any, Generic, Literal, NamedTuple, TypeVar, Union,
 from pydantic import AwareDatetime, BeforeValidator, Field, TypeAdapter
 from pydantic.fields import FieldInfo
 
-from cinderbank.api.backup_bank import BackupBankSpec, BackupBankStatus
+from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_check import BankCheckSpec, BankCheckStatus
+from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.api.recovery_point import RecoveryPointSpec, RecoveryPointStatus
 from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeBackupPolicyStatus

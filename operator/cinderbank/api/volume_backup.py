@@ -8,7 +8,7 @@ from typing import Annotated, Literal, Self
 
 from pydantic import AfterValidator, Field, ValidationError
 
-from cinderbank.api.backup_bank import COPIED
+from cinderbank.api.bank_status import COPIED
 from cinderbank.api.deprecated import COPIES_RULES, MOST_COPIES, CopyStatuses, CopyTarget
 from cinderbank.api.run_status import UNSEEN, RunStatus
 from cinderbank.backup import sets

@@ -14,7 +14,7 @@ from datetime import UTC, datetime, timedelta
 from functools import cache, partial
 from importlib.resources import files
 
-from cinderbank.api.backup_bank import BackupBankStatus, CatalogStatus, MaintenanceStatus
+from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus, MaintenanceStatus
 from cinderbank.api.view import (
     AnyKind,
     BackupBank,

@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
-from cinderbank.api.backup_bank import CatalogStatus
+from cinderbank.api.bank_status import CatalogStatus
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, VolumeRestore, or_empty, stored
 from cinderbank.api.volume_restore import BankSource, Placement, Plan, Quota, Resolved, Selector

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from cinderbank import lineage, moved
-from cinderbank.api.backup_bank import CatalogStatus
+from cinderbank.api.bank_status import CatalogStatus
 from cinderbank.api.recovery_point import BANK_LABEL
 from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, or_empty, stored

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from cinderbank.api.backup_bank import COPIED, BackupBankSpec, BackupBankStatus, PlainCopy
+from cinderbank.api.backup_bank import BackupBankSpec, PlainCopy
+from cinderbank.api.bank_status import COPIED, BackupBankStatus
 from cinderbank.api.deprecated import CopyPhase, CopyStatus, CopyTarget, owes_copies
 from cinderbank.api.run_status import at_rest, progress_of
 from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus

@@ -12,22 +12,7 @@ from hashlib import blake2b
 from typing import Any
 
 from cinderbank import facts
-from cinderbank.api.backup_bank import (
-    COPIED,
-    ROLLED_BACK,
-    SITE_SHARED,
-    BackupBankSpec,
-    BackupBankStatus,
-    BankFound,
-    BankVerdict,
-    Capabilities,
-    Counts,
-    EncryptionStatus,
-    MaintenanceStatus,
-    ScheduledCheck,
-    is_read_only,
-    judge_bank,
-)
+from cinderbank.api.backup_bank import BackupBankSpec, ScheduledCheck, is_read_only
 from cinderbank.api.bank_check import (
     BankCheckSpec,
     BankCheckStatus,
@@ -36,6 +21,15 @@ from cinderbank.api.bank_check import (
     error_of,
     progress_of,
 )
+from cinderbank.api.bank_status import (
+    COPIED,
+    BackupBankStatus,
+    Capabilities,
+    Counts,
+    EncryptionStatus,
+    MaintenanceStatus,
+)
+from cinderbank.api.bank_verdict import ROLLED_BACK, SITE_SHARED, BankFound, BankVerdict, judge_bank
 from cinderbank.api.recovery_point import BANK_LABEL
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.marks import FORMAT_MAJOR

@@ -8,7 +8,8 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 
-from cinderbank.api.backup_bank import COPIED, BackupBankSpec, BackupBankStatus, CopiesStatus, CopyTo, PlainCopy
+from cinderbank.api.backup_bank import BackupBankSpec, CopyTo, PlainCopy
+from cinderbank.api.bank_status import COPIED, BackupBankStatus, CopiesStatus
 from cinderbank.bank import layout, scrub, state
 from cinderbank.bank.bank import LOOK_SECONDS, StoredBank
 from cinderbank.bank.catalog import Filter, begun_at, of_site

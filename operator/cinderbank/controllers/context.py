@@ -19,14 +19,12 @@ from cinderbank.api.backup_bank import (
     SECRET_ACCESS_KEY,
     SESSION_TOKEN,
     BackupBankSpec,
-    BackupBankStatus,
-    BankFound,
-    EncryptionStatus,
     Limits,
     PlainBackups,
     is_read_only,
-    refusal,
 )
+from cinderbank.api.bank_status import BackupBankStatus, EncryptionStatus
+from cinderbank.api.bank_verdict import BankFound, refusal
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import SealSizes, count
 from cinderbank.bank.crypto import KeyEncryptionKey, parse_kek

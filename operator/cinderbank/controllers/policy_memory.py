@@ -9,7 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from cinderbank import lineage
-from cinderbank.api.backup_bank import SITE_SHARED
+from cinderbank.api.bank_verdict import SITE_SHARED
 from cinderbank.api.view import BackupBank
 from cinderbank.api.volume_backup import BackupSet
 from cinderbank.api.volume_backup_policy import MOST_GONE

@@ -11,7 +11,8 @@ from functools import partial
 from itertools import chain, islice
 from typing import Any
 
-from cinderbank.api.backup_bank import MAX_ENTRIES, BackupBankSpec, BackupBankStatus, CatalogStatus
+from cinderbank.api.backup_bank import MAX_ENTRIES, BackupBankSpec
+from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus
 from cinderbank.api.recovery_point import (
     BANK_LABEL,
     DAMAGE_FOUND,

@@ -13,7 +13,8 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Any
 
-from cinderbank.api.backup_bank import COPIED, BackupBankSpec
+from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.bank_status import COPIED
 from cinderbank.api.run_status import ClaimStatus, Outcome, SourceVolume
 from cinderbank.api.view import (
     EPOCH,

@@ -9,7 +9,8 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
-from cinderbank.api.backup_bank import CatalogStatus, is_read_only
+from cinderbank.api.backup_bank import is_read_only
+from cinderbank.api.bank_status import CatalogStatus
 from cinderbank.api.view import (
     BackupBank,
     BankCheck,

@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from cinderbank.api.backup_bank import BackupBankSpec, BackupBankStatus
+from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.api.recovery_point import point_name
 from cinderbank.bank import layout, shelves
 from cinderbank.bank.bank import StoredBank

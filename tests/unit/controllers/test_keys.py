@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from cinderbank.api.backup_bank import BackupBankSpec, EncryptionStatus
+from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.bank_status import EncryptionStatus
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.controllers.context import Banks
 from cinderbank.errors import InvalidSpec

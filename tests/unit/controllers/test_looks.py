@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.api.backup_bank import BackupBankSpec, BankFound
+from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.bank_verdict import BankFound
 from cinderbank.bank.chunk import max_object_bytes
 from cinderbank.controllers.context import Banks
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, StoreFull, Unsupported

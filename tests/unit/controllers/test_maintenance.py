@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
-from cinderbank.api.backup_bank import BackupBankSpec, BackupBankStatus, ScheduledCheck
+from cinderbank.api.backup_bank import BackupBankSpec, ScheduledCheck
 from cinderbank.api.bank_check import BankCheckSpec, CheckLevel
+from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.controllers.bank import KEPT_CHECKS, maintain, make_check
 from cinderbank.errors import Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning

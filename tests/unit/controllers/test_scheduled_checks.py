@@ -8,7 +8,9 @@ from typing import Any
 
 import pytest
 
-from cinderbank.api.backup_bank import BackupBankSpec, BackupBankStatus, BankFound, EncryptionStatus, refusal
+from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.bank_status import BackupBankStatus, EncryptionStatus
+from cinderbank.api.bank_verdict import BankFound, refusal
 from cinderbank.bank.health import OtherWriters
 from cinderbank.bank.keyring import Opening
 from cinderbank.controllers import bank as work

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.api.backup_bank import SITE_SHARED, BankFound, judge_bank, refusal
+from cinderbank.api.bank_verdict import SITE_SHARED, BankFound, judge_bank, refusal
 from cinderbank.bank.health import OtherWriters
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import StoreCapabilities
