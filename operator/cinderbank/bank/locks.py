@@ -109,24 +109,39 @@ class Locking(Forwarding):
 class LockingKeys(Forwarding):
     """The store through which keys/ is written. A KEK that is added must open every backup as long as that is locked, as
     the other KEKs may be removed afterwards. The versions of bank.json tell how long that is in each mode, also if the
-    setting was changed."""
+    setting was changed, or this writer has none."""
 
-    def __init__(self, store: VersionedStore, lock: Lock, now: Callable[[], datetime]) -> None:
+    def __init__(self, store: VersionedStore, lock: Lock | None, now: Callable[[], datetime]) -> None:
         super().__init__(store)
         self._lock, self._now = lock, now
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
-        wanted, name = self._lock.of_shared(self._now()), layout.first(key)
+        name = layout.first(key)
         is_added = layout.parse_wrapped_key(name) is not None and WrappedKey.parse(joined(body), name).reads_only
-        earlier = [lock for _, lock in locks_of(self.inner, layout.BANK)] if is_added else []
-        longest = {each.mode: each for each in sorted([wanted, *earlier], key=lambda each: each.until)}
-        wanted = longest.pop(wanted.mode)
+        own = [self._lock.of_shared(self._now())] if self._lock else []
+        earlier = self._of_backups() if is_added else []
+        longest = {each.mode: each for each in sorted([*own, *earlier], key=lambda each: each.until)}
+        wanted = longest.pop(self._lock.mode) if self._lock else None
         for other in longest.values():  # a version has one mode
-            if other.until > self._now() + SKEW and not wanted.covers(other):
-                if not self.inner.put_locked(key, body, other, if_absent):
-                    return False
-                if_absent = False
-        return self.inner.put_locked(key, body, wanted, if_absent)
+            if other.until > self._now() + SKEW and not (wanted and wanted.covers(other)):
+                try:
+                    if not self.inner.put_locked(key, body, other, if_absent):
+                        return False
+                    if_absent = False
+                except Forbidden:
+                    if self._lock:
+                        raise
+                    log.warning("these S3 keys may not lock %s; run `cinderbank bank lock --run` with others", key)
+        # Without the setting, the last version gets the default retention of the bucket, which may be longer.
+        return self.inner.put_locked(key, body, wanted, if_absent) if wanted else self.inner.put(key, body, if_absent)
+
+    def _of_backups(self) -> list[Retention]:
+        try:
+            return [lock for _, lock in locks_of(self.inner, layout.BANK)]
+        except CinderbankError as error:
+            if self._lock or not _is_refusal(error):
+                raise
+            return []  # a bank without the setting needs neither these requests nor the rights for them
 
 
 class Unchanged(Forwarding):
@@ -415,9 +430,13 @@ def _try_lock(store: VersionedStore, site: str, lock: Lock, now: datetime) -> No
             if not store.retain(version, longer) or store.retention(key, version.id) != longer:
                 raise Unsupported("the lock of an object could not be extended, which needs s3:PutObjectRetention")
     except CinderbankError as error:
-        if isinstance(error, Forbidden | Unsupported) or error.reason == "BankRefused":
+        if _is_refusal(error):
             raise _cannot_lock(store, error.message) from error
         raise
+
+
+def _is_refusal(error: CinderbankError) -> bool:
+    return isinstance(error, Forbidden | Unsupported) or error.reason == "BankRefused"
 
 
 def _cannot_lock(store: ObjectStore, why: str) -> Unsupported:

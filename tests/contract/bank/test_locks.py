@@ -16,10 +16,11 @@ from minio.xml import unmarshal
 
 from cinderbank import cli
 from cinderbank.bank import layout, twice
-from cinderbank.bank.crypto import encoded_kek
+from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
 from cinderbank.bank.health import validate
-from cinderbank.bank.locks import Lock
+from cinderbank.bank.locks import Lock, lock_whole
 from cinderbank.bank.past import AsOf
+from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import for_each
 from cinderbank.bank.versions import LockMode, Retention
 from cinderbank.client.exposure import exposure_of, findings
@@ -28,7 +29,7 @@ from cinderbank.s3.policy import lifecycle
 from cinderbank.s3.store import S3Store
 from cinderbank.s3.writing import Writing
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, ready
-from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, sample
+from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, rotate_kek, sample
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite
 from tests.fakes.versioned_store import VersionedMemoryStore
 from tests.rig import s3 as rig_s3
@@ -293,6 +294,32 @@ def test_rights_without_locks_are_refused_for_a_bank_with_lock(server):
     with pytest.raises(CinderbankError, match="bank policy") as refused:
         validate(bank_on(store, lock=LOCK, now=now), 4096)
     assert refused.value.reason == "BankCannotLock"
+
+
+@pytest.mark.parametrize("rights", [LOCK, None], ids=["may lock", "may not lock"])
+def test_a_key_is_replaced_without_the_setting(server, rights, caplog):
+    bucket, new = LockedBucket(server), KeyEncryptionKey(bytes(32))
+    site = LockedSite(bucket.store(), now=now, is_encrypted=True)
+    made = site.back_up()
+    rotate_kek(bank_on(bucket.store(bucket.keys(lock=rights)), keks=[KEK], now=now).keys, KEK.id, new)
+    assert site.read(made, keks=[new]) == site.content
+    is_refused = rights is None and server.server == rig_s3.MINIO  # radosgw 16.2 lets each PUT bring a lock
+    assert ("cinderbank bank lock" in caplog.text) == is_refused
+    if is_refused:
+        reader = BackupReader.open(site.store, SITE, made, keys := site.bank(keks=[new]).keys)
+        lock_whole(site.store, reader.manifest, reader.entries(), reader.lock.retention, keys)
+    at = max(each.last_modified for each in site.store.list_versions(""))
+    bucket.ravage()
+    assert site.read(made, keks=[new], at=at, now=lambda: datetime.now(UTC)) == site.content
+
+
+def test_a_key_is_replaced_in_a_bucket_with_versions_and_without_object_lock(server, caplog):
+    bucket, new = LockedBucket(server, has_lock=False), KeyEncryptionKey(bytes(32))
+    bucket.owner.set_bucket_versioning(bucket.name, VersioningConfig("Enabled"))
+    site = LockedSite(bucket.store(), now=now, is_encrypted=True, lock=None)
+    made = site.back_up()
+    rotate_kek(site.bank().keys, KEK.id, new)
+    assert site.read(made, keks=[new]) == site.content and "cinderbank bank lock" not in caplog.text
 
 
 def test_the_storage_class_is_that_of_chunks_only():

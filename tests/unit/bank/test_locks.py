@@ -6,6 +6,7 @@ import math
 import random
 import uuid
 from collections import Counter
+from contextlib import suppress
 from copy import deepcopy
 from datetime import timedelta
 from itertools import count
@@ -224,21 +225,58 @@ def test_a_chunk_that_was_overwritten_is_stored_again_and_not_locked_for_ever():
     assert [(flaw.kind, flaw.key) for flaw in flaws_of(site)] == [(Kind.LOCK, victim)]
 
 
-def test_a_key_that_replaces_another_lasts_as_long_as_every_backup():
+@pytest.mark.parametrize("setting", [LOCK, GOVERNANCE, None], ids=["fewer days", "other mode", "no lock"])
+def test_a_key_that_replaces_another_lasts_as_long_as_every_backup(setting):
     site, new = new_site(is_encrypted=True, lock=Lock(LockMode.COMPLIANCE, 300)), KeyEncryptionKey(bytes(32))
     [made] = site.nights(1)
-    site.options["lock"] = LOCK
+    site.options["lock"] = setting
     rotate_kek(site.bank().keys, KEK.id, new)
     site.options["keks"] = [new]
+    assert flaws_of(site) == []
     at = site.store.now = site.store.now + 200 * DAY
     ravage(site.store, site.store.destroy, at)
     assert site.read(made, at=at) == site.content
 
 
-def test_a_key_that_was_added_without_the_setting_is_locked_by_the_next_backup():
+def test_a_change_of_the_key_without_the_setting_can_be_killed_at_any_request():
+    first, new = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
+    [made] = first.nights(1)
+    for requests in count():
+        site = new_site(keks=[KEK, new], lock=None)
+        for name in ("kept", "objects", "modified", "now", "_ids"):
+            setattr(site.store, name, deepcopy(getattr(first.store, name)))
+        kill_from(site.store, requests)
+        with suppress(Crash):
+            rotate_kek(site.bank(keks=[KEK]).keys, KEK.id, new)
+            break
+        site.store.before_request = lambda *_: None
+        rotate_kek(site.bank().keys, KEK.id, new)
+        at = site.store.now = site.store.now + 20 * DAY
+        ravage(site.store, site.store.destroy, at)
+        assert site.read(made, at=at, keks=[new]) == first.content, requests
+    assert requests > 20
+
+
+@pytest.mark.parametrize("lock", [None, LOCK], ids=["never locked", "all locks have ended"])
+def test_a_key_gets_no_lock_that_no_backup_has(lock):
+    site, new = new_site(is_encrypted=True, lock=lock), KeyEncryptionKey(bytes(32))
+    site.nights(1)
+    site.store.now += (LOCK.most_days + 1) * DAY
+    rotate_kek(site.bank(lock=None).keys, KEK.id, new)
+    assert {tuple(it.retention for it in kept) for key, kept in site.store.kept.items() if new.id in key} == {(None,)}
+
+
+def test_a_key_that_was_added_without_the_rights_is_locked_by_the_next_backup():
     site, new = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
     site.nights(1)
+
+    def refuse(_, verb, key):
+        if verb == "GET RETENTION":
+            raise Forbidden(key)
+
+    site.store.before_request = refuse
     rotate_kek(site.bank(lock=None).keys, KEK.id, new)
+    site.store.before_request = lambda *_: None
     site.options["keks"] = [new]
     assert [flaw.kind for flaw in flaws_of(site)] == [Kind.LOCK]
     assert_locked(site, site.back_up())
