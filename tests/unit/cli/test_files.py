@@ -12,8 +12,6 @@ from cinderbank import cli
 from tests.fakes.backups import bank_on
 from tests.stage.backed_up import back_up_image
 
-NOW = datetime.now(UTC)
-
 
 @pytest.fixture
 def files(s3, tmp_path, monkeypatch, capsys):
@@ -33,6 +31,7 @@ def files(s3, tmp_path, monkeypatch, capsys):
 @pytest.fixture
 def made(s3, tmp_path):
     (image := tmp_path / "image").write_bytes(b"data")
+    now = datetime.now(UTC)
 
     def make(name, claim="", hours=0, **more):
         tags = dict(zip(("cinderbank.io/pvc-namespace", "cinderbank.io/pvc-name"), claim.split("/"), strict=False))
@@ -41,7 +40,7 @@ def made(s3, tmp_path):
             "volume_name": name,
             "tags": tags if claim else {},
         }
-        return back_up_image(bank_on(s3.store), image, snapshot_at=NOW - timedelta(hours=hours), **about, **more)
+        return back_up_image(bank_on(s3.store), image, snapshot_at=now - timedelta(hours=hours), **about, **more)
 
     return make
 
