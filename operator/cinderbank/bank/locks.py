@@ -34,6 +34,7 @@ from cinderbank.bank.manifest import Manifest
 from cinderbank.bank.marks import LockClaim
 from cinderbank.bank.store import Body, Listed, ObjectStore, deleted_at_the_end, joined, side_by_side
 from cinderbank.bank.versions import (
+    NO_IDS,
     SEE_THE_PAST,
     SKEW,
     Forwarding,
@@ -225,7 +226,8 @@ def _lock_shared(
     digest = _digest(newest for newest, _ in found if not newest.is_marker)
     if of_base is not None and of_base.shared == digest:
         return digest
-    due = [ends for ends in found if of_base is None or ends[0].last_modified >= of_base.since - SKEW]
+    locked = _locked_by(of_base, (newest for newest, _ in found)) if of_base else set()
+    due = [ends for ends in found if ends[0] not in locked]
     extend_versions(store, (newest for newest, _ in due if not newest.is_marker), wanted)
     for newest, first in due:
         if first is not None and not _keeps_first(store, first, newest, wanted):
@@ -236,6 +238,13 @@ def _lock_shared(
             f" meanwhile, make a new backup. {SEE_THE_PAST}"
         )
     return digest
+
+
+def _locked_by(claim: LockClaim, shared: Iterable[Version]) -> set[Version]:
+    """Return the versions that this claim has locked, if objects were only added since; otherwise none. Age alone proves
+    nothing: an old version comes back when its delete marker is removed."""
+    old = [each for each in shared if not each.is_marker and each.last_modified <= claim.since + SKEW]
+    return set(old) if _digest(old) == claim.shared else set()
 
 
 def _keep_in_governance(store: VersionedStore, first: Version, until: datetime) -> None:
@@ -320,6 +329,15 @@ def both_copies(*keys: str) -> dict[str, bool]:
     return dict.fromkeys(sorted(twice.both(*keys)), False)
 
 
+def _extend_index(store: VersionedStore, parts: Iterable[str], wanted: Retention) -> None:
+    """Lock both copies of these index parts. Raises DataCorrupt if neither copy of one can be locked."""
+    for part in parts:
+        try:
+            extend_objects(store, both_copies(part) | {part: True}, wanted)
+        except DataCorrupt:
+            extend_objects(store, {layout.second(part): True}, wanted)
+
+
 def lock_whole(
     store: VersionedStore, manifest: Manifest, entries: Iterable[Entry], wanted: Retention, keys: Keyring | None = None
 ) -> str:
@@ -327,6 +345,7 @@ def lock_whole(
     keys open. Idempotent. Returns `LockClaim.shared`."""
     about = manifest.description
     key = SealKey(about.site, about.backup_id, about.volume_id)
+    _extend_index(store, index_parts(manifest), wanted)  # before it is read, which proves what was locked
     samples: dict[str, str] = {}  # an attempt has one folder, and encrypts with one data key
     for objects in objects_in_parts(entries, manifest.sessions):
         extend_objects(store, objects, wanted)
@@ -336,7 +355,8 @@ def lock_whole(
         used = (data_key_of(store, each) for each in (layout.manifest(*key), *index_parts(manifest), *samples.values()))
         needs = Needs(wanted, keys, {manifest.hash_key, *filter(None, used)})
     shared = _lock_shared(store, needs, wanted, about.snapshot_at)
-    extend_objects(store, both_copies(*index_parts(manifest), layout.manifest(*key), layout.seal(*key)), wanted)
+    # Last, as `reliable_claim` takes the manifest's lock for a proof of all others.
+    extend_objects(store, both_copies(layout.manifest(*key), layout.seal(*key)), wanted)
     return shared
 
 
@@ -345,7 +365,8 @@ def reliable_claim(store: VersionedStore, manifest: Manifest, wanted: Retention)
     claim, about = manifest.lock, manifest.description
     if claim is None or not claim.retention.covers(wanted):
         return None
-    if claim.shared == _digest(shared_versions(store)):
+    shared = shared_versions(store)
+    if claim.shared == _digest(shared) and any(each.id not in NO_IDS for each in shared):
         return claim
     # The keys have changed; or the bank was copied into this bucket, with its claims and without its locks. A default
     # retention of the bucket would have another date.
@@ -393,7 +414,7 @@ class AttemptLocks:
 
     def claim(self, manifest: Manifest) -> LockClaim:
         """Lock the rest, after `lock_part` of each part. The manifest must then be written through `writing`."""
-        extend_objects(self._store, both_copies(*index_parts(manifest, self._ref.attempt)), self._retention)
+        _extend_index(self._store, index_parts(manifest, self._ref.attempt), self._retention)
         wanted = self._lock.of_shared(self._now())
         wanted = wanted if wanted.covers(self._retention) else self._retention
         digest = _lock_shared(self._store, self._needs, wanted, self._began, self._of_base)
