@@ -144,6 +144,7 @@ class Guestfish:
         assert stdin is not None and stdout is not None
         self._is_busy, end, held = True, mark + b"\n", b""
         try:
+            said_before_bytes = self._errors.stat().st_size
             stdin.write(b"%s\necho %s\n" % (line, mark))
             while not held.endswith(end):
                 if len(held) > len(end):
@@ -151,9 +152,10 @@ class Guestfish:
                 if not (piece := stdout.read(1 << 20)):
                     raise BrokenPipeError
                 held = held[-len(end) :] + piece
-        except (BrokenPipeError, ValueError):  # the latter after `close`
+        except (BrokenPipeError, FileNotFoundError, ValueError):  # the last two after `close`
             raise self._ended(self._take_stderr()) from None
-        self._is_busy = False
+        # What it said before this command can only be the cause of an end.
+        self._is_busy, self._handled_bytes = False, said_before_bytes
         # What starts a virtual machine may chatter. All other commands are silent unless they fail.
         if said := self._take_stderr(only_errors=command in _MAY_CHATTER):
             raise CommandFailed(said) if command == _PING or self._machine_answers() else self._ended(said)

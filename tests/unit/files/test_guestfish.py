@@ -82,3 +82,13 @@ def test_the_error_of_an_earlier_command_is_not_given_as_the_cause(started):
     for _ in range(2):
         with pytest.raises(GuestfishError, match=r"^guestfish has ended$"):
             volume.names(b"/")
+
+
+def test_a_warning_between_two_commands_does_not_fail_the_second(started, tmp_path):
+    os.mkfifo(due := tmp_path / "due")
+    os.mkfifo(said := tmp_path / "said")
+    fish = started(ONE_EMPTY_DISK % ("run", f"(: < {due}; echo warning >&2; : > {said}) & :"))
+    fish.ask("run")
+    due.write_bytes(b"")
+    said.read_bytes()
+    assert fish.ask("list-devices") == b"/dev/sda\n"
