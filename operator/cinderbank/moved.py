@@ -136,6 +136,7 @@ MOVED |= {
 
 SPLIT: dict[str, tuple[str, ...]] = {
     "api.backup_bank": ("api.bank_status", "api.bank_verdict"),
+    "bank.writer": ("bank.index_parts",),
     "cli": ("cli.table", "cli.dispatch"),
     "cli.bank": ("cli.command", "cli.exit_codes", "cli.bank.arguments"),
     "cli.cluster": ("cli.command", "cli.exit_codes"),

@@ -38,7 +38,7 @@ from cinderbank.bank.recall import Recall
 from cinderbank.bank.selection import Search, read_point
 from cinderbank.bank.state import observe, site_of
 from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, TimedStore, first_versions, is_empty
-from cinderbank.bank.versions import SEE_THE_PAST, keeps_versions, versioned
+from cinderbank.bank.versions import SEE_THE_PAST, VersionedStore, versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunksFound, PointKey, Selection, VolumeId
 from cinderbank.ports.bank import BackupDescription, Choice, Described, Newest, Unreadable
@@ -265,7 +265,7 @@ class StoredBank:
         return self._keys
 
     def keyring_of(self, keks: Sequence[KeyEncryptionKey], bank_id: str) -> Keyring:
-        may_lock = not self.read_only and (self.lock is not None or keeps_versions(self.store))
+        may_lock = not self.read_only and (self.lock is not None or isinstance(self.store, VersionedStore))
         return Keyring(
             LockingKeys(versioned(self.store), self.lock, self.now) if may_lock else self.store,
             bank_id,

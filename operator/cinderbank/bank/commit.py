@@ -116,7 +116,7 @@ def claim_of(
     another bucket, or before the bank had `lock`, this locks each object now."""
     if lock is None:
         return None
-    if claim := reliable_claim(versioned(store), manifest, lock.least(now())):
+    if claim := reliable_claim(versioned(store), manifest, lock.least(now()), locks_new_keys=True):
         return claim
     about = manifest.description
     retention, reader = lock.of_backup(about.volume_id, now()), BackupReader(store, about.site, manifest, keys)

@@ -6,7 +6,8 @@
     bank.json, keys/                    the same, before the manifest
 
 A claim is written only after what it claims: that of the manifest after all of these, that of the seal after the
-manifest. So a writer may be killed at any moment.
+manifest. So a writer may be killed at any moment. Locks are set in the order chunks, index, bank.json and keys/, manifest:
+whoever continues takes the lock of an index part or a manifest for a proof of those before it.
 
 All backups of a volume within one generation get the same end of their lock, so a borrowed object needs one request in a
 generation and not one each night. Volumes begin their generations at different times. docs/adr/0038-locks.md.
@@ -27,6 +28,7 @@ from itertools import chain, islice
 from cinderbank.bank import layout, twice
 from cinderbank.bank.crypto import WrappedKey
 from cinderbank.bank.index import Entry
+from cinderbank.bank.index_parts import read_part_body
 from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
 from cinderbank.bank.lock_proof import Ends, Needs, data_key_of
@@ -45,6 +47,7 @@ from cinderbank.bank.versions import (
     by_key,
     folder_of,
     has_same_bytes,
+    keeps_versions,
     locks_of,
     oldest,
     versioned,
@@ -119,6 +122,12 @@ class LockingKeys(Forwarding):
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
         name = layout.first(key)
         is_added = layout.parse_wrapped_key(name) is not None and WrappedKey.parse(joined(body), name).reads_only
+        if self._lock is None and not keeps_versions(self.inner):
+            # All that was read may be older than the versioning of the bucket: then only the response to a PUT tells.
+            is_stored = self.inner.put(key, body, if_absent)
+            if not (is_stored and is_added and keeps_versions(self.inner)):
+                return is_stored
+            if_absent = False
         own = [self._lock.of_shared(self._now())] if self._lock else []
         earlier = self._of_backups() if is_added else []
         longest = {each.mode: each for each in sorted([*own, *earlier], key=lambda each: each.until)}
@@ -329,13 +338,21 @@ def both_copies(*keys: str) -> dict[str, bool]:
     return dict.fromkeys(sorted(twice.both(*keys)), False)
 
 
-def _extend_index(store: VersionedStore, parts: Iterable[str], wanted: Retention) -> None:
-    """Lock both copies of these index parts. Raises DataCorrupt if neither copy of one can be locked."""
-    for part in parts:
+def _lock_index(
+    store: VersionedStore, manifest: Manifest, wanted: Retention, keys: BackupKeys | None, but_attempt: int = 0
+) -> None:
+    """Lock both copies of each index part, and then read it, which proves what was locked; an encrypted one only with
+    `keys`. Raises DataCorrupt. The objects that the parts name MUST be locked before (`has_locked_part`)."""
+    geometry = manifest.geometry
+    for number, (part, ref) in enumerate(zip(index_parts(manifest), manifest.parts, strict=True)):
+        if ref.attempt == but_attempt:
+            continue
         try:
             extend_objects(store, both_copies(part) | {part: True}, wanted)
         except DataCorrupt:
             extend_objects(store, {layout.second(part): True}, wanted)
+        if keys is not None or manifest.hash_key is None:
+            read_part_body(store, part, geometry.part_length(number), ref, keys, geometry.entry_bytes)
 
 
 def lock_whole(
@@ -345,23 +362,25 @@ def lock_whole(
     keys open. Idempotent. Returns `LockClaim.shared`."""
     about = manifest.description
     key = SealKey(about.site, about.backup_id, about.volume_id)
-    _extend_index(store, index_parts(manifest), wanted)  # before it is read, which proves what was locked
     samples: dict[str, str] = {}  # an attempt has one folder, and encrypts with one data key
     for objects in objects_in_parts(entries, manifest.sessions):
         extend_objects(store, objects, wanted)
         samples |= {folder_of(each): each for each, is_needed in objects.items() if is_needed}
+    _lock_index(store, manifest, wanted, keys.reading(manifest.hash_key) if keys and manifest.hash_key else None)
     needs = Needs(wanted)
     if keys is not None and manifest.hash_key is not None:
         used = (data_key_of(store, each) for each in (layout.manifest(*key), *index_parts(manifest), *samples.values()))
         needs = Needs(wanted, keys, {manifest.hash_key, *filter(None, used)})
     shared = _lock_shared(store, needs, wanted, about.snapshot_at)
-    # Last, as `reliable_claim` takes the manifest's lock for a proof of all others.
     extend_objects(store, both_copies(layout.manifest(*key), layout.seal(*key)), wanted)
     return shared
 
 
-def reliable_claim(store: VersionedStore, manifest: Manifest, wanted: Retention) -> LockClaim | None:
-    """Return the claim of this manifest, if it is long enough and was made in this bucket."""
+def reliable_claim(
+    store: VersionedStore, manifest: Manifest, wanted: Retention, *, locks_new_keys: bool = False
+) -> LockClaim | None:
+    """Return the claim of this manifest, if it is long enough and was made in this bucket. It covers keys that were added
+    since only with `locks_new_keys`."""
     claim, about = manifest.lock, manifest.description
     if claim is None or not claim.retention.covers(wanted):
         return None
@@ -370,8 +389,11 @@ def reliable_claim(store: VersionedStore, manifest: Manifest, wanted: Retention)
         return claim
     # The keys have changed; or the bank was copied into this bucket, with its claims and without its locks. A default
     # retention of the bucket would have another date.
-    found = store.retention(layout.manifest(about.site, about.backup_id, about.volume_id))
-    return claim if found == claim.retention else None
+    if store.retention(layout.manifest(about.site, about.backup_id, about.volume_id)) != claim.retention:
+        return None
+    if locks_new_keys:
+        _lock_shared(store, Needs(claim.retention), claim.retention, claim.since, claim)
+    return claim
 
 
 class AttemptLocks:
@@ -387,7 +409,7 @@ class AttemptLocks:
         keys: BackupKeys | None = None,
     ) -> None:
         self._store, self._lock, self._ref, self._now = versioned(store), lock, ref, now
-        self._began = now()
+        self._keys, self._began = keys, now()
         self._retention = lock.of_backup(volume_id, self._began)
         self._needs = Needs(self._retention, keys.ring, keys.usable_ids) if keys else Needs(self._retention)
         self._of_base: LockClaim | None = None
@@ -414,7 +436,7 @@ class AttemptLocks:
 
     def claim(self, manifest: Manifest) -> LockClaim:
         """Lock the rest, after `lock_part` of each part. The manifest must then be written through `writing`."""
-        _extend_index(self._store, index_parts(manifest, self._ref.attempt), self._retention)
+        _lock_index(self._store, manifest, self._retention, self._keys, self._ref.attempt)
         wanted = self._lock.of_shared(self._now())
         wanted = wanted if wanted.covers(self._retention) else self._retention
         digest = _lock_shared(self._store, self._needs, wanted, self._began, self._of_base)

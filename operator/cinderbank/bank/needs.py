@@ -35,6 +35,7 @@ import numpy.typing as npt
 from cinderbank.bank import first_release, layout, state
 from cinderbank.bank.crypto import OTHER_BANK
 from cinderbank.bank.index import FLAG_HOLE, GROUP_CHUNKS, Geometry, columns, named_objects
+from cinderbank.bank.index_parts import read_part_body
 from cinderbank.bank.inventory import Inventory, Volume, make_roll, write_roll
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey, SessionRef
@@ -42,7 +43,6 @@ from cinderbank.bank.manifest import PartRef
 from cinderbank.bank.marks import SEAL_VOID, Cause, Roll, Tomb
 from cinderbank.bank.state import REPAIR, ways_out, with_ways_out
 from cinderbank.bank.store import Buffer, ObjectStore, for_each
-from cinderbank.bank.writer import read_part_body
 from cinderbank.errors import Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
 from cinderbank.facts import BackupId
 

@@ -16,6 +16,7 @@ from cinderbank.bank import chunk, index, layout, scrub, state
 from cinderbank.bank.chunk import Envelope, may_be_chunk
 from cinderbank.bank.flight import Flight, lines_of
 from cinderbank.bank.index import ContentSummary, Entry, StoredObject, allocation_column, allocation_map
+from cinderbank.bank.index_parts import read_part_body
 from cinderbank.bank.keyring import BackupKeys, Keyring
 from cinderbank.bank.listing import OPEN_LISTINGS, ChunkListing
 from cinderbank.bank.manifest import Manifest
@@ -24,7 +25,6 @@ from cinderbank.bank.pace import most_chunks
 from cinderbank.bank.packs import Pack, PackCache
 from cinderbank.bank.patch import Below, Patch, decode_pack, patched
 from cinderbank.bank.store import ARCHIVED_REASON, Buffer, DataWithheld, ObjectStore, OutOfTime, first_versions
-from cinderbank.bank.writer import read_part_body
 from cinderbank.errors import DataCorrupt, InvalidSpec, Permanent, SourceGone, Unsupported
 from cinderbank.facts import BackupId, ChunksFound, VolumeId
 from cinderbank.ports.cloud import Secret

@@ -30,6 +30,7 @@ from cinderbank.bank.chunk import max_object_bytes, may_be_chunk
 from cinderbank.bank.commit import claim_of, seal_of
 from cinderbank.bank.first_release import SingleCopies
 from cinderbank.bank.index import ENTRY_BYTES, MAX_PART_ENTRIES, Entry
+from cinderbank.bank.index_parts import decode_part
 from cinderbank.bank.inventory import Inventory, Volume, make_roll, write_roll
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey, SessionRef
@@ -50,7 +51,6 @@ from cinderbank.bank.store import (
     is_older,
     side_by_side,
 )
-from cinderbank.bank.writer import decode_part
 from cinderbank.errors import Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
 from cinderbank.facts import BackupId
 

@@ -21,10 +21,12 @@ from contextlib import suppress
 from dataclasses import KW_ONLY, asdict, dataclass, replace
 from functools import cached_property
 from itertools import islice
+from typing import TYPE_CHECKING
 
 import numpy as np
 
-from cinderbank.bank import chunk, layout, twice
+from cinderbank import moved
+from cinderbank.bank import layout, twice
 from cinderbank.bank import manifest as manifests
 from cinderbank.bank.chunk import Envelope, EnvelopeKeys, max_object_bytes
 from cinderbank.bank.index import (
@@ -41,6 +43,7 @@ from cinderbank.bank.index import (
     read_part,
     unpack_entry,
 )
+from cinderbank.bank.index_parts import read_part_body
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.listing import ChunkListing
 from cinderbank.bank.locks import AttemptLocks
@@ -330,32 +333,6 @@ def _listed(store: ObjectStore, prefix: str) -> Iterator[tuple[int, int]]:
             yield place
 
 
-def read_part_body(
-    store: ObjectStore,
-    key: str,
-    entries: int,
-    ref: PartRef,
-    keys: EnvelopeKeys | None = None,
-    entry_bytes: int = ENTRY_BYTES,
-) -> Buffer:
-    """Return the plain bytes of an index part after comparing its hash. Raises DataCorrupt."""
-    max_bytes = chunk.max_object_bytes(entries * entry_bytes)
-    found = twice.read(store, key, max_bytes, lambda body: decode_part(body, key, entries, ref, keys, entry_bytes))
-    if found is None:
-        raise DataCorrupt(f"{key}: index part is missing")
-    return found
-
-
-def decode_part(
-    body: bytes, key: str, entries: int, ref: PartRef, keys: EnvelopeKeys | None, entry_bytes: int = ENTRY_BYTES
-) -> Buffer:
-    envelope = Envelope(keys)
-    plain = envelope.decode(body, entries * entry_bytes, key, holds=part_holds(entry_bytes))
-    if envelope.digest(plain).hex() != ref.hash:
-        raise DataCorrupt(f"{key}: the index part does not have the hash that the manifest states")
-    return plain
-
-
 def existing_manifest(
     store: ObjectStore, session: SessionRef, volume_id: VolumeId, keys: EnvelopeKeys | None = None
 ) -> Manifest | None:
@@ -517,3 +494,7 @@ def sweep_journal(store: ObjectStore, session: SessionRef) -> None:
     keys = (layout.journal(*session, *place) for place in _listed(store, layout.journal_prefix(*session)))
     while batch := list(islice(keys, BATCH_KEYS)):
         store.delete_many(batch)
+
+
+if not TYPE_CHECKING:
+    __getattr__ = moved.names_of(__name__)

@@ -313,6 +313,19 @@ def test_a_key_is_replaced_without_the_setting(server, rights, caplog):
     assert site.read(made, keks=[new], at=at, now=lambda: datetime.now(UTC)) == site.content
 
 
+@pytest.mark.parametrize("mode", LockMode)
+def test_the_seal_locks_a_key_that_came_after_the_transfer_and_shortens_no_lock(server, mode):
+    bucket, new, lock = LockedBucket(server), KeyEncryptionKey(bytes(32)), replace(LOCK, mode=mode)
+    site = LockedSite(bucket.store(bucket.keys(lock=lock)), now=now, is_encrypted=True, lock=lock)
+    site.transfer(made := site.new_id())
+    before = site.store.retention(layout.BANK)
+    rotate_kek(bank_on(bucket.store(bucket.keys(lock=None)), keks=[KEK], now=now).keys, KEK.id, new)
+    site.options["keks"] = [new]
+    claimed = site.claim(site.seal(made)).retention
+    assert all(site.store.retention(key).covers(claimed) for key in site.needs(made))
+    assert site.store.retention(layout.BANK) == before
+
+
 def test_a_key_is_replaced_in_a_bucket_with_versions_and_without_object_lock(server, caplog):
     bucket, new = LockedBucket(server, has_lock=False), KeyEncryptionKey(bytes(32))
     bucket.owner.set_bucket_versioning(bucket.name, VersioningConfig("Enabled"))

@@ -11,12 +11,12 @@ import pytest
 
 from cinderbank.bank import layout, twice
 from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.keyring import add_kek
-from cinderbank.errors import DataCorrupt
+from cinderbank.bank.keyring import add_kek, replace_kek
+from cinderbank.errors import DataCorrupt, Forbidden
 from tests.fakes.locked_site import DAY, LOCK, ravage
 from tests.fakes.object_store import Crash
 from tests.fakes.versioned_store import VersionedMemoryStore
-from tests.unit.bank.test_locks import GOVERNANCE, assert_locked, both_ways, kill_from, new_site
+from tests.unit.bank.test_locks import GOVERNANCE, KEK, SITE, assert_locked, both_ways, kill_from, new_site
 
 
 def move(site):
@@ -35,7 +35,7 @@ def kill_at(site, verb, part):
     site.store.before_request = kill
 
 
-@pytest.mark.parametrize("harm", ["delete", "overwrite"])
+@pytest.mark.parametrize("harm", ["delete", "overwrite", "replace"])
 @pytest.mark.parametrize("lock", [None, LOCK, GOVERNANCE], ids=["no lock", "late", "other mode"])
 @pytest.mark.parametrize("work", ["seal", "second attempt"])
 def test_an_index_that_is_hit_before_any_request_is_locked_or_not_claimed(work, lock, harm):
@@ -54,7 +54,10 @@ def test_an_index_that_is_hit_before_any_request_is_locked_or_not_claimed(work, 
             if number >= due and not hit:
                 hit += [key for key in store.objects if f"{made}/index/0001/" in key]
                 for key in hit:
+                    good = store.kept[key][0].version
                     store.delete_many([key]) if harm == "delete" else store.put(key, b"?")
+                    if harm == "replace":
+                        store.destroy(good)
 
         store.before_request = strike
         try:
@@ -87,6 +90,72 @@ def test_the_seal_in_a_moved_bank_locks_the_manifest_last(is_encrypted):
         assert not [key for verb, key in site.store.requests if verb == "PUT RETENTION" and key.endswith("/manifest")]
         kill_from(site.store, math.inf)
         assert_locked(site, site.seal(made))
+
+
+@pytest.mark.parametrize("lock", [None, LOCK, GOVERNANCE], ids=["no lock", "late", "other mode"])
+def test_a_second_attempt_may_follow_a_seal_that_was_killed_at_any_request(lock):
+    for requests in count():
+        site = new_site(chunks=3, lock=lock)
+        site.nights(1)
+        site.transfer(made := site.new_id())
+        site.options["lock"], site.store.now = LOCK, site.store.now + 25 * DAY
+        kill_from(site.store, requests)
+        with pytest.raises(Crash):
+            site.seal(made)
+        kill_from(site.store, math.inf)
+        if layout.seal(SITE, made, site.volume_id) in site.store.objects:
+            break
+        site.store.delete_many([*twice.both(layout.manifest(SITE, made, site.volume_id))])
+        site.transfer(made, attempt=2)
+        assert_locked(site, site.seal(made))
+    assert requests > 20
+
+
+def test_the_seal_locks_a_key_that_was_added_without_a_lock_since_the_transfer():
+    site, new = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
+    site.nights(1)
+    site.transfer(made := site.new_id())
+
+    def refuse(_, verb, key):
+        if verb == "GET RETENTION":
+            raise Forbidden(key)
+
+    site.store.before_request = refuse
+    replace_kek(site.bank(lock=None).keys, KEK.id, new)
+    kill_from(site.store, math.inf)
+    site.options["keks"] = [new]
+    site.store.requests.clear()
+    assert_locked(site, site.seal(made))
+    assert not [key for verb, key in site.store.requests if verb == "PUT RETENTION" and "/chunks/" in key]
+
+
+def test_an_added_key_is_locked_if_all_that_is_read_is_older_than_the_versioning():
+    """A store need not name the version of such an object. The change of the key is killed at each request in turn."""
+    new = KeyEncryptionKey(bytes(32))
+    for requests in count():
+        site = new_site(chunks=3, is_encrypted=True)
+        [made], store, was_killed = site.nights(1), site.store, False
+        old = set(store.objects)
+        for most in (requests, math.inf):
+
+            def answer(number, verb, key, store=store, old=old, most=most):
+                if number >= most:
+                    raise Crash
+                store.has_named_version |= verb == "PUT" or (verb == "GET" and key in store.objects.keys() - old)
+
+            store.requests.clear()
+            store.before_request, store.has_named_version = answer, False
+            with suppress(Crash):
+                replace_kek(site.bank(lock=None, keks=[KEK, new] if was_killed else [KEK]).keys, KEK.id, new)
+                break
+            was_killed = True
+        kill_from(store, math.inf)
+        at = store.now = store.now + 20 * DAY
+        ravage(store, store.destroy, at)
+        assert site.read(made, at=at, keks=[new]) == site.content, requests
+        if not was_killed:
+            break
+    assert requests > 20
 
 
 def test_a_key_whose_delete_marker_was_removed_is_locked_again():
