@@ -23,10 +23,10 @@ from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from itertools import chain, islice
+from itertools import chain, islice, takewhile
 
 from cinderbank.bank import layout, twice
-from cinderbank.bank.crypto import WrappedKey
+from cinderbank.bank.crypto import WrappedKey, take_back_removed
 from cinderbank.bank.index import Entry
 from cinderbank.bank.index_parts import read_part_body
 from cinderbank.bank.keyring import BackupKeys, Keyring
@@ -49,6 +49,7 @@ from cinderbank.bank.versions import (
     has_same_bytes,
     keeps_versions,
     locks_of,
+    of_key,
     oldest,
     versioned,
     versions_of,
@@ -306,6 +307,10 @@ def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
     if body is None:
         raise _deleted(version.key)
     store.put_locked(version.key, body, wanted)
+    if layout.parse_wrapped_key(layout.first(version.key)):
+        since = takewhile(lambda each: each.id != version.id, of_key(store, version.key))
+        if any(each.is_marker for each in since):  # we have undone a deletion, perhaps that of `remove_kek`
+            take_back_removed(store, [version.key])
 
 
 def extend_versions(store: VersionedStore, versions: Iterable[Version], wanted: Retention) -> int:

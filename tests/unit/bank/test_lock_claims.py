@@ -6,12 +6,13 @@ import math
 from contextlib import suppress
 from dataclasses import replace
 from itertools import count
+from threading import Lock
 
 import pytest
 
 from cinderbank.bank import layout, twice
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.keyring import add_kek, replace_kek
+from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
+from cinderbank.bank.keyring import add_kek, remove_kek, replace_kek
 from cinderbank.errors import DataCorrupt, Forbidden
 from tests.fakes.locked_site import DAY, LOCK, ravage
 from tests.fakes.object_store import Crash
@@ -127,6 +128,30 @@ def test_the_seal_locks_a_key_that_was_added_without_a_lock_since_the_transfer()
     site.store.requests.clear()
     assert_locked(site, site.seal(made))
     assert not [key for verb, key in site.store.requests if verb == "PUT RETENTION" and "/chunks/" in key]
+
+
+@pytest.mark.parametrize("work", ["transfer", "seal"])
+@pytest.mark.parametrize("is_removed", [True, False], ids=["removed", "only marked"])
+def test_a_key_that_is_written_again_for_another_mode_neither_returns_nor_vanishes(work, is_removed, monkeypatch):
+    monkeypatch.setattr("cinderbank.bank.locks.AT_ONCE", 1)  # a removal beside the other copy's PUT ends in Conflict
+    site, new = new_site(chunks=3, is_encrypted=True), KeyEncryptionKey(bytes(32))
+    site.nights(1)
+    store, made, first = site.store, site.new_id(), Lock()
+    if work == "seal":
+        site.transfer(made)
+    add_kek(ring := site.bank(lock=GOVERNANCE, keks=[KEK, new]).keys, new)
+    wrapped = layout.wrapped_key(ring.new_data_key(list_keys(store)).id.hex(), KEK.id)
+
+    def remove(_, verb, key):
+        if (verb, key) == ("PUT", wrapped) and first.acquire(blocking=False):
+            remove_kek(ring, KEK.id) if is_removed else store.put(layout.retired_key(KEK.id), b"")
+
+    store.before_request, site.options["keks"] = remove, [new]
+    if work == "transfer":
+        site.transfer(made)
+    site.seal(made)
+    assert first.locked() and site.read(made) == site.content
+    assert [key in store.objects for key in twice.both(wrapped)] == [not is_removed] * 2
 
 
 def test_an_added_key_is_locked_if_all_that_is_read_is_older_than_the_versioning():
