@@ -14,7 +14,6 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 
 from cinderbank.bank import layout
@@ -26,7 +25,7 @@ from tests.fakes.backups import CHUNK, IMAGE, NOW, READER, SITE, VOLUME, backup_
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import Crash, MemoryStore
 
-IS_FIRST_RELEASE = find_spec("cinderbank.domain") is not None
+IS_FIRST_RELEASE = (Path(layout.__file__).parents[1] / "domain").is_dir()
 OTHER_SITE = "site-b"
 DRILL = "dddddddd-2222-4333-8444-555555555555"
 # Public, and of no other bank.

@@ -19,9 +19,10 @@ from tests.rig.helm import helm
 from tests.stage.cloud import until
 from tests.stage.docs import shell
 from tests.stage.namespace import Namespace, Refused
+from tests.stage.releases import RELEASES
 from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, ROOT, Site, backup
 
-FIRST, SECOND = "40f5e9e", "1ea27619"
+FIRST, SECOND, THIRD = RELEASES
 WHOLE = "kubectl apply -k deploy/; kubectl apply -k deploy/persistent-volumes"
 PARTS = "kubectl apply -k crds/; kubectl apply -k deploy/base; kubectl apply -k deploy/rbac-cluster"
 NAMESPACED = """
@@ -149,7 +150,7 @@ def cluster(site: Site, tmp_path: Path) -> Iterator[Cluster]:
 
 
 @nightly
-@pytest.mark.parametrize("release", [FIRST, SECOND])
+@pytest.mark.parametrize("release", RELEASES)
 def test_every_path_of_a_release_is_still_there(release: str) -> None:
     paths = shell(f"git ls-tree -r --name-only {release} crds deploy", ROOT).split()
     assert paths
@@ -178,8 +179,9 @@ def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Clus
 @nightly
 @pytest.mark.parametrize(
     ("release", "earlier", "now"),
-    [(FIRST, WHOLE, WHOLE), (FIRST, PARTS, PARTS), (FIRST, WHOLE, ONE_FILE), (SECOND, ONE_FILE, ONE_FILE), (SECOND, ONE_FILE, WHOLE)],
-    ids=["first-whole", "first-parts", "first-to-one-file", "second-one-file", "second-to-whole"],
+    [(FIRST, WHOLE, WHOLE), (FIRST, PARTS, PARTS), (FIRST, WHOLE, ONE_FILE), (SECOND, ONE_FILE, ONE_FILE), (SECOND, ONE_FILE, WHOLE),
+     (THIRD, ONE_FILE, ONE_FILE), (THIRD, WHOLE, WHOLE)],
+    ids=["first-whole", "first-parts", "first-to-one-file", "second-one-file", "second-to-whole", "third-one-file", "third-whole"],
 )  # fmt: skip
 def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, cluster: Cluster) -> None:
     # Other tests have applied the CRDs, under managers that a user's cluster does not have.
@@ -192,7 +194,9 @@ def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, 
 
 
 @nightly
-@pytest.mark.parametrize(("release", "earlier"), [(FIRST, WHOLE), (SECOND, ONE_FILE)], ids=["first", "second"])
+@pytest.mark.parametrize(
+    ("release", "earlier"), [(FIRST, WHOLE), (SECOND, ONE_FILE), (THIRD, ONE_FILE)], ids=["first", "second", "third"]
+)
 def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluster: Cluster) -> None:
     cluster.install(release, earlier.replace("--server-side", "--server-side --force-conflicts"))
     with cluster.keeping_a_backup():

@@ -162,11 +162,12 @@ def parameters(value):
         signature = inspect.signature(value)
     except ValueError:  # it is constructed by a built-in class
         return ""
-    bare = [
-        each.replace(annotation=each.empty, default=each.empty if each.default is each.empty else 0)
-        for each in signature.parameters.values()
-        if not each.name.startswith("_") or each.default is each.empty  # the private state of a dataclass
-    ]
+    bare, holds_place = [], False
+    for each in reversed(signature.parameters.values()):
+        # The private state of a dataclass is left out, unless a public parameter has its position after it.
+        if not each.name.startswith("_") or each.default is each.empty or holds_place:
+            bare.insert(0, each.replace(annotation=each.empty, default=each.empty if each.default is each.empty else 0))
+            holds_place = each.kind <= each.POSITIONAL_OR_KEYWORD
     return str(inspect.Signature(bare))
 
 

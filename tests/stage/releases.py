@@ -10,7 +10,7 @@ import yaml
 
 ROOT = Path(__file__).resolve().parents[2]
 GOLDEN = ROOT / "tests/golden/objects"
-RELEASES = ("40f5e9e", "1ea27619")
+RELEASES = ("40f5e9e", "1ea27619", "25a3c5f8")
 
 
 def unpack(release, folder):

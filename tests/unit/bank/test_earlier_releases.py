@@ -1,4 +1,5 @@
-"""The real earlier releases meet a bank with patches: they refuse what they do not know, and delete nothing needed."""
+"""The real earlier releases meet a bank with patches: they refuse what they do not know, and delete nothing needed.
+Those that know patches restore and delete what today's code has written."""
 
 import os
 import pickle
@@ -9,7 +10,8 @@ import pytest
 
 from cinderbank.bank.reader import BackupReader
 from tests.fakes.backups import SITE
-from tests.stage.releases import unpack
+from tests.golden.make_patches import make
+from tests.stage.releases import RELEASES, unpack
 from tests.unit.bank.test_upgrade import GOLDEN, Golden, numbered
 
 pytestmark = pytest.mark.nightly
@@ -17,7 +19,7 @@ UNPATCHED, PATCHED = 0, (2, 9, 10, 11)
 DELETIONS = [(), (UNPATCHED,), (2,), (11,), (UNPATCHED, 2, 9, 10), PATCHED]
 
 
-@pytest.fixture(scope="module", params=["40f5e9e", "1ea27619"])
+@pytest.fixture(scope="module", params=RELEASES[:2])
 def release(request, tmp_path_factory):
     return unpack(request.param, tmp_path_factory.mktemp("release"))
 
@@ -57,4 +59,22 @@ def test_it_refuses_patched_backups_and_deletes_nothing_that_they_need(release, 
         assert golden.contents() == golden.backups, gone
         # Nor does this release, when it finishes what the earlier one has begun.
         golden.maintain(0, 31, 31)
+        assert golden.contents() == golden.backups, gone
+
+
+@pytest.mark.parametrize("commit", RELEASES[2:])
+@pytest.mark.parametrize("name", ["patches/plain", "patches/encrypted"])
+def test_one_that_knows_patches_works_in_a_bank_that_today_s_code_has_written(commit, name, tmp_path):
+    golden = Golden(name)
+    golden.store.objects = make(is_encrypted=bool(golden.key_files)).store.objects
+    restores = [("restore", numbered(each)) for each in (UNPATCHED, *PATCHED)]
+    stories = [[*(("delete", numbered(each)) for each in gone), *[("collect", None)] * 3] for gone in DELETIONS]
+    (outcomes, _), *results = played(unpack(commit, tmp_path), golden, [restores, *stories])
+    assert outcomes == ["66 entries"] * len(restores)
+    for gone, (outcomes, objects) in zip(DELETIONS, results, strict=True):
+        assert outcomes == ["True"] * len(gone) + ["collected"] * 3
+        golden = Golden(name)
+        golden.store.objects = objects
+        for each in gone:
+            del golden.backups[SITE, numbered(each)]
         assert golden.contents() == golden.backups, gone

@@ -22,12 +22,13 @@ from cinderbank.transfer.pipeline import ProgressMeter
 from tests.fakes.backups import CHUNK, IMAGE, SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import Crash, MemoryStore
+from tests.stage.releases import RELEASES
 from tests.unit.bank.test_independent_reader import restore
 from tests.unit.bank.test_round_trip import read_all
 
 GOLDEN = Path(__file__).parents[2] / "golden"
-DELETIONS = ["40f5e9e/deletion", "1ea27619/deletion"]
-HISTORIES = ["40f5e9e/history", "1ea27619/history"]
+DELETIONS = [f"{release}/deletion" for release in RELEASES]
+HISTORIES = [f"{release}/history" for release in RELEASES]
 WITHOUT_SECOND_COPIES = ["format-1/plain", "format-1/incremental", "format-1/encrypted", "40f5e9e/deletion"]
 
 
@@ -120,7 +121,7 @@ def test_both_readers_restore_every_backup(name, tmp_path):
         assert hashlib.sha512((tmp_path / "out").read_bytes()).hexdigest() == digest
 
 
-@pytest.mark.parametrize("name", [*WITHOUT_SECOND_COPIES, "1ea27619/deletion"])
+@pytest.mark.parametrize("name", [*WITHOUT_SECOND_COPIES, *DELETIONS[1:]])
 def test_a_bank_is_clean_before_and_after_its_first_maintenance(name):
     golden = Golden(name)
     before = dict(golden.store.objects)
@@ -129,7 +130,7 @@ def test_a_bank_is_clean_before_and_after_its_first_maintenance(name):
     assert before.items() <= golden.store.objects.items()
 
 
-@pytest.mark.parametrize("name", [*WITHOUT_SECOND_COPIES, "1ea27619/deletion", *HISTORIES])
+@pytest.mark.parametrize("name", [*WITHOUT_SECOND_COPIES, *DELETIONS[1:], *HISTORIES])
 def test_maintenance_loses_nothing_and_deletions_free_everything(name):
     golden = Golden(name)
     assert golden.maintain(2, 31, 31) == golden.flaws(read_only=False) == []
@@ -144,7 +145,7 @@ def test_maintenance_loses_nothing_and_deletions_free_everything(name):
     assert golden.keys("sites/") + golden.keys("scrub/") == void_seals
 
 
-@pytest.mark.parametrize("name", [*WITHOUT_SECOND_COPIES, "1ea27619/deletion"])
+@pytest.mark.parametrize("name", [*WITHOUT_SECOND_COPIES, *DELETIONS[1:]])
 def test_each_lost_copy_is_reported_after_the_first_maintenance(name):
     golden = Golden(name)
     golden.maintain(0)

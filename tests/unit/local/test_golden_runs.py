@@ -14,9 +14,14 @@ from tests.fakes.backups import SITE, VOLUME
 from tests.fakes.restoring_cloud import RestoringCloud
 from tests.fakes.s3_server import serving
 from tests.golden.make_runs import WORDS, run_folder, start
+from tests.stage.releases import RELEASES
 
 ROOT = Path(__file__).parents[3]
-RUNS = ROOT / "tests/golden/1ea27619/runs"
+
+
+@pytest.fixture(params=RELEASES[1:])  # the first release could not work without Kubernetes
+def runs(request):
+    return ROOT / "tests/golden" / request.param / "runs"
 
 
 def as_of_now(record, killed_at):
@@ -25,16 +30,16 @@ def as_of_now(record, killed_at):
     return re.sub(r"\d{4}-\d\d-\d\dT[\d:.]+Z", lambda at: f"{datetime.fromisoformat(at[0]) + shift:%FT%T.%fZ}", record)
 
 
-def repeat(verb, home):
+def repeat(runs, verb, home):
     """Repeat the command that was killed. Returns the record that it found, the store and the cloud."""
-    left = json.loads((RUNS / verb / "cloud.json").read_text())
-    text = as_of_now((RUNS / verb / "run.json").read_text(), datetime.fromisoformat(left["killed_at"]))
+    left = json.loads((runs / verb / "cloud.json").read_text())
+    text = as_of_now((runs / verb / "run.json").read_text(), datetime.fromisoformat(left["killed_at"]))
     record = json.loads(text)
     with serving() as s3, RestoringCloud([]) as cloud:
         cloud.things = left["resources"]
-        for path in (RUNS / verb / "bank").rglob("*"):
+        for path in (runs / verb / "bank").rglob("*"):
             if path.is_file():
-                s3.store.put(path.relative_to(RUNS / verb / "bank").as_posix(), path.read_bytes())
+                s3.store.put(path.relative_to(runs / verb / "bank").as_posix(), path.read_bytes())
         folder = run_folder(home, s3, cloud) / record["metadata"]["uid"]
         folder.mkdir(parents=True)
         (folder / "run.json").write_text(text)
@@ -49,15 +54,15 @@ def repeat(verb, home):
 
 
 @pytest.mark.parametrize("verb", WORDS)
-def test_the_same_command_finds_its_record_with_all_intents(verb):
-    raw = json.loads((RUNS / verb / "run.json").read_text())
-    run = FileRecords(RUNS / verb, raw)
+def test_the_same_command_finds_its_record_with_all_intents(runs, verb):
+    raw = json.loads((runs / verb / "run.json").read_text())
+    run = FileRecords(runs / verb, raw)
     assert run.serves(raw["asked"])
     assert len(run.memory.intents) == len(raw["status"]["intents"])
 
 
-def test_a_backup_is_completed_from_the_snapshot_that_it_has(tmp_path):
-    record, store, cloud = repeat("backup", tmp_path)
+def test_a_backup_is_completed_from_the_snapshot_that_it_has(runs, tmp_path):
+    record, store, cloud = repeat(runs, "backup", tmp_path)
     [key] = catalog.sealed_keys(store)
     assert key == (SITE, record["status"]["backupID"], VOLUME)
     reader = BackupReader.open(store, *key.session)
@@ -67,8 +72,8 @@ def test_a_backup_is_completed_from_the_snapshot_that_it_has(tmp_path):
     assert list(cloud.things["volumes"]) == [VOLUME]
 
 
-def test_a_restore_is_completed(tmp_path):
-    _, _, cloud = repeat("restore", tmp_path)
+def test_a_restore_is_completed(runs, tmp_path):
+    _, _, cloud = repeat(runs, "restore", tmp_path)
     [volume] = [each for each in cloud.things["volumes"].values() if each["id"] != VOLUME]
     assert volume["name"] == "restored"
     image = cloud.uploaded[volume["imageRef"]]

@@ -48,10 +48,10 @@ def end_all(house, path, type_, holds="True"):
 
 
 def test_each_deprecated_field_gets_one_warning_with_its_successor():
-    first, second = (list(warnings_of(samples(release)["policy"])) for release in RELEASES)
+    first, *later = (list(warnings_of(samples(release)["policy"])) for release in RELEASES)
     assert [each.split()[0] for each in first] == ["spec.verify", "spec.drill.every"]
     assert "spec.maintenance.check" in first[0] and "spec.drill.interval" in first[1]
-    assert second == []
+    assert later and not any(later)
 
 
 def test_only_the_policy_is_warned_of_its_template():
