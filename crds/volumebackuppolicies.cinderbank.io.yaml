@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 1189172cc9825c8b
+    cinderbank.io/schema-hash: 92951629ae2813bd
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -537,9 +537,8 @@ spec:
                       transport:
                         description: How the volume is read. Device attaches a copy of it to a Job. Raw
                           and Vdi copy it into a Glance image of that format; Vdi has only used data.
-                          Glance chooses between these two. Auto uses Device, unless that is impossible
-                          or Glance is faster; status.noDevice then says why. Qcow2 is deprecated and
-                          means Glance.
+                          Glance chooses between these two. Auto uses Device, unless that is impossible;
+                          status.noDevice then says why. Qcow2 is deprecated and means Glance.
                         type: string
                         default: Auto
                         enum:

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 83cb9e4ef21e6f45
+    cinderbank.io/schema-hash: 5df886104d695e7a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -453,8 +453,8 @@ spec:
               transport:
                 description: How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi
                   copy it into a Glance image of that format; Vdi has only used data. Glance chooses between
-                  these two. Auto uses Device, unless that is impossible or Glance is faster; status.noDevice
-                  then says why. Qcow2 is deprecated and means Glance.
+                  these two. Auto uses Device, unless that is impossible; status.noDevice then says why.
+                  Qcow2 is deprecated and means Glance.
                 type: string
                 default: Auto
                 enum:
@@ -1114,7 +1114,7 @@ spec:
                     type: string
                     maxLength: 1024
                   message:
-                    description: What is missing, and what to do about it; or why Glance is faster.
+                    description: What is missing, and what to do about it.
                     type: string
                     maxLength: 32768
               transportReason:

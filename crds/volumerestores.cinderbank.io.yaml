@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: b3bf6c9a0e93548e
+    cinderbank.io/schema-hash: a3165491776bd801
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -552,9 +552,9 @@ spec:
               transport:
                 description: 'How the volume is written. Device attaches it to a Job. Raw and Qcow2 create
                   it from a Glance image of that format; Qcow2 has only used data. Glance chooses between
-                  these two. Auto uses Device, unless that is impossible or Glance is faster; status.noDevice
-                  then says why. A backup whose content looks like a disk image (other than LUKS) needs
-                  Device, or Qcow2 and a back end such as Ceph: docs/transport.md.'
+                  these two. Auto uses Device, unless that is impossible; status.noDevice then says why.
+                  A backup whose content looks like a disk image (other than LUKS) needs Device, or Qcow2
+                  and a back end such as Ceph: docs/transport.md.'
                 type: string
                 default: Auto
                 enum:
@@ -1102,7 +1102,7 @@ spec:
                     type: string
                     maxLength: 1024
                   message:
-                    description: What is missing, and what to do about it; or why Glance is faster.
+                    description: What is missing, and what to do about it.
                     type: string
                     maxLength: 32768
               transportReason:

@@ -2272,7 +2272,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 1189172cc9825c8b
+    cinderbank.io/schema-hash: 92951629ae2813bd
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2801,9 +2801,8 @@ spec:
                       transport:
                         description: How the volume is read. Device attaches a copy of it to a Job. Raw
                           and Vdi copy it into a Glance image of that format; Vdi has only used data.
-                          Glance chooses between these two. Auto uses Device, unless that is impossible
-                          or Glance is faster; status.noDevice then says why. Qcow2 is deprecated and
-                          means Glance.
+                          Glance chooses between these two. Auto uses Device, unless that is impossible;
+                          status.noDevice then says why. Qcow2 is deprecated and means Glance.
                         type: string
                         default: Auto
                         enum:
@@ -3786,7 +3785,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 83cb9e4ef21e6f45
+    cinderbank.io/schema-hash: 5df886104d695e7a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4231,8 +4230,8 @@ spec:
               transport:
                 description: How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi
                   copy it into a Glance image of that format; Vdi has only used data. Glance chooses between
-                  these two. Auto uses Device, unless that is impossible or Glance is faster; status.noDevice
-                  then says why. Qcow2 is deprecated and means Glance.
+                  these two. Auto uses Device, unless that is impossible; status.noDevice then says why.
+                  Qcow2 is deprecated and means Glance.
                 type: string
                 default: Auto
                 enum:
@@ -4892,7 +4891,7 @@ spec:
                     type: string
                     maxLength: 1024
                   message:
-                    description: What is missing, and what to do about it; or why Glance is faster.
+                    description: What is missing, and what to do about it.
                     type: string
                     maxLength: 32768
               transportReason:
@@ -5430,7 +5429,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: b3bf6c9a0e93548e
+    cinderbank.io/schema-hash: a3165491776bd801
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5974,9 +5973,9 @@ spec:
               transport:
                 description: 'How the volume is written. Device attaches it to a Job. Raw and Qcow2 create
                   it from a Glance image of that format; Qcow2 has only used data. Glance chooses between
-                  these two. Auto uses Device, unless that is impossible or Glance is faster; status.noDevice
-                  then says why. A backup whose content looks like a disk image (other than LUKS) needs
-                  Device, or Qcow2 and a back end such as Ceph: docs/transport.md.'
+                  these two. Auto uses Device, unless that is impossible; status.noDevice then says why.
+                  A backup whose content looks like a disk image (other than LUKS) needs Device, or Qcow2
+                  and a back end such as Ceph: docs/transport.md.'
                 type: string
                 default: Auto
                 enum:
@@ -6524,7 +6523,7 @@ spec:
                     type: string
                     maxLength: 1024
                   message:
-                    description: What is missing, and what to do about it; or why Glance is faster.
+                    description: What is missing, and what to do about it.
                     type: string
                     maxLength: 32768
               transportReason:

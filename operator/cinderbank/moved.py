@@ -75,7 +75,10 @@ MOVED: dict[str, tuple[str, ...]] = {
     "policy.status": ("controllers.policy_status",),
     "policy.work": ("controllers.policy",),
     "restore.api": ("api.volume_restore",),
+    "restore.shortcut": ("restore.former_shortcut", "runs.retired"),
     "runs.model": ("model",),
+    "runs.shortcut": ("runs.former_shortcut", "runs.retired"),
+    "runs.speed": ("runs.retired",),
     "runs.status": ("api.run_status",),
 }
 """The modules that are gone, and where their names are now. A package has no successor."""

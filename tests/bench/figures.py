@@ -33,7 +33,7 @@ _TRANSPORTS = (
     ("_glance", names.OWN_GLANCE, names.BY_HAND, names.ON_CEPH | names.ON_NFS),
     ("_on_ceph", names.OWN_ON_CEPH, names.BY_HAND_ON_CEPH, names.ON_CEPH),
 )
-"""A name without a transport is that of Device, which Auto chooses for a volume that it does not know."""
+"""A name without a transport is that of Device, which Auto chooses."""
 
 RATIOS: dict[str, Ratio] = {
     **{

@@ -12,6 +12,7 @@ import pytest
 
 from cinderbank.backup.steps import EncryptedVolumes
 from cinderbank.errors import Forbidden, OutcomeUnknown, OverQuota, Unavailable, Unsupported
+from cinderbank.facts import GIB, VolumeId
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.intents import ENCRYPTION_TAG, UNFINISHED
@@ -20,6 +21,7 @@ from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, run
 from tests.crash.test_backup import assert_backed_up, assert_no_leftovers
 from tests.crash.test_restore import assert_nothing_left, assert_restored
+from tests.fakes.bank import Session
 from tests.fakes.cloud import LUKS
 from tests.fakes.devices import FakeDevices
 
@@ -95,6 +97,33 @@ def test_a_crash_or_a_cancel_at_every_effect(kind: str, cluster: str) -> None:
             assert_done(kind, canceled)
         else:
             assert_failed(canceled, "Canceled")
+
+
+def nearly_empty(kind: str) -> Any:
+    """A volume of 1 GiB of which an earlier backup says that 5 % are used."""
+    simulation = site(kind)
+    if kind == "backup":
+        source = simulation.cloud.volumes["source"].facts()
+        last = Session(VolumeId("source"), False, True, True, content="data", size_bytes=GIB, source=source)
+        simulation.bank.sessions["0" * 26] = last
+    [session] = simulation.bank.sessions.values()
+    session.data_bytes = GIB // 20
+    return simulation
+
+
+@pytest.mark.parametrize("kind", ["backup", "restore"])
+def test_auto_attaches_a_nearly_empty_volume_and_asks_glance_nothing(kind: str) -> None:
+    simulation = nearly_empty(kind)
+    memory = finish(simulation)
+    assert (memory.outcome.phase, memory.transport, memory.no_device) == (Phase.COMPLETED, Transport.DEVICE, None)
+    assert not [verb for verb in (*simulation.faults.tried, *simulation.faults.reads) if "image" in verb]
+
+
+def test_a_small_volume_that_now_contains_a_disk_image_of_its_own_size_is_backed_up_exactly() -> None:
+    simulation = nearly_empty("backup")
+    simulation.cloud.volumes["source"].content = content = "qcow2 of 1024 MiB: inner"
+    memory = run(simulation).stored.record.memory
+    assert simulation.bank.sessions[memory.backup_id].content == content
 
 
 @pytest.mark.parametrize("verb", ["offer_volume", "accept_volume", "create_persistentvolume", "update_volume"])

@@ -23,12 +23,12 @@ STATES = {
 }
 
 
-def continued(state):
+def continued(state, seconds_later=30):
     """Today's operator, with the object, the cloud and the bank of this state."""
     raw = state["object"]
     is_backup = raw["kind"] == "VolumeBackup"
     site, reconciler = (BackupSimulation(), BackupReconciler) if is_backup else (RestoreSimulation(), RestoreReconciler)
-    site.clock.advance((datetime.fromisoformat(state["time"]) - site.clock.now()).total_seconds() + 30)
+    site.clock.advance((datetime.fromisoformat(state["time"]) - site.clock.now()).total_seconds() + seconds_later)
     site.cloud._ids = state["ids"]
     for name, kind in (("volumes", Volume), ("snapshots", Snapshot), ("images", Image)):
         setattr(site.cloud, name, {each["id"]: adapter(kind).validate_python(each) for each in state[name]})

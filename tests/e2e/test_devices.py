@@ -103,13 +103,13 @@ def test_from_ceph_to_nfs_and_back(scene: Scene, a: Running, b: Running, source:
     assert ended(scene.at_a, drill)["outcome"]["reason"] == "Verified"
 
 
-def test_auto_takes_glance_once_it_knows_that_the_volume_is_nearly_empty(scene: Scene, a: Running, source: Any) -> None:
+def test_auto_attaches_a_volume_that_it_knows_to_be_nearly_empty(scene: Scene, a: Running, source: Any) -> None:
     first, second = (ended(scene.at_a, backup(name, source=source)) for name in ("first", "second"))
-    assert (first["transport"], second["transport"]) == ("Device", "Vdi")
+    assert (first["transport"], second["transport"]) == ("Device", "Device")
     assert (second["contentHash"], second["progress"]["bytesStored"]) == (first["contentHash"], 0)
     restored = ended(scene.at_a, restore("second", backup_id=second["backupID"]))
-    assert second["noDevice"]["reason"] == restored["noDevice"]["reason"] == "GlanceIsFaster"
-    assert_same(a, source["volumeID"], a, restored, "Qcow2")
+    assert "noDevice" not in second and "noDevice" not in restored
+    assert_same(a, source["volumeID"], a, restored)
 
 
 def test_contents_that_look_like_disk_images(scene: Scene, a: Running, b: Running) -> None:

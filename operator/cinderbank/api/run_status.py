@@ -230,7 +230,7 @@ class NoDevice(ApiModel):
     reason: Word
     """One stable CamelCase word, for example DriverMissing."""
     message: Text
-    """What is missing, and what to do about it; or why Glance is faster."""
+    """What is missing, and what to do about it."""
 
 
 class Temporary(ApiModel):

@@ -376,8 +376,8 @@ class VolumeBackupSpec(ApiModel):
     again."""
     transport: Literal["Auto", "Device", "Glance", "Raw", "Vdi", "Qcow2"] = "Auto"
     """How the volume is read. Device attaches a copy of it to a Job. Raw and Vdi copy it into a Glance image of that
-    format; Vdi has only used data. Glance chooses between these two. Auto uses Device, unless that is impossible or
-    Glance is faster; status.noDevice then says why. Qcow2 is deprecated and means Glance."""
+    format; Vdi has only used data. Glance chooses between these two. Auto uses Device, unless that is impossible;
+    status.noDevice then says why. Qcow2 is deprecated and means Glance."""
     encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REENCRYPT
     """What to do with a volume that Cinder encrypts. Reencrypt reads its plain text from a device, and encrypts it with
     the bank's key. EscrowKey copies the ciphertext through Glance, and stores the volume's key from the key manager

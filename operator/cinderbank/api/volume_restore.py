@@ -535,8 +535,8 @@ class VolumeRestoreSpec(ApiModel):
     changed at any time."""
     transport: Literal["Auto", "Device", "Glance", "Raw", "Qcow2"] = "Auto"
     """How the volume is written. Device attaches it to a Job. Raw and Qcow2 create it from a Glance image of that format;
-    Qcow2 has only used data. Glance chooses between these two. Auto uses Device, unless that is impossible or
-    Glance is faster; status.noDevice then says why. A backup whose content looks like a disk image (other than LUKS)
+    Qcow2 has only used data. Glance chooses between these two. Auto uses Device, unless that is impossible;
+    status.noDevice then says why. A backup whose content looks like a disk image (other than LUKS)
     needs Device, or Qcow2 and a back end such as Ceph: docs/transport.md."""
     salvage: bool = False
     """Restore as much as possible of a damaged backup: missing data is replaced by zeros, and status.lost lists it. By

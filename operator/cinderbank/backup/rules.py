@@ -22,7 +22,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | session | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | transport | no transport is chosen yet | ChooseTransport |
 | sealing | the manifest exists and no transfer runs | Seal, or Conclude(Failed) if the manifest is not ours |
-| leaving_glance | Glance was chosen as the faster way, and has failed | CancelTransfer, DeleteImage, Wait, ReturnToDevice |
+| leaving_glance | release 25a3c5f8 chose Glance although a device was possible | see former_shortcut.py |
 | transfer | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, GiveUpDevice, Conclude(Failed) |
 | image_stage | otherwise | the stages image or device, volume and snapshot, from the last one back |
 
@@ -36,6 +36,7 @@ from dataclasses import replace
 
 from cinderbank.backup.adoption import adopting
 from cinderbank.backup.encryption import key_first, own_image_ids, refuse_source, refuse_upload, require_device
+from cinderbank.backup.former_shortcut import leaving_glance
 from cinderbank.backup.room import quota_step
 from cinderbank.backup.set_rules import busy_reason, set_step
 from cinderbank.backup.size import with_disk_size
@@ -60,10 +61,10 @@ from cinderbank.runs import intents
 from cinderbank.runs.claim import source_problem
 from cinderbank.runs.clean_up import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of
 from cinderbank.runs.device import clean_device, device_choice, device_kept, device_of, not_attached
-from cinderbank.runs.disk_size import in_cinder_bytes
 from cinderbank.runs.failure import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
 from cinderbank.runs.properties import not_backed_up
 from cinderbank.runs.record import Outcome, Phase, Transport, TransportChoice, known
+from cinderbank.runs.retired import weighed  # noqa: F401  a released name of this module
 from cinderbank.runs.rules import (
     HELD,
     HELD_BEAT_SECONDS,
@@ -86,12 +87,9 @@ from cinderbank.runs.rules import (
     remove_failed,
     settling,
     transfer_step,
-    undeletable_volume,
     untouched,
     wait_until_settled,
 )
-from cinderbank.runs.shortcut import ReturnToDevice, Weighed, faster_of, is_leaving, weigh
-from cinderbank.runs.speed import BACKUP_COSTS
 from cinderbank.runs.steps import (
     AddFinalizer,
     BackOff,
@@ -287,25 +285,7 @@ def transport(o: BackupObserved) -> Step | None:
         return ChooseTransport(ENCRYPTED_AS_RAW)
     if volume.encrypted:
         require_device(o, volume)
-    device, glance = device_choice(o), for_backup(o.request.transport, o.previous)
-    if device is None or o.request.transport is not Transport.AUTO:
-        return ChooseTransport(device or glance)
-    return ChooseTransport(faster_of(o, device, glance, weighed(o)))
-
-
-def weighed(o: BackupObserved) -> Weighed:
-    """Which transport Auto prefers. The last backup speaks for the volume unless there is a sign that it is being filled."""
-    volume, previous = known(o.memory.source), o.previous
-    if volume.encrypted:
-        return Weighed(False, "Cinder encrypts it")
-    if previous is None:
-        return Weighed(False, "it is not known yet how much of it is used")
-    if in_cinder_bytes(previous.size_bytes) != volume.size_gib * GIB:
-        return Weighed(False, "its size has changed since its last backup")
-    if previous.data_bytes == 0:
-        return Weighed(False, "it was blank at its last backup, so it is not known what it is for")
-    members = 1 if o.request.set is None else o.request.set.size  # they join the line one by one
-    return weigh(BACKUP_COSTS, previous, previous.size_bytes, max(o.runs_at_once, members))
+    return ChooseTransport(device_choice(o) or for_backup(o.request.transport, o.previous))
 
 
 def sealing(o: BackupObserved) -> Step | None:
@@ -318,19 +298,6 @@ def sealing(o: BackupObserved) -> Step | None:
         message = f"the manifest in the bank describes {o.bank.size_bytes} bytes, but the volume has {size}; it is not committed"
         raise DataCorrupt(message, reason="ManifestSizeMismatch")
     return Seal()
-
-
-def leaving_glance(o: BackupObserved) -> Step | None:
-    """The temporary volume stays, so the device has the same snapshot."""
-    if not is_leaving(o.memory):
-        return None
-    if step := end_transfer(o) or delete_images(o, o.images) or settling(o, intents.IMAGE):
-        return step
-    for volume in o.volumes:
-        if volume.status == "uploading":
-            seconds = poll_seconds(age_seconds(o, intents.IMAGE))
-            return Wait(seconds, "Imaging", undeletable_volume(volume), lacks_timeout=True)
-    return ReturnToDevice((intents.IMAGE,))
 
 
 def transfer(o: BackupObserved) -> Step | None:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from cinderbank.backup.adoption import recorded_conditions, with_earlier
 from cinderbank.backup.freeze import holds_freeze, longest_wait_seconds
 from cinderbank.backup.room import with_quota_for, with_quota_to_begin
-from cinderbank.backup.rules import next_step, weighed, with_updated_memory
+from cinderbank.backup.rules import next_step, with_updated_memory
 from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, EncryptedVolumes
 from cinderbank.backup.subject import of_claim, of_volume
@@ -33,7 +33,6 @@ from cinderbank.runs.failure import messages_about
 from cinderbank.runs.record import Memory, Phase, Temporary, known
 from cinderbank.runs.room import with_turn
 from cinderbank.runs.rules import USELESS_SNAPSHOT, first_usable, still_there
-from cinderbank.runs.shortcut import with_glance_checked
 from cinderbank.runs.steps import TickContext
 from cinderbank.runs.tick import Kind
 from cinderbank.runs.upload import failed_uploads
@@ -186,19 +185,16 @@ def _with_claim(seen: BackupObserved, context: TickContext, name: str) -> Backup
 
 
 def _with_transports(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    """Adds what the transport depends on, once the session exists: a device, and the volume's last backup."""
+    """Adds what the transport depends on, once the session exists: a device, or else the volume's last backup."""
     source = seen.memory.source
     if source is None or seen.bank is None or not seen.bank.intent:
         return seen
     if source.encrypted and seen.request.encrypted_volumes is EncryptedVolumes.ESCROW_KEY:
         return seen
     seen = with_check(seen, context, source.availability_zone, is_needed=source.encrypted)
-    if source.encrypted or not seen.request.transport.allows_any_format:
+    if seen.can_attach or source.encrypted or not seen.request.transport.allows_any_format:
         return seen
-    seen = replace(seen, previous=context.bank.previous(known(seen.memory.site), source.id))
-    if not (seen.can_attach and weighed(seen).is_glance):
-        return seen
-    return with_glance_checked(seen, context, intents.image_name(known(seen.memory.backup_id)))
+    return replace(seen, previous=context.bank.previous(known(seen.memory.site), source.id))
 
 
 def _with_bank(seen: BackupObserved, context: TickContext, backup_id: BackupId, *, tolerant: bool) -> BackupObserved:
@@ -299,5 +295,4 @@ BACKUP = Kind(
     temporaries=temporaries,
     progress=progress,
     longest_wait_seconds=longest_wait_seconds,
-    may_leave_glance=lambda o, memory: o.bank is not None and not o.bank.manifest,
 )

@@ -25,7 +25,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | guarded | someone removed our finalizer | AddFinalizer |
 | pinned | the backup is not protected in the bank yet | PinReader |
 | queued | nothing is created yet, and other restores come first | BackOff |
-| leaving_glance | Glance was chosen as the faster way, and has failed | see restore.shortcut |
+| leaving_glance | release 25a3c5f8 chose Glance although a device was possible | see restore.former_shortcut |
 | without_quota | the quota has no room for the new volume | Wait, BackOff; see runs.room |
 | transport | a device was given up | ChooseTransport, Conclude(Failed) |
 | given_up | something of that device is left | see restore.device |
@@ -92,10 +92,10 @@ from cinderbank.restore.encryption import (
 )
 from cinderbank.restore.fidelity import put_back
 from cinderbank.restore.flattening import flattening
+from cinderbank.restore.former_shortcut import leaving_glance
 from cinderbank.restore.handover import give_image_back, restored_outcome
 from cinderbank.restore.placement import Offered, damage_of, make_plan, place, size_warnings, summary
 from cinderbank.restore.reservation import refuse_changed, refuse_taken, reserve_stage, swap_warnings
-from cinderbank.restore.shortcut import leaving_glance, weighed
 from cinderbank.restore.steps import (
     BEING_MADE,
     CreateImage,
@@ -151,7 +151,6 @@ from cinderbank.runs.rules import (
     unwanted_image,
     wait_until_settled,
 )
-from cinderbank.runs.shortcut import faster_of
 from cinderbank.runs.steps import (
     IMAGE_IN_USE,
     AddFinalizer,
@@ -435,13 +434,7 @@ def transport(o: RestoreObserved) -> Step | None:
 def _choice(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice:
     if found.encryption is not None:
         return encrypted_transport(o.request)
-    device = device_choice(o)
-    if device is None:
-        return _through_glance(o, found, gib)
-    if o.request.transport is not Transport.AUTO:
-        return device
-    preferred = weighed(o, found, gib)
-    return faster_of(o, device, _through_glance(o, found, gib) if preferred.is_glance else device, preferred)
+    return device_choice(o) or _through_glance(o, found, gib)
 
 
 def _through_glance(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, Unavailable
-from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
+from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded
 from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind, with_planned_class, with_pods
 from cinderbank.restore.device import with_own_volumes
 from cinderbank.restore.drill import with_drill_images
@@ -17,7 +17,6 @@ from cinderbank.restore.handover import has_left_bank, may_be_in_use
 from cinderbank.restore.placement import Offered, Survey
 from cinderbank.restore.room import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
-from cinderbank.restore.shortcut import may_leave_glance, weighed
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.restore.swap import is_taken, leaves_volume
 from cinderbank.restore.swap_facts import ClaimMode, SwapStage
@@ -32,7 +31,6 @@ from cinderbank.runs.failure import PERMANENT_FAILURES, messages_about
 from cinderbank.runs.record import Phase, Temporary, Transport
 from cinderbank.runs.room import with_turn
 from cinderbank.runs.rules import still_there
-from cinderbank.runs.shortcut import with_glance_checked
 from cinderbank.runs.steps import TickContext
 from cinderbank.runs.tick import Kind
 from cinderbank.runs.transport import REFUSED_AS_RAW, is_shortcut
@@ -169,9 +167,6 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
         seen = with_check(seen, context, zone, is_needed=is_needed, is_encrypted=is_encrypted)
     if not (seen.identity.has_finalizer or request.dry_run):
         return seen  # the finalizer comes first
-    may_choose = seen.can_attach and request.transport is Transport.AUTO
-    if may_choose and weighed(seen, description, size_gib(description.size_bytes)).is_glance:
-        seen = with_glance_checked(seen, context, intents.restore_image_name(seen.identity.uid))
     cinder = context.cinder
     if description.encryption is not None:
         # Check that there is a usable key manager before anything is created.
@@ -243,5 +238,4 @@ RESTORE = Kind(
     temporaries=temporaries,
     progress=progress,
     may_be_in_use=may_be_in_use,
-    may_leave_glance=may_leave_glance,
 )

@@ -51,7 +51,7 @@ def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bo
         if isinstance(error, Retryable) and (is_needed or asked is Transport.DEVICE):
             raise
         return replace(seen, memory=replace(seen.memory, no_device=NoDevice(error.reason, error.message)))
-    return replace(seen, can_attach=True, runs_at_once=context.count_runs())
+    return replace(seen, can_attach=True)
 
 
 def with_device(seen: L, context: TickContext, key: str, value: str) -> L:

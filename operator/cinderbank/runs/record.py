@@ -96,7 +96,7 @@ class TransportChoice:
     """One stable CamelCase word."""
     message: str
     no_device: NoDevice | None = field(default=None, kw_only=True)
-    """Why no device is used, if one could be."""
+    """Why no device is used, if one could be. Only runs/retired.py sets it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,9 +282,8 @@ class Observed(Record):
     can_attach: bool = False
     """True if the volume can be used as a device. Observed only until a transport is chosen."""
     runs_at_once: int = field(default=1, kw_only=True)
-    """How many runs work together with this one, itself included. Like the next field, observed with `can_attach`."""
     no_glance: str = field(default="", kw_only=True)
-    """Why Glance cannot be used. Observed only if it would be faster than a device."""
+    """This field and the one before it are never observed. They remain for runs/retired.py and its callers."""
     device: DeviceFacts | None = None
     moved: frozenset[VolumeId] = frozenset()
     """Those of `volumes` that are in the project of the nodes."""

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, ClassVar, Protocol
 
-from cinderbank.errors import CinderbankError, Conflict, Retryable, Unsupported
+from cinderbank.errors import CinderbankError, Conflict, Unsupported
 from cinderbank.facts import ImageId, SnapshotId, VolumeId
 from cinderbank.ports.bank import Bank
 from cinderbank.ports.clock import Clock, Identities
@@ -38,15 +38,7 @@ from cinderbank.runs.record import (
     TransportChoice,
     known,
 )
-from cinderbank.runs.transport import (
-    IMAGE_FORMAT_REFUSED,
-    WITH_RAW,
-    fallback,
-    fallen_back,
-    is_shortcut,
-    with_choice,
-    with_way_out,
-)
+from cinderbank.runs.transport import IMAGE_FORMAT_REFUSED, fallback, fallen_back, with_choice, with_way_out
 
 
 class Records(Protocol):
@@ -265,8 +257,6 @@ class FallBack(Effect):
     choice: TransportChoice
 
     def perform(self, o: Observed, context: TickContext, memory: M) -> M:
-        if is_shortcut(memory):  # a device is better than a raw image, and any error leads there
-            raise Retryable(self.choice.message.removesuffix(WITH_RAW), reason=self.choice.reason)
         context.transfers.forget()
         context.records.event(self.choice.reason, self.choice.message, warning=True)
         return fallen_back(memory, self.choice)

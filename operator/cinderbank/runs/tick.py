@@ -32,7 +32,6 @@ from cinderbank.runs.delay import WORK_FACTOR, cause_of, is_lasting, overdue, wi
 from cinderbank.runs.failure import NO_TRANSFER_SLOT, as_cinderbank_error, recovered, with_error
 from cinderbank.runs.record import Identity, M, Memory, Observed, Phase, Record, Report, Temporary
 from cinderbank.runs.rules import as_shown
-from cinderbank.runs.shortcut import leaving, trouble_of
 from cinderbank.runs.steps import (
     BackOff,
     Conclude,
@@ -69,7 +68,7 @@ class Kind(Generic[L]):
     longest_wait_seconds: Callable[[Any, datetime], float] = lambda memory, now: math.inf
     """Limits the wait for the next tick, also during a back-off."""
     may_leave_glance: Callable[[L, Any], bool] = lambda o, memory: False
-    """True if the error in `memory` comes early enough to continue with a device; see runs/shortcut.py."""
+    """Not used. Callers of release 25a3c5f8 may pass it."""
 
 
 AFTER_EFFECT_SECONDS = 0.05
@@ -160,9 +159,6 @@ def _run(kind: Kind[L], initial: L, context: Offline) -> TickResult:
             memory = intents.ended(memory, step.intent, context.clock.now(), is_known=is_known)
         seed = initial.identity.uid
         memory = with_error(memory, error, now=now, seed=seed, performing=observed is not None)
-    trouble = trouble_of(initial.memory, memory)
-    if trouble is not None and observed is not None and kind.may_leave_glance(observed, memory):
-        memory = leaving(memory, trouble)
     return _publish(kind, initial, context, memory, observed, step, error)
 
 
@@ -282,7 +278,7 @@ def _is_leaving(identity: Identity, step: Step | None, error: CinderbankError | 
 def _requeue_seconds(memory: Memory, step: Step | None, error: CinderbankError | None, now: datetime) -> float | None:
     if error is not None:
         if memory.next_try_at is None:
-            return 0.0  # concluded, or it goes on with a device
+            return 0.0  # concluded
         return max(0.0, (memory.next_try_at - now).total_seconds())
     if isinstance(step, Wait):
         return max(step.seconds, LEAST_WAIT_SECONDS)

@@ -16,7 +16,7 @@ A restore uses Qcow2, unless the backup has so much data that its qcow2 image wo
 Cinder refuses. Then it uses Raw. A content that looks like a disk image (REFUSED_AS_RAW, which excludes LUKS) is
 restored only if Qcow2 was requested.
 
-All this applies if no device is used (runs/device.py, runs/shortcut.py); Glance chooses like Auto. Auto falls back to Raw if
+All this applies if no device is used (runs/device.py); Glance chooses like Auto. Auto falls back to Raw if
 the cloud does not support the other format.
 """
 
@@ -126,7 +126,7 @@ def with_choice(memory: M, choice: TransportChoice) -> M:
 
 
 def is_shortcut(memory: Memory) -> bool:
-    """True if the run goes through Glance although it could have a device."""
+    """True if release 25a3c5f8 sent the run through Glance although it could have a device (runs/former_shortcut.py)."""
     return memory.no_device is not None and memory.no_device.reason == GLANCE_IS_FASTER
 
 
