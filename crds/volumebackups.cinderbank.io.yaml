@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5df886104d695e7a
+    cinderbank.io/schema-hash: 9c77993b28701db0
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -845,7 +845,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesZero:
-                    description: Bytes that are zero and need no storage.
+                    description: Bytes in chunks that contain only zeros, which are skipped. Zeros in
+                      other chunks are not counted here; compression removes them.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1604,7 +1605,8 @@ spec:
                           format: int64
                           minimum: 0
                         bytesZero:
-                          description: Bytes that are zero and need no storage.
+                          description: Bytes in chunks that contain only zeros, which are skipped. Zeros
+                            in other chunks are not counted here; compression removes them.
                           type: integer
                           format: int64
                           minimum: 0

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a3165491776bd801
+    cinderbank.io/schema-hash: c8d8f6bb06327462
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -833,7 +833,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesZero:
-                    description: Bytes that are zero and need no storage.
+                    description: Bytes in chunks that contain only zeros, which are skipped. Zeros in
+                      other chunks are not counted here; compression removes them.
                     type: integer
                     format: int64
                     minimum: 0

@@ -3785,7 +3785,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5df886104d695e7a
+    cinderbank.io/schema-hash: 9c77993b28701db0
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4622,7 +4622,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesZero:
-                    description: Bytes that are zero and need no storage.
+                    description: Bytes in chunks that contain only zeros, which are skipped. Zeros in
+                      other chunks are not counted here; compression removes them.
                     type: integer
                     format: int64
                     minimum: 0
@@ -5381,7 +5382,8 @@ spec:
                           format: int64
                           minimum: 0
                         bytesZero:
-                          description: Bytes that are zero and need no storage.
+                          description: Bytes in chunks that contain only zeros, which are skipped. Zeros
+                            in other chunks are not counted here; compression removes them.
                           type: integer
                           format: int64
                           minimum: 0
@@ -5429,7 +5431,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a3165491776bd801
+    cinderbank.io/schema-hash: c8d8f6bb06327462
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -6254,7 +6256,8 @@ spec:
                     format: int64
                     minimum: 0
                   bytesZero:
-                    description: Bytes that are zero and need no storage.
+                    description: Bytes in chunks that contain only zeros, which are skipped. Zeros in
+                      other chunks are not counted here; compression removes them.
                     type: integer
                     format: int64
                     minimum: 0

@@ -11,7 +11,8 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
-from tests.demo.screen import Screen, mib, table
+from tests.demo.screen import Screen, table
+from tests.demo.sizes import DemoFailed, sizes
 from tests.rig.rig import Rig
 from tests.stage.cloud import Content
 from tests.stage.namespace import TERMINAL, Namespace, Object, phase_of
@@ -24,10 +25,6 @@ NAMESPACE = "demo"
 RUN = os.urandom(3).hex()
 PREFIX = f"demo-{RUN}"
 NAME = f"db-{RUN}"
-
-
-class DemoFailed(Exception):
-    """It did not do what it is to show; the message says what."""
 
 
 def main() -> int:
@@ -143,11 +140,8 @@ def compare(screen: Screen, at_a: str, at_b: str) -> None:
 
 
 def figures(done: Object, back: Object) -> list[tuple[str, str]]:
-    progress = done["status"]["progress"]
     return [
-        ("volume", mib(progress["bytesTotal"])),
-        ("of it zeros, not stored", mib(progress["bytesZero"])),
-        ("in the bank", mib(progress["bytesStored"])),
+        *sizes(done["status"]["progress"], CONTENT.used_mib),
         ("backup took", duration(done)),
         ("restore took", duration(back)),
     ]

@@ -63,7 +63,3 @@ def table(rows: Sequence[tuple[str, str]]) -> str:
     left = max(len(name) for name, _ in rows)
     right = max(len(value) for _, value in rows)
     return "\n".join(f"        {name:<{left}}   {value:>{right}}" for name, value in rows)
-
-
-def mib(count: float) -> str:
-    return f"{count / (1 << 20):,.0f} MiB"

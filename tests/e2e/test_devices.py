@@ -65,14 +65,6 @@ def source(a: Running) -> Iterator[dict[str, str]]:
     a.site.cloud.delete_volume(volume_id)
 
 
-@pytest.fixture(scope="module")
-def filled(a: Running) -> Iterator[dict[str, str]]:
-    """A volume with so much data that Auto prefers a device for its restore, too."""
-    volume_id = a.site.make_volume("filled", Content(size_gib=1, used_mib=840))
-    yield {"volumeID": volume_id}
-    a.site.cloud.delete_volume(volume_id)
-
-
 def ended(namespace: Namespace, body: Object, phase: str = "Completed") -> Any:
     """Apply the object, and return its status in this phase."""
     namespace.apply(body)
@@ -116,11 +108,7 @@ def test_contents_that_look_like_disk_images(scene: Scene, a: Running, b: Runnin
     ids = {name: a.site.make_volume(name, Content(1, 2, head=head(name))) for name in FORMATS}
     backups = {name: backup(name, source={"volumeID": ids[name]}) for name in FORMATS}
     scene.at_a.apply(*backups.values())
-    asked = dict.fromkeys(FORMATS, "Auto") | {"gpt": "Device", "iso": "Device"}  # Glance does these two no harm
-    restores = {
-        name: restore(name, backup_id=ended(scene.at_a, it)["backupID"], transport=asked[name])
-        for name, it in backups.items()
-    }
+    restores = {name: restore(name, backup_id=ended(scene.at_a, it)["backupID"]) for name, it in backups.items()}
     for namespace in (scene.at_a, scene.at_b):
         namespace.apply(*restores.values())
     for name, body in restores.items():
@@ -265,15 +253,15 @@ def broken(a: Running, how: str) -> Iterator[None]:
     ],
 )
 def test_auto_continues_through_glance(
-    how: str, reason: str, words: str, scene: Scene, a: Running, filled: Any
+    how: str, reason: str, words: str, scene: Scene, a: Running, source: Any
 ) -> None:
     timeouts = {"attach": "10s" if how == "slots" else "5m"}
     with broken(a, how):
-        done = ended(scene.at_a, backup("auto", source=filled, timeouts=timeouts))
+        done = ended(scene.at_a, backup("auto", source=source, timeouts=timeouts))
         restored = ended(scene.at_a, restore("auto", backup_id=done["backupID"], timeouts=timeouts))
     for status in (done, restored):
         assert status["noDevice"]["reason"] == reason and words in status["noDevice"]["message"]
-    assert_same(a, filled["volumeID"], a, restored, "Qcow2")
+    assert_same(a, source["volumeID"], a, restored, "Qcow2")
 
 
 def test_a_project_without_nova(stage: Stage, scene: Scene, a: Running, source: Any) -> None:

@@ -99,7 +99,8 @@ class Progress(ApiModel):
     bytes_reused: Count
     """Bytes that an earlier backup had already stored."""
     bytes_zero: Count
-    """Bytes that are zero and need no storage."""
+    """Bytes in chunks that contain only zeros, which are skipped. Zeros in other chunks are not counted here; compression
+    removes them."""
     rate_bytes_per_second: Count
     """Current speed in bytes of the volume per second. 0 if no transfer runs."""
     eta_seconds: Count | None = None
