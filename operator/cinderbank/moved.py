@@ -142,6 +142,7 @@ SPLIT: dict[str, tuple[str, ...]] = {
     "bank.writer": ("bank.index_parts",),
     "cli": ("cli.table", "cli.dispatch"),
     "cli.bank": ("cli.command", "cli.exit_codes", "cli.bank.arguments"),
+    "cli.bank_place": ("cli.suggestions",),
     "cli.cluster": ("cli.command", "cli.exit_codes"),
     "cli.doctor": ("cli.support_bundle",),
     "cli.local": ("cli.dispatch",),

@@ -15,6 +15,7 @@ from itertools import islice
 from typing import Any
 
 from cinderbank.api.run_status import shown_bytes
+from cinderbank.cli.terminal import Verbatim
 
 JSON_VERSION = 1
 """The `version` in every JSON output. Within one version, fields are added and never changed."""
@@ -50,7 +51,7 @@ def print_table(columns: str, rows: Iterable[Row]) -> int:
             padded = (
                 c.rjust(w) if i in rights else c.ljust(w) for i, (c, w) in enumerate(zip(row, widths, strict=True))
             )
-            print("  ".join(padded).rstrip())
+            print(Verbatim("  ".join(padded).rstrip()))
         count += len(cells)
     return count
 
@@ -88,7 +89,7 @@ def _flat(document: Row) -> Iterator[tuple[str, Any]]:
 
 
 def json_text(document: Row) -> str:
-    return json.dumps({"version": JSON_VERSION, **document}, indent=2, default=_json_time)
+    return Verbatim(json.dumps({"version": JSON_VERSION, **document}, indent=2, default=_json_time))
 
 
 def print_json(document: Row) -> None:
@@ -128,11 +129,11 @@ class Bar:
             return
         self._told_at = now
         line = f"{bar_text(percent, BAR_CHARACTERS)} {percent:5.1f} %  {text}"
-        print("\r" + line.ljust(self._length), end="", file=sys.stderr, flush=True)
+        print(Verbatim("\r" + clean(line).ljust(self._length)), end="", file=sys.stderr, flush=True)
         self._length = len(line)
 
     def clear(self) -> None:
         """Remove the bar; call it before anything else is printed."""
         if self._length:
-            print("\r" + " " * self._length + "\r", end="", file=sys.stderr, flush=True)
+            print(Verbatim("\r" + " " * self._length + "\r"), end="", file=sys.stderr, flush=True)
             self._length = 0

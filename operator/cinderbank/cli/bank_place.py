@@ -5,9 +5,10 @@ from __future__ import annotations
 import argparse
 import os
 import re
-import shlex
 from pathlib import Path
 from typing import NamedTuple
+
+from cinderbank import moved
 
 FILE_VARIABLE = "CINDERBANK_BANK_FILE"
 OF_CLUSTER = ("namespace", "context", "kubeconfig")
@@ -52,15 +53,4 @@ def place_of(given: BankPlace | None, arguments: argparse.Namespace) -> BankPlac
     return ClusterBank(given, *cluster)
 
 
-def aimed(advice: str, arguments: argparse.Namespace) -> str:
-    """Completes each `cinderbank bank ...` in an advice, so that it works on the same bank as this command."""
-    place = vars(arguments).get("bank")
-    if isinstance(place, ClusterBank):
-        given = dict(zip(("bank", *OF_CLUSTER), place, strict=True))
-    else:
-        is_default = place is None or str(place) == os.environ.get(FILE_VARIABLE)
-        given = {"bank": None if is_default else str(place)} | {name: vars(arguments).get(name) for name in OF_CLUSTER}
-    more = shlex.join(f"--{name}={value}" for name, value in given.items() if value)
-    if not more or "target" in vars(arguments):  # a copy has two banks
-        return advice
-    return re.sub(r"`cinderbank bank (?!key generate)[^`]*(?=`)", lambda found: f"{found[0]} {more}", advice)
+__getattr__ = moved.names_of(__name__)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import shlex
 import shutil
 import sys
 import textwrap
@@ -13,8 +12,10 @@ from typing import TextIO
 from cinderbank import moved
 from cinderbank.cli.answers import clean
 from cinderbank.cli.command import Option, pairs
+from cinderbank.cli.suggestions import COMMAND, aimed, shell_line
 from cinderbank.client.advice import Problem
-from cinderbank.client.cluster import Cluster, credentials_named
+from cinderbank.client.cluster import WITHOUT_CLUSTER, Cluster, credentials_named
+from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import connect_as_user
 
 LABEL_WIDTH = 14
@@ -34,14 +35,18 @@ OBJECTS = Option("objects", nargs="+", metavar="OBJECT", help="NAME or KIND/NAME
 
 def cluster_of(arguments: argparse.Namespace) -> Cluster:
     """Raises InvalidSpec if there is no kubeconfig."""
-    api, namespace = connect_as_user(arguments.kubeconfig, arguments.context)
+    try:
+        api, namespace = connect_as_user(arguments.kubeconfig, arguments.context)
+    except InvalidSpec as error:
+        if not (arguments.kubeconfig or arguments.context):
+            error.message += f". {WITHOUT_CLUSTER}"
+        raise
     return Cluster(api, arguments.namespace or namespace)
 
 
 def command(arguments: argparse.Namespace, *words: str) -> str:
-    """Returns a command to suggest, for the same cluster and namespace as the current one."""
-    given = {name: vars(arguments).get(name) for name in ("namespace", "context", "kubeconfig")}
-    return f"`{shlex.join(['cinderbank', *words, *(f'--{name}={value}' for name, value in given.items() if value)])}`"
+    """Returns a command to suggest, for the same bank, cluster and namespace as the current one."""
+    return aimed(f"`{shell_line(['cinderbank', *words])}`", arguments)
 
 
 def say(text: str) -> None:
@@ -58,7 +63,9 @@ def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = Non
     )
     for label, value in lines:
         if value:
-            print(wrapper.fill(clean(f"{label:<{width - 1}} {value}")), file=file, flush=True)
+            # A command that is broken across lines cannot be pasted. `clean` has left no other NUL in the text.
+            text = COMMAND.sub(lambda found: found[0].replace(" ", "\0"), clean(f"{label:<{width - 1}} {value}"))
+            print(*(line.replace("\0", " ") for line in wrapper.wrap(text)), sep="\n", file=file, flush=True)
 
 
 def problem_lines(problem: Problem) -> list[tuple[str, object]]:

@@ -18,6 +18,7 @@ from cinderbank.bank import layout
 from cinderbank.cli.bank_place import FILE_VARIABLE as FILE_VARIABLE
 from cinderbank.cli.bank_place import place_of
 from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, OK, USAGE, exit_code
+from cinderbank.cli.terminal import printable
 from cinderbank.durations import EXAMPLES, read_duration
 from cinderbank.errors import CinderbankError
 
@@ -85,7 +86,7 @@ class Parser(argparse.ArgumentParser):
     """An ArgumentParser whose exit code is EX_USAGE; that of argparse, 2, has another meaning here."""
 
     def error(self, message: str) -> NoReturn:
-        self.exit(USAGE, f"{self.prog}: {message}\n`{self.prog} --help` shows the options.\n")
+        self.exit(USAGE, f"{self.prog}: {printable(message)}\n`{self.prog} --help` shows the options.\n")
 
 
 def parser_of(program: str, description: str | None, declared: Sequence[Option | Sequence[Option]]) -> Parser:
@@ -128,8 +129,7 @@ def guarded(command: str, work: Callable[[], int]) -> int:
     try:
         return work()
     except CinderbankError as error:
-        message = "".join(c if c.isprintable() or c == "\n" else "?" for c in error.message)
-        print(f"cinderbank {command}: {error.reason}: {message}", file=sys.stderr)
+        print(f"cinderbank {command}: {error.reason}: {printable(error.message)}", file=sys.stderr)
         return exit_code(error)
     except KeyboardInterrupt:
         print(f"cinderbank {command}: interrupted", file=sys.stderr)
@@ -140,7 +140,7 @@ def guarded(command: str, work: Callable[[], int]) -> int:
         return LOCAL_FILE if command in ("bank export", "files get") else OK
     except OSError as error:
         where = error.filename or "output"
-        print(f"cinderbank {command}: {where}: {error.strerror}", file=sys.stderr)
+        print(f"cinderbank {command}: {printable(str(where))}: {error.strerror}", file=sys.stderr)
         return LOCAL_FILE
 
 

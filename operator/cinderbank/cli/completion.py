@@ -9,6 +9,7 @@ from contextlib import suppress
 from cinderbank.cli import table
 from cinderbank.cli.command import CLUSTER, Option, flattened, options, parser_of
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.terminal import Verbatim
 from cinderbank.cli.words import words_of
 from cinderbank.errors import CinderbankError
 
@@ -33,7 +34,7 @@ def completion(arguments: argparse.Namespace) -> int:
     Examples:
       source <(cinderbank completion bash)
     """
-    print(SCRIPTS[arguments.shell])
+    print(Verbatim(SCRIPTS[arguments.shell]))
     return OK
 
 

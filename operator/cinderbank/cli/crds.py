@@ -10,6 +10,7 @@ from cinderbank.api.crds import HEADER, render_all, render_reference
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.reference import commands_reference
+from cinderbank.cli.terminal import Verbatim
 from cinderbank.cli.words import FILE
 from cinderbank.cli.words import render as render_words
 from cinderbank.config import settings_reference
@@ -34,7 +35,7 @@ def crds(arguments: argparse.Namespace) -> int:
     """
     rendered, tree = render_all(), arguments.write or arguments.check
     if tree is None:
-        sys.stdout.write("".join(rendered.values()))
+        sys.stdout.write(Verbatim("".join(rendered.values())))
         return OK
     files = {tree / "crds" / name: text for name, text in rendered.items()}
     manifest = tree / "deploy/cinderbank.yaml"

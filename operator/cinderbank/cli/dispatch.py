@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from itertools import takewhile
 
 from cinderbank.cli import table
-from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import guarded, parse, parser_of, warn_deprecated
 from cinderbank.cli.exit_codes import OK, USAGE
+from cinderbank.cli.suggestions import aimed
+from cinderbank.cli.terminal import filtered
 from cinderbank.cli.words import words_of
-from cinderbank.errors import CinderbankError
 
 
 def run(words: Sequence[str]) -> int:
@@ -43,11 +43,10 @@ def _run_line(line: table.Line) -> int:
     for group in line.early:
         if successor := table.GROUPS[group].early_successor:
             warn_deprecated(line.name, "an option before the verb", successor)
-    try:
+    if line.name in table.SERVICES:  # their output is a log or a protocol, with its own escapes
         return main(line.name, arguments)
-    except CinderbankError as error:
-        error.message = aimed(error.message, arguments)
-        raise
+    with filtered(lambda text: aimed(text, arguments)):
+        return guarded(line.name, lambda: main(line.name, arguments))
 
 
 def main(command: str, arguments: argparse.Namespace) -> int:

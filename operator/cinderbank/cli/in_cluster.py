@@ -20,6 +20,7 @@ from cinderbank.cli.cluster import command, print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.look import catalogue_state, named_objects, next_step, run_of
 from cinderbank.cli.progress import Progress, report
+from cinderbank.cli.terminal import Verbatim
 from cinderbank.client import points
 from cinderbank.client.advice import has_delivered, has_failed, is_reserved, is_stalled
 from cinderbank.client.cancellation import TooLate, cancel, too_late
@@ -185,7 +186,7 @@ def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace
     if arguments.output == "json":
         print_json({"items": created})
     else:
-        print("\n".join(map(title, created)), flush=True)
+        print(*map(title, created), sep="\n", flush=True)
     _say_how_to_follow(created, arguments)
     return OK
 
@@ -194,7 +195,7 @@ def _show_only(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
     if arguments.output == "json":
         print_json({"items": bodies})
     else:
-        print(yaml.safe_dump_all(bodies, sort_keys=False), end="")
+        print(Verbatim(yaml.safe_dump_all(bodies, sort_keys=False)), end="")
     say("Nothing was created.")
     return OK
 

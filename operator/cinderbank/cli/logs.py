@@ -12,6 +12,7 @@ from cinderbank.cli.cluster import cluster_of, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.look import named_objects
+from cinderbank.cli.terminal import Verbatim
 from cinderbank.client.cluster import Cluster, is_over, title
 from cinderbank.client.object_logs import Line, log_of
 from cinderbank.client.times import told
@@ -88,5 +89,5 @@ def _print(lines: list[Line]) -> None:
     for line in lines:
         when = f"{line.time:%Y-%m-%d %H:%M:%S}Z" if line.time else ""
         message = "\n    ".join(map(clean, line.message.split("\n")))
-        print(clean(f"{when:<20}  {line.source}  {line.level:<7}  ") + message)
+        print(Verbatim(clean(f"{when:<20}  {line.source}  {line.level:<7}  ") + message))
     sys.stdout.flush()

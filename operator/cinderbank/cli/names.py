@@ -38,7 +38,7 @@ def resolved(backend: Backend, command: str, names: Sequence[str]) -> Named:
     if is_verb and not found.get(names[0]):
         instead = _INSTEAD[names[0]] or command
         raise InvalidSpec(
-            f"`cinderbank {command}` takes volumes, and {names[0]!r} is none that it knows; did you mean"
+            f"the command {command} takes volumes, and {names[0]!r} is none that it knows; did you mean"
             f" `cinderbank {instead}`? Give a volume of that name by its id"
         )
     known = [each.name for each in project.volumes] if project else []

@@ -12,6 +12,7 @@ from cinderbank.cli.answers import bar_text, clean, print_json, print_table
 from cinderbank.cli.cluster import print_labeled, problem_lines, say
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.look import run_of
+from cinderbank.cli.terminal import Verbatim
 from cinderbank.client.advice import activity, has_delivered, is_ready, problems
 from cinderbank.client.cluster import title
 from cinderbank.client.locks import shown_lock
@@ -58,7 +59,7 @@ class Progress:
             lines.append(f"{sum(map(has_delivered, objects))} of {len(objects)} completed")
         up = f"\x1b[{self._drawn}F" if self._drawn else ""
         text = "".join(f"{clean(line)[: columns - 1]}\x1b[K\n" for line in lines)
-        print(f"{up}{text}\x1b[J", end="", file=sys.stderr, flush=True)
+        print(Verbatim(f"{up}{text}\x1b[J"), end="", file=sys.stderr, flush=True)
         self._drawn = len(lines)
 
 

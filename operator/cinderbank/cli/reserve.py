@@ -280,7 +280,7 @@ def _conclude(parts: Sequence[_Part], arguments: argparse.Namespace, code: int) 
     elif arguments.output == "json":
         print_json({"items": restores})
     elif restores:
-        print("\n".join(map(title, restores)), flush=True)
+        print(*map(title, restores), sep="\n", flush=True)
     if not all(map(_has_answer, restores)):
         say("The work continues in the cluster. Do not sync yet: the same command with --wait says when.")
         return TRY_AGAIN if waits else code

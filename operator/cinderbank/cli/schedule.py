@@ -23,6 +23,7 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.in_cluster import InCluster
 from cinderbank.cli.keep_options import KEEP, retention_of, zone_of
 from cinderbank.cli.names import Named, resolved
+from cinderbank.cli.terminal import Verbatim
 from cinderbank.client.cluster import credentials_named, new, title
 from cinderbank.client.one_run import some
 from cinderbank.client.policy_specs import (
@@ -214,7 +215,12 @@ def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
     body = policy_body(name, _new(selector, backend, arguments))
     next_runs(body["spec"], datetime.now(UTC))
     body["metadata"] = merged(body["metadata"], {"namespace": arguments.namespace})
-    print(yaml.safe_dump(body, sort_keys=False, allow_unicode=True), end="")
+    print(
+        Verbatim(
+            yaml.safe_dump(body, sort_keys=False, allow_unicode=json.dumps(body, ensure_ascii=False).isprintable())
+        ),
+        end="",
+    )
     return OK
 
 

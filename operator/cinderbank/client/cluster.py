@@ -25,7 +25,13 @@ from cinderbank.model import API_VERSION, GROUP
 CLOUD_ANNOTATION = f"{GROUP}/cloud"
 """Annotation of a BackupBank: the default of --credentials. The operator ignores it."""
 
-NOT_INSTALLED = "cinderbank is not installed in this cluster; docs/tutorial.md says how to install it"
+WITHOUT_CLUSTER = (
+    "The commands backup, restore, files and bank also work without Kubernetes, with --bank FILE or"
+    " --bank s3://BUCKET/PREFIX (docs/bank-cli.md)"
+)
+NOT_INSTALLED = (
+    f"cinderbank is not installed in this cluster; docs/tutorial.md says how to install it. {WITHOUT_CLUSTER}"
+)
 POLL_SECONDS = 1.0
 MOST_GETS = 50
 """More objects of one kind are followed with a list."""

@@ -26,6 +26,7 @@ _PHRASES = (
     (r"\bthe BackupBank\b", "the bank file"),
     (r"\bThe operator\b", "The command"),
     (r"\bthe operator\b", "the command"),
+    (r"`cinderbank get points` and `cinderbank bank ls` list\b", "`cinderbank bank ls` lists"),
     (r"`cinderbank get points`", "`cinderbank bank ls`"),
 )
 _NEEDS_CLUSTER = re.compile(

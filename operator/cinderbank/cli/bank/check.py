@@ -21,7 +21,6 @@ from cinderbank.cli import answers
 from cinderbank.cli.answers import camel, clean
 from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, filter_of
 from cinderbank.cli.bank_file import find_seal, open_bank
-from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.cli.moments import AT
@@ -187,7 +186,7 @@ def flaw_document(flaw: Flaw) -> dict[str, Any]:
 def _print_tally(checker: Checker, flaws: Sequence[Flaw], arguments: argparse.Namespace) -> None:
     tally, plan = checker.tally, checker.plan
     for flaw in flaws:
-        print(clean(aimed(flaw.problem, arguments)))
+        print(clean(flaw.problem))
     if tally.flaws + tally.flaws_unchecked > len(flaws):
         print("and more; `cinderbank bank repair` lists them all")
     if flaws:
@@ -201,8 +200,8 @@ def _print_tally(checker: Checker, flaws: Sequence[Flaw], arguments: argparse.Na
         f"{shown_bytes(tally.bytes_read)})"
     )
     if checker.bank.at is not None and (tally.damaged or tally.flaws):
-        print(aimed(IN_THE_PAST, arguments), file=sys.stderr)
+        print(IN_THE_PAST, file=sys.stderr)
     elif tally.damaged:
-        print(aimed(WAY_OUT, arguments), file=sys.stderr)
+        print(WAY_OUT, file=sys.stderr)
     for problem in checker.problems:
         print(problem, file=sys.stderr)

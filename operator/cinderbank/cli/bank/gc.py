@@ -16,7 +16,6 @@ from cinderbank.cli.answers import camel
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
 from cinderbank.cli.bank.as_job import kept_message
 from cinderbank.cli.bank_file import open_bank
-from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, REFUSED
 
@@ -103,11 +102,11 @@ def _print_report(report: CollectReport, arguments: argparse.Namespace) -> None:
     )
     for name, what in _ALSO_TOLD.items():
         if count := getattr(report, name):
-            print(f"{count} {aimed(what, arguments)}")
+            print(f"{count} {what}")
     for code, count in report.refused_deletes.items():
         print(f"{count} deletes refused by the store ({code}), e.g. {report.refused_example}")
     for volume in report.kept[:MAX_TOLD_SESSIONS]:
-        print(aimed(kept_message(volume), arguments), file=sys.stderr)
+        print(kept_message(volume), file=sys.stderr)
     if report.dry_run:
         print("nothing was deleted; add --run to do it", file=sys.stderr)
     elif not report.complete:

@@ -11,6 +11,7 @@ from cinderbank.cli.bank_file import BankFile
 from cinderbank.cli.bank_place import ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, Option, options
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.terminal import Verbatim
 from cinderbank.s3.policy import lifecycle, rights
 
 
@@ -57,5 +58,5 @@ def policy(arguments: argparse.Namespace) -> int:
         document = rights(bucket, folder, writer, lock, arguments.principal)
         locks = f", with locks of {lock.days} days" if lock else ", without locks"
         print(f"These rights {f'back up as site {writer}{locks}' if writer else 'only restore'}.", file=sys.stderr)
-    print(json.dumps(document, indent=2))
+    print(Verbatim(json.dumps(document, indent=2)))
     return OK

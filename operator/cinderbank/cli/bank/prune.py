@@ -15,7 +15,6 @@ from cinderbank.bank.health import require_fit
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import VOLUME, volumes_of
 from cinderbank.cli.bank_file import objects_of, open_bank
-from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, number, options, pairs
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED, USAGE
 from cinderbank.cli.keep_options import KEEP, retention_of, zone_of
@@ -157,4 +156,4 @@ def _show(verdicts: Sequence[Verdict], backups: dict[str, Listed], arguments: ar
 
 
 def _say(text: str, arguments: argparse.Namespace) -> None:
-    print(answers.clean(aimed(text, arguments)), file=sys.stderr)
+    print(answers.clean(text), file=sys.stderr)

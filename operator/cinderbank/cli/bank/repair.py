@@ -15,7 +15,7 @@ from cinderbank.cli.answers import clean
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
 from cinderbank.cli.bank.check import flaw_document
 from cinderbank.cli.bank_file import open_bank, open_store
-from cinderbank.cli.bank_place import BankPlace, aimed
+from cinderbank.cli.bank_place import BankPlace
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.errors import InvalidSpec
@@ -49,7 +49,7 @@ def repair(arguments: argparse.Namespace) -> int:
             if not as_json:
                 bar.clear()
                 verb = "not repaired" if not flaw.mendable else "repaired" if runs else "to repair"
-                print(clean(f"{verb}: {aimed(flaw.problem, arguments)}"))
+                print(clean(f"{verb}: {flaw.problem}"))
     mendable = sum(flaw.mendable for flaw in found) + bool(rebuilt)
     left = len(found) + bool(rebuilt) - mendable
     if as_json:

@@ -11,7 +11,6 @@ from cinderbank.bank.manifest import Manifest
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import BACKUP, SITE
 from cinderbank.cli.bank_file import open_backup, open_bank
-from cinderbank.cli.bank_place import aimed
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.moments import AT
@@ -30,7 +29,7 @@ def show(arguments: argparse.Namespace) -> int:
     lock = {"lockedUntil": claim.retention.until, "lockMode": claim.retention.mode.value} if claim else {}
     (answers.print_json if arguments.output == "json" else answers.print_fields)(_document(manifest, degraded) | lock)
     if degraded:
-        print(aimed("it is degraded: `cinderbank bank check` shows what is lost", arguments), file=sys.stderr)
+        print("it is degraded: `cinderbank bank check` shows what is lost", file=sys.stderr)
     return OK
 
 

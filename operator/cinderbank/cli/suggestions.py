@@ -1,0 +1,87 @@
+"""Completes the commands that a message suggests, so that they can be pasted into a shell.
+
+A message writes a command in backticks and without the options that say where it works. The CLI adds those of the
+running command to everything that it prints.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import shlex
+from collections.abc import Iterable, Mapping
+
+from cinderbank.cli import table
+from cinderbank.cli.bank_place import FILE_VARIABLE, OF_CLUSTER, ClusterBank, is_without_cluster
+from cinderbank.cli.command import flattened
+from cinderbank.cli.words import words_of
+from cinderbank.logs import redact
+
+COMMAND = re.compile(r"`(cinderbank|kubectl) ([^`]+)`")
+_OF_CLOUD = ("clouds", "cloud")
+_SAME_AS = {"-n": "--namespace", "-A": "--namespace", "--all-namespaces": "--namespace"}
+
+
+def shell_line(words: Iterable[str]) -> str:
+    """Like `shlex.join`, but the result has no control character and no backtick: those are written as in $'\\x1b'."""
+    return " ".join(map(_quoted, words))
+
+
+def _quoted(word: str) -> str:
+    if word.isprintable() and "`" not in word:
+        return shlex.quote(word)
+    escaped = (
+        c if c.isprintable() and c not in "`'\\" else "".join(f"\\x{byte:02x}" for byte in _bytes_of(c)) for c in word
+    )
+    return f"$'{''.join(escaped)}'"
+
+
+def _bytes_of(character: str) -> bytes:
+    return character.encode(errors="surrogateescape" if "\udc80" <= character <= "\udcff" else "replace")
+
+
+def aimed(advice: str, arguments: argparse.Namespace) -> str:
+    """Makes each suggested command work on the bank, cloud, namespace and cluster that `arguments` name. It adds only
+    options that the command has, and replaces none that the advice gives."""
+
+    def completed(found: re.Match[str]) -> str:
+        words = found[2].split()
+        if "--help" in words:
+            return found[0]
+        wanted = _for_kubectl(words, arguments) if found[1] == "kubectl" else _for_cinderbank(words, arguments)
+        present = {_SAME_AS.get(word, word.lstrip("$'").partition("=")[0]) for word in words}
+        more = [f"--{name}={value}" for name, value in wanted.items() if value and f"--{name}" not in present]
+        return f"{found[0][:-1]} {shell_line(more)}`" if more else found[0]
+
+    return COMMAND.sub(completed, advice)
+
+
+def _given(arguments: argparse.Namespace, names: Iterable[str]) -> dict[str, object]:
+    return {name: vars(arguments).get(name) for name in names}
+
+
+def _for_kubectl(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
+    return _given(arguments, OF_CLUSTER) if len(words) > 1 else {}  # a verb alone is only mentioned
+
+
+def _for_cinderbank(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
+    name = table.split(words).name
+    if name in table.GROUPS or name in table.SERVICES:
+        return {}
+    offered = {each.attribute: each for each in flattened(words_of(name).options) if each.is_offered}
+    place = vars(arguments).get("bank")
+    bank = (place.name if isinstance(place, ClusterBank) else place) or ""
+    is_file = not isinstance(place, str | ClusterBank | None) or is_without_cluster(str(bank))
+    # The metavar says whether --bank takes a bank file, the name of a BackupBank, or both.
+    takes = offered["bank"].how["metavar"] if "bank" in offered else ""
+    if name == "bank key generate" or (name == "get" and words[1:2] != ["volumes"]):
+        takes = ""
+    if takes and "target" in vars(arguments):  # a copy has two banks, and the advice can be about either
+        return {}
+    if is_file and takes in ("BANK", "FILE"):
+        is_left_out = str(bank) == os.environ.get(FILE_VARIABLE) or redact(str(bank)) != str(bank)
+        wanted = {"bank": None if is_left_out else bank, **_given(arguments, _OF_CLOUD)}
+    else:
+        wanted = {"bank": bank if takes in ("BANK", "NAME") and not is_file else None, **_given(arguments, OF_CLUSTER)}
+    return {option: value for option, value in wanted.items() if option in offered}

@@ -1,0 +1,58 @@
+"""Filters all text that a command prints, so that no argument, variable, file or name can control the terminal.
+
+Each `print` is one line: a line feed within it is replaced like any other control character. Text that has several lines
+or escape sequences on purpose, such as JSON or a progress bar, is passed as `Verbatim`. Bytes are not filtered.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import unicodedata
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
+from typing import Any, TextIO
+
+
+class Verbatim(str):
+    """Text that is printed unchanged. Whoever creates it has escaped the parts that come from outside."""
+
+    __slots__ = ()
+
+    def __str__(self) -> str:
+        return self  # `print` calls this, and would otherwise write a plain copy
+
+
+def printable(text: str) -> str:
+    """Replaces each control character, including line feeds, by a question mark. Spaces of all scripts stay."""
+    if text.isprintable():
+        return text
+    return "".join(c if c.isprintable() or unicodedata.category(c) == "Zs" else "?" for c in text)
+
+
+class _Filter:
+    def __init__(self, stream: TextIO, rewrite: Callable[[str], str]) -> None:
+        self._stream, self._rewrite = stream, rewrite
+
+    def write(self, text: str) -> int:
+        if isinstance(text, Verbatim):
+            return self._stream.write(text)
+        # Line feeds around the text only end a line, or add an empty one.
+        self._stream.write(re.sub(r"(?s)[^\n](?:.*[^\n])?", lambda line: printable(self._rewrite(line[0])), text))
+        return len(text)
+
+    def writelines(self, lines: Iterable[str]) -> None:
+        for line in lines:
+            self.write(line)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+
+@contextmanager
+def filtered(rewrite: Callable[[str], str] = str) -> Iterator[None]:
+    """Within the block, each line for stdout and stderr goes through `rewrite` and then through `printable`."""
+    out: Any = _Filter(sys.stdout, rewrite)
+    err: Any = _Filter(sys.stderr, rewrite)
+    with redirect_stdout(out), redirect_stderr(err):
+        yield
