@@ -116,8 +116,8 @@ def test_the_next_backups_work_while_volumes_are_detached_but_at_most_as_many_ag
     assert (fleet.most, fleet.most_jobs) == (2 * SLOTS, SLOTS)
 
 
-def test_auto_attaches_in_a_fleet_what_it_sends_through_glance_alone() -> None:
-    for volumes, expected in ((1, "Qcow2"), (VOLUMES, "Device")):
+def test_auto_attaches_a_volume_alone_and_in_a_fleet() -> None:
+    for volumes in (1, VOLUMES):
         fleet = Fleet(VOLUME_RESTORE, "Auto", volumes)
         fleet.run(1)
-        assert {fleet.raw(key)["status"]["transport"] for key in fleet.keys} == {expected}
+        assert {fleet.raw(key)["status"]["transport"] for key in fleet.keys} == {"Device"}
