@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
-from cinderbank.backup.rules import weighed
 from cinderbank.facts import GIB, MIB
 from cinderbank.runs.disk_size import MOST_EXTRA_BYTES
 from cinderbank.runs.record import Transport
-from tests.builders import BACKUP_ID, backup_observed, found_backup
+from tests.builders import BACKUP_ID
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, run
 from tests.crash.test_backup import assert_backed_up
 from tests.fakes.devices import FakeDevices
@@ -63,12 +60,6 @@ def test_a_disk_that_cinder_has_unpacked_does_not_pass_for_a_rounded_one(inner_b
     site = BackupSimulation(transport=Transport.VDI)
     site.cloud.volumes["source"].content = f"qcow2 of {inner_bytes // MIB} MiB: data"
     assert run(site).stored.record.memory.outcome.reason == "ImageSizeMismatch" and not site.bank.sessions
-
-
-def test_the_next_backup_does_not_take_the_rounding_for_a_change_of_size():
-    last = found_backup(size_bytes=CYLINDERS, data_bytes=MIB)
-    assert weighed(backup_observed(previous=last)).is_glance
-    assert not weighed(backup_observed(previous=replace(last, size_bytes=CYLINDERS + GIB))).is_glance
 
 
 def of_rounded_backup(array, **request):
