@@ -151,6 +151,7 @@ SPLIT: dict[str, tuple[str, ...]] = {
     "client.points": ("client.bank_points",),
     "client.specs": ("client.times",),
     "kube.inventory": ("kube.objects", "kube.known"),
+    "openstack.session": ("user_yaml",),
     "ports": ("ports.cloud", "ports.bank", "ports.jobs", "ports.clock"),
     "process": ("logs", "cache"),
 }

@@ -100,3 +100,11 @@ def test_every_reason_has_its_way_out_in_the_docs() -> None:
     lines = (ROOT / "docs/troubleshooting.md").read_text().splitlines()
     told = " ".join(line.split("|")[1] for line in lines if line.startswith("| `"))
     assert reasons_in_code() - set(re.findall("`([A-Za-z]+)`", told)) == set()
+
+
+def test_only_user_yaml_loads_yaml() -> None:
+    """Also through a library: these functions of kubernetes, kopf and openstacksdk read the user's files themselves."""
+    loads = r"\byaml\.\w*(?:load|Load|parse|compose|scan)|from yaml\b|import yaml as"
+    by_library = r"load_kube_config|load_config\b|list_kube_config|KubeConfigMerger|new_client_from|kopf\.login_|openstack\.connect\("
+    found = [path.name for path in SOURCES if re.search(f"{loads}|{by_library}", path.read_text())]
+    assert found == ["user_yaml.py"]

@@ -156,7 +156,7 @@ def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
             secret = b""
     why = ""
     if len(secret) != KEY_BYTES:
-        why = "is neither 32 bytes nor base64 of 32 bytes"
+        why = f"is neither 32 bytes nor base64 of 32 bytes: {_found_in_place_of_key(content, secret)}"
     elif len(set(secret)) < 8 or (secret.isascii() and secret.decode("ascii").isprintable()):
         why = "is not random: a password or a pattern cannot be used as a key"
     if why:
@@ -166,6 +166,21 @@ def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
             reason="BankKeyInvalid",
         )
     return KeyEncryptionKey(secret)
+
+
+def _found_in_place_of_key(content: bytes, decoded: bytes) -> str:
+    text = content.strip()
+    if not text:
+        return "it is empty"
+    if text.startswith(b"-----BEGIN"):
+        return "it is a PEM file, such as a certificate or a private key"
+    if re.fullmatch(b"[0-9a-fA-F]{64}", text):
+        return "it is in hexadecimal; store it in base64"
+    if re.fullmatch(rb"[A-Za-z0-9+/]{43}=\s*", decoded):
+        return "it is encoded in base64 twice"
+    if len(content.removesuffix(b"\n").removesuffix(b"\r")) == KEY_BYTES:
+        return "it has 32 bytes and a line break"
+    return f"it is base64 of {len(decoded)} bytes" if decoded else "it is not valid base64, or is cut off"
 
 
 def kek_of_file(content: bytes, where: str) -> KeyEncryptionKey:

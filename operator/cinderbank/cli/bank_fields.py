@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
+import re
 import sys
-from collections import Counter
 from pathlib import Path
 from typing import Any
 
-import yaml
-
+from cinderbank import user_yaml
 from cinderbank.cli.answers import clean
 from cinderbank.errors import InvalidSpec
 from cinderbank.s3.user_keys import AWS, split_url, usual_store
-from cinderbank.saved_text import invisible_in, read_text
+from cinderbank.saved_text import read_text
 
 MAX_FILE_BYTES = 64 * 1024
 _NOT_TEXT = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", "concurrentRequests")
@@ -27,38 +26,28 @@ def fields_of_file(path: Path) -> Any:
         text = read_text(path, MAX_FILE_BYTES)
     except OSError as error:
         raise InvalidSpec(f"bank file {path}: {error.strerror}") from error
+
+    def warn(name: str, count: int) -> None:
+        print(clean(f"Warning: bank file {path} has {name[:80]} {count} times; the last counts."), file=sys.stderr)
+
     try:
-        loader = yaml.SafeLoader(text)
-        node = loader.get_single_node()
-        if not isinstance(node, yaml.MappingNode):
-            return None
-        for name, count in Counter(
-            str(key.value)[:80] for key, _ in node.value if isinstance(key, yaml.ScalarNode)
-        ).items():
-            if count > 1:
-                print(clean(f"Warning: bank file {path} has {name} {count} times; the last counts."), file=sys.stderr)
-        loader.flatten_mapping(node)
-        names = ((key.value if isinstance(key, yaml.ScalarNode) else "?", value) for key, value in node.value)
-        found = {name: _value(loader, name, value) for name, value in names}
-    except (yaml.YAMLError, RecursionError, ValueError) as error:
-        mark = getattr(error, "problem_mark", None)
-        line = f" (line {mark.line + 1})" if mark else ""
-        raise InvalidSpec(
-            f"bank file {path} is not YAML{line}{invisible_in(text)}; docs/bank-cli.md has an example"
-        ) from None
-    return {name: value for name, value in found.items() if value is not None}
+        found = user_yaml.load_as_text(text, f"bank file {path}", typed=_NOT_TEXT, on_repeated=warn)
+    except InvalidSpec as error:
+        message = re.sub(r"is not YAML: (line \d+)", r"is not YAML (\1)", error.message)
+        raise InvalidSpec(f"{message}; docs/bank-cli.md has an example") from None
+    if not isinstance(found, dict):
+        return None
+    if isinstance(found.get(_LIST), str):
+        found[_LIST] = [found[_LIST]]
+    if isinstance(count := found.get("concurrentRequests"), str) and re.fullmatch("[0-9]{1,9}", count):
+        found["concurrentRequests"] = int(count)  # templates quote every value
+    return _without_unset(found)
 
 
-def _value(loader: Any, name: str, node: yaml.Node) -> Any:
-    if isinstance(node, yaml.ScalarNode) and name not in _NOT_TEXT and node.tag.startswith("tag:yaml.org,2002:"):
-        return None if node.tag.endswith(":null") else [node.value] if name == _LIST else node.value
-    if isinstance(node, yaml.SequenceNode) and name == _LIST:
-        return [each.value if isinstance(each, yaml.ScalarNode) else None for each in node.value]
-    if isinstance(node, yaml.MappingNode) and name in _PARTS:
-        loader.flatten_mapping(node)
-        inner = ((str(key.value), _value(loader, "", value)) for key, value in node.value)
-        return {key: value for key, value in inner if value is not None}
-    return loader.construct_object(node, deep=True)
+def _without_unset(value: Any) -> Any:
+    if not isinstance(value, dict):
+        return value
+    return {name: _without_unset(each) for name, each in value.items() if each is not None}
 
 
 def fields_of_url(url: str) -> dict[str, Any]:

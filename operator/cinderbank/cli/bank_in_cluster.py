@@ -107,7 +107,7 @@ def _entries(cluster: Cluster, name: str, *wanted: str, optional: str = "") -> d
     """These entries of a Secret, or all, by names that tell where they are from."""
     where, data = f"Secret {cluster.namespace}/{name}", cluster.secret(name)
     if not data or (missing := [key for key in wanted if key not in data]):
-        why = f"has no key {missing[0]}" if data else "does not exist, or is empty"
+        why = f"has no key {missing[0]}, only {', '.join(sorted(data)[:20])}" if data else "does not exist, or is empty"
         raise InvalidSpec(f"{where} {why}; `cinderbank init` writes it", reason="SecretNotFound")
     return {f"{where}, {key}": data[key] for key in (*(wanted or data), optional) if key in data}
 

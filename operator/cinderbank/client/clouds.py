@@ -14,9 +14,9 @@ import yaml
 
 from cinderbank.errors import InvalidSpec, naming
 from cinderbank.jobs.job import JobCloud
-from cinderbank.openstack.session import SYSTEM_AUTHORITIES, Connection, auth_plugin, connect, parse_cloud
+from cinderbank.openstack.session import SYSTEM_AUTHORITIES, Connection, auth_plugin, connect, known_in, parse_cloud
 from cinderbank.openstack.user_clouds import FOLDERS as FOLDERS
-from cinderbank.openstack.user_clouds import VARIABLES, UserCloud, find_cloud
+from cinderbank.openstack.user_clouds import VARIABLES, UserCloud, find_cloud, unusable_variables
 from cinderbank.process import secret_files
 from cinderbank.saved_text import read_text
 
@@ -29,6 +29,14 @@ def read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None] 
     Path and name default as in OpenStack's clients. A terminal is asked for a missing password. Raises InvalidSpec,
     OSError.
     """
+    try:
+        return _read_cloud(path, name, warn)
+    except InvalidSpec as error:
+        error.message += unusable_variables()
+        raise
+
+
+def _read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None]) -> JobCloud:
     found = find_cloud(path, name)
     if found.warning:
         warn(found.warning)
@@ -37,7 +45,13 @@ def read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None] 
     is_by_password = "password" in entry.get("auth_type", "password") and auth.keys() & {"username", "user_id"}
     if is_by_password and not auth.keys() & {"password", "token", "application_credential_secret"}:
         if not sys.stdin.isatty():
-            raise InvalidSpec(f"{where}: the password is missing; set OS_PASSWORD, or auth.password in secure.yaml")
+            notes = [f"auth.{key} is misspelled" for key in known_in(auth, ["password"])]
+            if os.environ.get("OS_PASSWORD"):
+                notes.append("OS_PASSWORD is for the other cloud that OS_AUTH_URL names")
+            raise InvalidSpec(
+                f"{where}: the password is missing{''.join(f' ({each})' for each in notes)}; set OS_PASSWORD, or"
+                " auth.password in secure.yaml. A password that begins with # needs quotes"
+            )
         entry["auth"] = auth | {"password": getpass(f"Password for cloud {found.name!r}: ")}
     content = yaml.safe_dump({"clouds": {found.name: entry}}).encode()
     with _in_terms_of(where):

@@ -6,9 +6,7 @@ from collections.abc import Iterable, Mapping
 from functools import cache
 from typing import Any
 
-import yaml
-
-from cinderbank import moved
+from cinderbank import moved, user_yaml
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import InvalidSpec
@@ -76,10 +74,9 @@ def _change(schema: Mapping[str, Any], path: str, text: str, where: str) -> dict
         raise InvalidSpec(f"--set: {where} has no field {name!r}; it has: {', '.join(known) or 'none'}")
     if rest:
         return {name: _change(known[name], rest, text, f"{where}.{name}")}
-    try:
-        return {name: (text or None) if known[name]["type"] == "string" else yaml.safe_load(text)}
-    except yaml.YAMLError:
-        raise InvalidSpec(f"--set: the value of {where}.{name} is not YAML: {text!r}") from None
+    if known[name]["type"] == "string":
+        return {name: text or None}
+    return {name: user_yaml.load(text, f"--set: the value of {where}.{name}")}
 
 
 __getattr__ = moved.names_of(__name__)

@@ -150,7 +150,8 @@ class Clouds:
         secret = need_secret(self._secrets, namespace, secret_name)
         if CLOUDS_YAML not in secret.data:
             raise InvalidSpec(
-                f"Secret {namespace}/{secret_name} has no key {CLOUDS_YAML}; put the file there under that key",
+                f"Secret {namespace}/{secret_name} has no key {CLOUDS_YAML}; put the file there under that key."
+                f" Its keys are: {', '.join(sorted(secret.data)[:20]) or 'none'}",
                 reason="SecretKeyMissing",
             )
         key = (namespace, secret.uid, secret.resource_version, cloud_name)

@@ -37,6 +37,7 @@ from cinderbank.errors import (
     SourceGone,
     Unavailable,
 )
+from cinderbank.kube.kubeconfig import Kubeconfig
 from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, namespace_path, secret_path
 
 JSON = "application/json"
@@ -63,6 +64,8 @@ class KubeApi:
         # the client has no timeout of its own: a lost answer would block the thread forever
         self._timeout = (connect_timeout_seconds, read_timeout_seconds)
         self.before_write: Callable[[], None] = lambda: None
+        self.identity = ""
+        """Which credentials were found. It ends the message if the server does not accept them."""
 
     @property
     def address(self) -> str:
@@ -241,7 +244,10 @@ class KubeApi:
                 self.before_write()
             response = self._client.call_api(*request, _request_timeout=timeout or self._timeout).response
             if response.status >= 400:
-                raise error_of(response.status, response.data, method, path)
+                refusal = error_of(response.status, response.data, method, path)
+                if self.identity and (response.status == 401 or b"system:anonymous" in response.data):
+                    refusal.message += f" ({self.identity})"
+                raise refusal
             yield response
         except (urllib3.exceptions.HTTPError, ApiException, OSError) as error:
             raise Unavailable(
@@ -263,27 +269,28 @@ def connect(connect_timeout_seconds: float, read_timeout_seconds: float, pool_si
 
     Raises InvalidSpec if there is neither.
     """
-    configuration = Configuration()
-    try:
-        kube_config.load_incluster_config(  # type: ignore[no-untyped-call]
-            client_configuration=configuration
-        )
-    except kube_config.ConfigException:
-        try:
-            kube_config.load_kube_config(  # type: ignore[no-untyped-call]
-                # the client reads KUBECONFIG only once, when it is imported
-                config_file=os.environ.get("KUBECONFIG"),
-                client_configuration=configuration,
-            )
-        except kube_config.ConfigException as error:
-            raise InvalidSpec(
-                f"cannot connect to the Kubernetes API: this is not a Pod with a ServiceAccount token, and "
-                f"{error}. Set KUBECONFIG."
-            ) from error
+    configuration, identity = own_configuration()
     configuration.connection_pool_maxsize = pool_size
     # the work queue retries; three retries of the client itself would hide an outage and block the thread
     configuration.retries = urllib3.Retry(total=1, redirect=0)
-    return KubeApi(ApiClient(configuration), connect_timeout_seconds, read_timeout_seconds)
+    api = KubeApi(ApiClient(configuration), connect_timeout_seconds, read_timeout_seconds)
+    api.identity = identity
+    return api
+
+
+def own_configuration(kubeconfig: str | None = None) -> tuple[Configuration, str]:
+    """Returns the operator's credentials, as `connect` finds them, and their description. Raises InvalidSpec."""
+    configuration = Configuration()
+    with suppress(kube_config.ConfigException):
+        kube_config.load_incluster_config(client_configuration=configuration)  # type: ignore[no-untyped-call]
+        return configuration, ""
+    try:
+        return configuration, Kubeconfig(kubeconfig).configure(configuration)
+    except InvalidSpec as error:
+        raise InvalidSpec(
+            f"cannot connect to the Kubernetes API: this is not a Pod with a ServiceAccount token; {error.message}."
+            " Set KUBECONFIG."
+        ) from None
 
 
 def connect_as_user(kubeconfig: str | None, context: str | None) -> tuple[KubeApi, str]:
@@ -292,19 +299,17 @@ def connect_as_user(kubeconfig: str | None, context: str | None) -> tuple[KubeAp
     named, default = kubeconfig or os.environ.get("KUBECONFIG"), Path("~/.kube/config").expanduser()
     if not (named or context or default.exists()) and is_in_pod():
         return connect(10, 60, pool_size=16), own_namespace()
-    path, configuration = named or str(default), Configuration()
-    loading: Any = kube_config
+    configuration = Configuration()
     try:
-        loading.load_kube_config(path, context, configuration)
-        # list_kube_config_contexts refuses a file without a current context, also when `context` names one
-        contexts = loading.kube_config.KubeConfigMerger(path).config
-        chosen = contexts["contexts"].get_with_name(context or contexts["current-context"])["context"]
-    except Exception as error:  # noqa: BLE001 - whatever the file causes; a YAML error would quote its secrets
-        why = str(error) if isinstance(error, kube_config.ConfigException | OSError) else type(error).__name__
-        raise InvalidSpec(f"cannot use {path} ({why}); set KUBECONFIG, --kubeconfig or --context") from None
+        chosen = Kubeconfig(named, context)
+        identity = chosen.configure(configuration)
+    except InvalidSpec as error:
+        raise InvalidSpec(f"{error.message}; set KUBECONFIG, --kubeconfig or --context") from None
     configuration.connection_pool_maxsize = 16
     configuration.retries = urllib3.Retry(total=1, redirect=0)
-    return KubeApi(ApiClient(configuration), 10, 60), chosen.safe_get("namespace") or "default"
+    api = KubeApi(ApiClient(configuration), 10, 60)
+    api.identity = identity
+    return api, chosen.namespace
 
 
 _POD_NAMESPACE = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
@@ -319,10 +324,7 @@ def own_namespace() -> str:
     """Returns the namespace of this Pod; outside of a cluster, the namespace of the current context in KUBECONFIG."""
     if is_in_pod():
         return _POD_NAMESPACE.read_text().strip()
-    _, context = kube_config.list_kube_config_contexts(  # type: ignore[no-untyped-call]
-        os.environ.get("KUBECONFIG")
-    )
-    return str(context["context"].get("namespace") or "default")
+    return Kubeconfig().namespace
 
 
 _ERRORS: Mapping[int, type[CinderbankError]] = {

@@ -17,7 +17,9 @@ import kopf
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError
+from cinderbank.kube.client import own_configuration
 from cinderbank.kube.inventory import Inventory
+from cinderbank.kube.kubeconfig import default_of_library
 from cinderbank.kube.objects import Key, Raw, key_of
 from cinderbank.model import GROUP, VERSION
 
@@ -233,8 +235,23 @@ def build_registry(on_event: OnEvent = lambda is_gone, raw: None) -> kopf.Operat
     registry = kopf.OperatorRegistry()
 
     @kopf.on.login(id="login", registry=registry)
-    def login(**kwargs: Any) -> Any:
-        return kopf.login_via_client(**kwargs)
+    def login(settings: kopf.OperatorSettings, **_: Any) -> kopf.ConnectionInfo:
+        """kopf's own login would read the kubeconfig without the limits of user_yaml.py."""
+        try:
+            found: Any = own_configuration(default_of_library())[0]
+        except CinderbankError as error:
+            raise kopf.LoginError(error.message) from None
+        scheme, _space, token = (found.get_api_key_with_prefix("BearerToken") or "").rpartition(" ")
+        return kopf.ConnectionInfo(
+            server=found.host,
+            ca_path=found.ssl_ca_cert,
+            insecure=not found.verify_ssl,
+            scheme=scheme or None,
+            token=token or None,
+            certificate_path=found.cert_file,
+            private_key_path=found.key_file,
+            trust_env=settings.networking.trust_env,
+        )
 
     async def seen(event: kopf.RawEvent, **_: Any) -> None:
         """kopf watches only kinds that have a handler. It gets the events that `take_events` has not taken."""

@@ -4,9 +4,8 @@ clouds.yaml belongs to a project and is not trusted; the process belongs to the 
 used: it also reads OS_* variables, /etc/openstack, secure.yaml and vendor profiles, and it imports any module that a
 `vendor_hook` names.
 
-The file is read as text (`project_id: 0123` stays as it is). YAML aliases are limited, because a few lines of them can
-expand to gigabytes. Only the keys in this module are used: no profile is looked up, no file of this machine is opened,
-and no plugin is loaded that prompts, runs programs or reads files.
+The file is read as text (`project_id: 0123` stays as it is). Only the keys in this module are used: no profile is
+looked up, no file of this machine is opened, and no plugin is loaded that prompts, runs programs or reads files.
 """
 
 from __future__ import annotations
@@ -18,16 +17,17 @@ import ssl
 import threading
 import time
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 from http.cookiejar import DefaultCookiePolicy
+from itertools import islice
 from pathlib import Path
 from typing import Annotated, Any, Literal, get_args
 from urllib.parse import urljoin, urlsplit
 
 import requests
 import urllib3.exceptions
-import yaml
 from keystoneauth1 import exceptions as keystone_exceptions
 from keystoneauth1 import loading
 from keystoneauth1 import session as keystone_session
@@ -40,19 +40,16 @@ from openstack.connection import Connection as Connection
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 from requests.exceptions import ContentDecodingError
 
+from cinderbank import moved, user_yaml
 from cinderbank.cache import Cache
 from cinderbank.errors import AuthRefused, InvalidSpec, naming
 from cinderbank.facts import MIB
 from cinderbank.network import AddressDenied, checked
 from cinderbank.openstack.calls import Call, mapped, translated
 from cinderbank.runs.failure import Curve
+from cinderbank.saved_text import text_of
 
 FILE_LIMIT_BYTES = 64 << 10
-DEPTH_LIMIT = 20
-"""PyYAML's time grows with the square of the depth: six seconds for 5000 brackets."""
-
-NODE_LIMIT = 50_000
-"""Number of values after every alias is replaced by what it names. A file of 64 KiB without aliases has fewer."""
 
 AuthType = Literal["password", "v3password", "v3applicationcredential", "token", "v3token"]
 """Other types prompt (v3oidcdeviceauthz), run programs or read files of this machine (v3kerberos,
@@ -60,7 +57,7 @@ v3oauth2mtlsclientcredential, v3k8s...), or have no token that Cinder accepts.""
 TOKEN_TYPES = ("token", "v3token")
 """Deprecated: a token expires within hours."""
 
-_NAME_OF_THEIRS = re.compile(r"(tag handle|alias|anchor) ['\"].*", re.DOTALL)
+_SECRETS = ("password", "application_credential_secret", "token")
 
 OVERRIDES = {
     "block_storage_endpoint_override": "block-storage",
@@ -143,82 +140,37 @@ def parse_cloud(content: bytes, cloud_name: str) -> Cloud:
     return _cloud(cloud_name, entry, where)
 
 
-class _TextLoader(yaml.BaseLoader):
-    """Creates mappings, lists, strings and null. No numbers and no other objects. Resolves the merge key `<<`."""
-
-    def flatten_mapping(self, node: yaml.MappingNode) -> None:
-        safe: Any = yaml.constructor.SafeConstructor
-        safe.flatten_mapping(self, node)
-
-    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
-        self.flatten_mapping(node)
-        return super().construct_mapping(node, deep)
-
-    def construct_scalar(self, node: yaml.ScalarNode) -> str | None:  # type: ignore[override]
-        if node.style is None and node.value in ("", "~", "null", "Null", "NULL"):
-            return None
-        return str(node.value)
-
-
-_TextLoader.add_implicit_resolver("tag:yaml.org,2002:merge", re.compile("^<<$"), ["<"])
-
-
 def load_clouds(content: bytes) -> dict[str, Any]:
     """A whole clouds.yaml, with every value as text. Raises InvalidSpec."""
     if len(content) > FILE_LIMIT_BYTES:
         raise InvalidSpec(f"clouds.yaml is longer than {FILE_LIMIT_BYTES} bytes")
-    try:
-        text = content.decode()
-        _refuse_bombs(text)
-        loaded = yaml.load(text, _TextLoader)  # noqa: S506 - it creates strings only
-    except yaml.MarkedYAMLError as exc:
-        # str(exc) would repeat the lines around the error, with passwords. The problem itself may quote one, too:
-        # `password: !Secret!1` is an undefined tag handle '!Secret!'.
-        problem = _NAME_OF_THEIRS.sub(r"\1", exc.problem or "")
-        raise InvalidSpec(f"clouds.yaml is not YAML: {_line(exc.problem_mark)}{problem}") from None
-    except (yaml.YAMLError, UnicodeDecodeError, RecursionError, ValueError) as exc:
-        raise InvalidSpec(f"clouds.yaml is not YAML ({type(exc).__name__})") from None
+    return clouds_of_text(text_of(content, "clouds.yaml is not YAML"), "clouds.yaml", ignores_tags=True)
+
+
+def clouds_of_text(text: str, where: str, *, ignores_tags: bool = False) -> dict[str, Any]:
+    """Like `load_clouds`, for the text of the file that `where` names."""
+    if text.lstrip().startswith(("#!", "export ", "unset ")) and "OS_AUTH_URL=" in text:
+        raise InvalidSpec(f"{where}: this is an openrc, not a clouds.yaml; `source` it, and name no file")
+    if re.search(r"(?m)^\[Global\]", text):
+        raise InvalidSpec(f"{where}: this is the cloud.conf of a Kubernetes cloud provider, not a clouds.yaml")
+    loaded = user_yaml.load_as_text(text, where, ignores_tags=ignores_tags)
     if not isinstance(loaded, dict):
-        raise InvalidSpec("clouds.yaml is not a mapping with the key `clouds`")
+        is_encoded = isinstance(loaded, str) and loaded.startswith("Y2xvdWRz")
+        found = "it is empty" if loaded is None else "it is still in base64" if is_encoded else "it is a text or a list"
+        raise InvalidSpec(f"{where} is not a mapping with the key `clouds`: {found}")
     return loaded
 
 
-def _line(mark: Any) -> str:
-    """From a yaml.Mark, of which there are two unrelated classes."""
-    return f"line {mark.line + 1}: " if mark else ""
+def known_in(keys: Iterable[str], known: Iterable[str]) -> list[str]:
+    """Returns the keys that are known, or misspell a known one. Any other key may be a misplaced secret."""
+    names = list(known)
+    return sorted(key for key in keys if len(key) < 40 and get_close_matches(key, names, 1, 0.85))
 
 
-def _refuse_bombs(text: str) -> None:
-    """Refuse deep nesting, and aliases that multiply, from the parser's events and before any object is created."""
-    nodes = 0
-    begun: list[tuple[str | None, int]] = []
-    anchors: dict[str, int] = {}
-    """Number of nodes behind each anchor that is complete."""
-    for event in yaml.parse(text, _TextLoader):
-        if isinstance(event, yaml.AliasEvent):
-            if event.anchor not in anchors:
-                raise InvalidSpec(
-                    f"clouds.yaml has an alias without an anchor before it: {_line(event.start_mark)}replace it by its"
-                    " value, or quote a text that begins with *"
-                )
-            nodes += anchors[event.anchor]
-        elif isinstance(event, yaml.CollectionStartEvent):
-            begun.append((event.anchor, nodes))
-            nodes += 1
-        elif isinstance(event, yaml.ScalarEvent):
-            nodes += 1
-            if event.anchor:
-                anchors[event.anchor] = 1
-        elif isinstance(event, yaml.CollectionEndEvent):
-            anchor, before = begun.pop()
-            if anchor:
-                anchors[anchor] = nodes - before
-        if len(begun) > DEPTH_LIMIT:
-            raise InvalidSpec(f"clouds.yaml is nested more than {DEPTH_LIMIT} levels deep")
-        if nodes > NODE_LIMIT:
-            raise InvalidSpec(
-                f"clouds.yaml has more than {NODE_LIMIT} values: {_line(event.start_mark)}replace the aliases by their values"
-            )
+def _found_in(auth: Mapping[str, object]) -> str:
+    """For the end of a message about a missing key."""
+    names = known_in(islice(auth, 50), auth_keys())
+    return f"; found: {', '.join(f'auth.{name}' + ' (empty)' * (not auth[name]) for name in names)}" if names else ""
 
 
 def _cloud(name: str, entry: Mapping[str, object], where: str) -> Cloud:
@@ -232,7 +184,7 @@ def _cloud(name: str, entry: Mapping[str, object], where: str) -> Cloud:
     auth = _auth(entry, where)
     if not auth.get("auth_url"):
         hint = "; `profile` is not supported, so set the URL here" if "profile" in entry else ""
-        raise InvalidSpec(f"{where}: auth.auth_url is missing{hint}")
+        raise InvalidSpec(f"{where}: auth.auth_url is missing{hint or _found_in(auth)}")
     for key in ("cert", "key"):
         if key in entry:
             raise InvalidSpec(f"{where}: `{key}` names a file; client certificates are not supported")
@@ -266,6 +218,10 @@ def _auth(entry: Mapping[str, object], where: str) -> dict[str, Any]:
     known = auth_keys()
     beside = {key: value for key, value in entry.items() if key in known}
     auth = {key.replace("-", "_"): value for key, value in section.items() if value is not None}
+    if (key := next((key for key in _SECRETS if section.get(key, "") is None), None)) and not any(
+        (beside | auth).get(each) for each in _SECRETS
+    ):
+        raise InvalidSpec(f"{where}: auth.{key} has no value; if it begins with #, put it in quotes")
     if not auth and not beside:
         raise InvalidSpec(f"{where}: `auth` is missing")
     # The SDK prefers the keys outside of `auth` for project and domain, and `auth` for everything else.
@@ -295,7 +251,8 @@ def auth_plugin(cloud: Cloud) -> BaseAuthPlugin:
                 values.setdefault(option.dest, cloud.auth[name.dest])
     for key in _needed(cloud):
         if not any(values.get(name) for name in key.split("|")):
-            raise InvalidSpec(f"clouds.yaml, cloud {cloud.name!r}: auth.{key.replace('|', ' or auth.')} is missing")
+            missing = f"auth.{key.replace('|', ' or auth.')} is missing"
+            raise InvalidSpec(f"clouds.yaml, cloud {cloud.name!r}: {missing}{_found_in(cloud.auth)}")
     try:
         plugin: BaseAuthPlugin = loader.load_from_options(**values)
     except (ClientException, TypeError, ValueError) as exc:
@@ -610,3 +567,6 @@ def _keep_bodies_out_of_logs() -> None:
         logger = logging.getLogger(name)
         if logger.getEffectiveLevel() < logging.INFO:
             logger.setLevel(logging.INFO)
+
+
+__getattr__ = moved.names_of(__name__)

@@ -19,18 +19,18 @@ import warnings
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
-import yaml
 from openstack.config import loader
 from openstack.exceptions import SDKException
 
 from cinderbank.errors import InvalidSpec, naming
 from cinderbank.logs import redact
-from cinderbank.openstack.session import FILE_LIMIT_BYTES, OVERRIDES, auth_keys, load_clouds
+from cinderbank.openstack.session import FILE_LIMIT_BYTES, OVERRIDES, auth_keys, clouds_of_text, known_in
 from cinderbank.process import secret_files
-from cinderbank.saved_text import invisible_in, read_text
+from cinderbank.saved_text import read_text
 
 Entry = dict[str, Any]
 
@@ -92,9 +92,10 @@ def _first(stem: str, named: str | None = None, folders: tuple[str, ...] | None 
 
 
 def _entry_in(path: Path, name: str | None, secure_file: str | None, *, searches: bool) -> tuple[str, Entry]:
-    clouds = _read(path).get("clouds")
+    clouds = (content := _read(path)).get("clouds")
     if not isinstance(clouds, dict) or not clouds:
-        raise InvalidSpec(f"{path}: there is no entry under `clouds`")
+        found = known_in(islice(content, 50), ("clouds", "auth", "apiVersion", "public-clouds", "endpoint"))
+        raise InvalidSpec(f"{path}: there is no entry under `clouds`" + f"; found: {', '.join(found)}" * bool(found))
     name = name or (next(iter(clouds)) if len(clouds) == 1 else None)
     if name is None or not isinstance(clouds.get(name), dict):
         problem = f"{path} has no cloud {name!r}" if name else f"{path} has {len(clouds)} clouds"
@@ -110,18 +111,22 @@ def _read(path: Path) -> dict[str, Any]:
     if path.suffix == ".json":
         with suppress(ValueError, RecursionError):  # YAML has no tabs; it reports the other faults with their line
             text = json.dumps(json.loads(text))
-    with naming(str(path)):
-        if text.lstrip().startswith(("#!", "export ", "unset ")) and "OS_AUTH_URL=" in text:
-            raise InvalidSpec("this is an openrc, not a clouds.yaml; `source` it, and name no file")
-        try:
-            content = load_clouds(text.encode()) if text.strip() else {}
-        except InvalidSpec as error:
-            raise InvalidSpec(error.message + invisible_in(text)) from None
-        for event in yaml.parse(text, yaml.BaseLoader):
-            if isinstance(event, yaml.ScalarEvent) and (event.tag or "").startswith("!"):
-                line = event.start_mark.line + 1 if event.start_mark else "?"
-                raise InvalidSpec(f"line {line}: a value begins with !, which YAML drops; put it in quotes")
-    return _merged({}, content)
+    is_blank = all(line.lstrip()[:1] in ("", "#") for line in text.split("\n"))
+    return {} if is_blank else _merged({}, clouds_of_text(text, str(path)))
+
+
+def unusable_variables() -> str:
+    """Names the OS_* variables with credentials that are empty or misspelled, for the end of a message. Else empty."""
+    given = {key[3:].lower(): value for key, value in os.environ.items() if key.startswith("OS_")}
+    known = auth_keys()
+    notes = [
+        f"; OS_{key.upper()} is set, but {'is empty' if key in known else 'is not a known variable'}"
+        for key in known_in(given, ("auth_url", "username", "application_credential_id", *_SECRETS))
+        if key not in known or not given[key].strip()
+    ]
+    if "auth_url" not in given and (found := sorted(given.keys() & {"username", "application_credential_id"})):
+        notes.append(f"; OS_{found[0].upper()} is set, but OS_AUTH_URL is not")
+    return "".join(notes)
 
 
 def _merged(old: Mapping[str, Any], new: Mapping[str, Any]) -> Entry:
