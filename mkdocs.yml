@@ -105,4 +105,5 @@ nav:
     - adr/0037-the-users-own-credentials.md
     - adr/0038-locks.md
     - adr/0039-files.md
+    - adr/0040-signatures-and-aws-profiles.md
     - adr/0041-auto-attaches-whenever-it-can.md

@@ -1,7 +1,7 @@
 """An S3 server on localhost that can imitate the differences of real stores and proxies.
 
-A test adds a rule for each difference: `server.rules.append(full())`. Signatures are not checked; the contract tests do
-that, on real servers.
+A test adds a rule for each difference: `server.rules.append(full())`. Before any rule, each request must pass
+`signatures.fault_of`. Like OpenStack Swift, the server ignores subresources that it does not know, such as `?retention`.
 """
 
 from __future__ import annotations
@@ -23,9 +23,12 @@ from xml.sax.saxutils import escape
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import Retries, S3Store
 from tests.fakes.object_store import MemoryStore
+from tests.fakes.signatures import fault_of
 
 BUCKET = "bucket"
 CREDENTIALS = S3Credentials("the-user", "very-secret-key-0123456789")
+SECRETS = (CREDENTIALS.secret_key, "a-secret-of-the-test", "hunter2", "100%hunter2", "secret", "hush", "file-secret")
+"""The secret keys that a new server accepts with any access key. NAME-secret is also valid for the access key NAME."""
 NAMESPACE = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 
 
@@ -101,6 +104,7 @@ class S3Server(ThreadingHTTPServer):
         self.store = store or MemoryStore()
         self.rules: list[Rule] = []
         self.requests: list[Request] = []
+        self.secrets = list(SECRETS)
         self.page_rows = 1000
         self.knows_version_2 = True
         self.connections = 0
@@ -125,12 +129,20 @@ class S3Server(ThreadingHTTPServer):
         """Return a client that does not wait between retries."""
         return S3Store(self.location(prefix), CREDENTIALS, Retries(sleep=lambda _: None))
 
+    def secrets_of(self, access_key: str) -> list[str]:
+        """`sts.Sts` issues the access key key-1 with the secret key hunter2-1, and so on."""
+        if access_key.startswith("key-"):
+            return [access_key.replace("key", "hunter2")]
+        return [*self.secrets, f"{access_key}-secret"]
+
     def ruled(self, request: Request) -> Answer | None:
         with self._lock:
             return next((told for rule in self.rules if (told := rule(request))), None)
 
     def answer(self, request: Request) -> Answer:
         """Return the answer of a correct store."""
+        if "Authorization" not in request.headers:
+            return error(403, "AccessDenied", "Access Denied")
         if not request.key:
             return self._delete_many(request) if request.method == "POST" else self._list(request)
         if request.method == "PUT":
@@ -230,6 +242,10 @@ class _Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(length)
         asked = replace(asked, body=body)
         self.server.requests.append(asked)
+        if "Authorization" in self.headers and (
+            fault := fault_of(self.command, self.path, self.headers, body, self.server.secrets_of)
+        ):
+            early = error(*fault)
         self._send(early or self.server.ruled(asked) or self.server.answer(asked))
 
     def _send(self, answer: Answer) -> None:

@@ -36,6 +36,29 @@ class Expiring:
         return self.answer if self.requests < 0 else None
 
 
+_PARAMETERS = {
+    "Action": "AssumeRoleWithWebIdentity",
+    "Version": "2011-06-15",
+    "RoleArn": "arn:.{16,2044}",
+    "RoleSessionName": r"[\w+=,.@-]{2,64}",
+    "WebIdentityToken": ".{4,20000}",
+    "DurationSeconds": r"\d+",
+}
+
+
+def _fault_of(request: Request, form: dict[str, str]) -> str:
+    """The limits are those of the STS of AWS. The token takes the place of a signature, so the request must have none."""
+    if request.method != "POST" or request.headers.get_content_type() != "application/x-www-form-urlencoded":
+        return "not a form"
+    if "Authorization" in request.headers or request.query:
+        return "a signature or a query"
+    form = {"DurationSeconds": "3600", **form}
+    wrong = [name for name, pattern in _PARAMETERS.items() if not re.fullmatch(pattern, form.get(name, ""), re.ASCII)]
+    if not wrong and not 900 <= int(form["DurationSeconds"]) <= 3600:
+        return "DurationSeconds"
+    return ", ".join([*wrong, *form.keys() - _PARAMETERS])
+
+
 @dataclass
 class Sts:
     """Issues the keys key-1, key-2, ..., each for an hour from `now`."""
@@ -47,7 +70,10 @@ class Sts:
     def __call__(self, request: Request) -> Answer | None:
         if b"AssumeRoleWithWebIdentity" not in request.body:
             return None
-        self.forms.append(dict(parse_qsl(request.body.decode())))
+        form = dict(parse_qsl(request.body.decode()))
+        if fault := _fault_of(request, form):
+            return error(400, "ValidationError", fault)
+        self.forms.append(form)
         number, end = len(self.forms), datetime.fromtimestamp(self.now(), UTC) + timedelta(hours=1)
         body = (
             '<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">'

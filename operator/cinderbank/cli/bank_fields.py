@@ -10,7 +10,7 @@ from typing import Any
 from cinderbank import user_yaml
 from cinderbank.cli.answers import clean
 from cinderbank.errors import InvalidSpec
-from cinderbank.s3.user_keys import AWS, split_url, usual_store
+from cinderbank.s3.user_keys import aws_endpoint, split_url, usual_store
 from cinderbank.saved_text import read_text
 
 MAX_FILE_BYTES = 64 * 1024
@@ -52,9 +52,11 @@ def _without_unset(value: Any) -> Any:
 
 def fields_of_url(url: str) -> dict[str, Any]:
     """The store is the usual one of the user's S3 clients. The query has any other field. Raises InvalidSpec, OSError."""
-    (bucket, prefix, query), store = split_url(url), usual_store()
-    found: dict[str, Any] = {"endpoint": store.endpoint or AWS, "bucket": bucket, "prefix": prefix}
+    bucket, prefix, query = split_url(url)
+    found: dict[str, Any] = {"bucket": bucket, "prefix": prefix}
     if not any(name == "endpoint" for name, _ in query):  # else they are of another store
+        store = usual_store()
+        found["endpoint"] = store.endpoint or aws_endpoint(dict(query).get("region", store.region))
         found |= {name: value for name, value in (("region", store.region), ("caFile", store.ca_file)) if value}
     for name, text in query:
         if name == _LIST:

@@ -35,7 +35,7 @@ from cinderbank.jobs.job import JobBank
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.renewal import Renewal
 from cinderbank.s3.store import S3Store
-from cinderbank.s3.user_keys import PLACES, key_in_file, own_identity, usual_identity, usual_keys
+from cinderbank.s3.user_keys import PLACES, key_in_file, own_identity, unusable_keys, usual_identity, usual_keys
 from cinderbank.s3.web_identity import WebIdentity
 from cinderbank.s3.writing import Writing
 
@@ -167,31 +167,46 @@ class BankFile(BaseModel):
         """Read an S3 key from the file that `field` names."""
         if (name := getattr(self, field)) is None:
             return None
-        return key_in_file(self._bytes(name, camel(field)), f"{self._origin}: {camel(field)}: {name}")
+        where = f"{self._origin}: {camel(field)}: {name}"
+        if not (key := key_in_file(self._bytes(name, camel(field)), where)) and field != "session_token_file":
+            raise InvalidSpec(f"{where} is empty; write the key into it", reason="CredentialsMissing")
+        return key
 
     def _credentials(self) -> S3Credentials | WebIdentity:
         if (role := self.web_identity) is not None:
             if self.access_key_id_file or self.secret_access_key_file or self.session_token_file:
                 raise InvalidSpec(f"{self._origin}: it has webIdentity and files with S3 keys; remove one of them")
-            return own_identity(role.role_arn, self._path(role.token_file), role.sts_endpoint, self.endpoint)
+            return own_identity(
+                role.role_arn, self._path(role.token_file), role.sts_endpoint, self.endpoint, self.region
+            )
         access, secret, token = map(self._key, ("access_key_id_file", "secret_access_key_file", "session_token_file"))
         files = "accessKeyIDFile and secretAccessKeyFile of the bank file"
         source = f"the Secret of {self._origin}" if self._contents else files
         if access is None and secret is None and (usual := usual_keys()):
             return replace(usual, session_token=token or usual.session_token)
-        if access is None and secret is None and (identity := usual_identity(self.endpoint)):
+        if access is None and secret is None and (identity := usual_identity(self.endpoint, self.region)):
             return identity
         if access is None and secret is None and self._origin != "bank file":
             raise InvalidSpec(
-                f"{self._origin} has spec.s3.webIdentity, which only the operator can use. Use keys of your own: {PLACES}",
+                f"{self._origin} has spec.s3.webIdentity, which only the operator can use. Use keys of your own: {PLACES}"
+                + unusable_keys(),
                 reason="CredentialsMissing",
             )
         if access is None:  # a token belongs to its access key, and is never sent with another
             access, token = _variable("AWS_ACCESS_KEY_ID"), token or _variable("AWS_SESSION_TOKEN")
         secret = _variable("AWS_SECRET_ACCESS_KEY") if secret is None else secret
+        if (not access or not secret) and (self.access_key_id_file or self.secret_access_key_file):
+            lacks = (
+                "secretAccessKeyFile nor AWS_SECRET_ACCESS_KEY" if access else "accessKeyIDFile nor AWS_ACCESS_KEY_ID"
+            )
+            raise InvalidSpec(
+                f"{self._origin} names the file of one S3 key, but neither {lacks} is set; set one of them",
+                reason="CredentialsMissing",
+            )
         if not access or not secret:
             raise InvalidSpec(
-                f"no S3 credentials: {PLACES}, or name files in accessKeyIDFile and secretAccessKeyFile of the bank file",
+                f"no S3 credentials: {PLACES}, or name files in accessKeyIDFile and secretAccessKeyFile of the bank file"
+                + unusable_keys(),
                 reason="CredentialsMissing",
             )
         return S3Credentials(access, secret, token or None, source)

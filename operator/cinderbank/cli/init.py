@@ -53,12 +53,13 @@ from cinderbank.process import secret_files
 from cinderbank.s3.http import S3Credentials
 from cinderbank.s3.store import S3Store
 from cinderbank.s3.user_keys import (
-    AWS,
     MOST_FILE_BYTES,
     PLACES,
     SCHEME,
+    aws_endpoint,
     key_in_file,
     split_url,
+    unusable_keys,
     usual_keys,
     usual_store,
 )
@@ -170,7 +171,7 @@ def _complete_place(arguments: argparse.Namespace, *, is_new: bool) -> None:
         arguments.prefix = prefix or arguments.prefix
     if is_new and arguments.bucket and not arguments.endpoint:
         store = usual_store()
-        arguments.endpoint = store.endpoint or (AWS if is_url else None)
+        arguments.endpoint = store.endpoint or (aws_endpoint(arguments.region or store.region) if is_url else None)
         arguments.region = arguments.region or store.region or None
         arguments.ca_file = arguments.ca_file or (Path(os.path.expanduser(store.ca_file)) if store.ca_file else None)
 
@@ -240,7 +241,8 @@ def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Ra
             sources = [of_user.get(key, os.environ.get(variable, "")).encode(errors="replace"), stored.get(key, b"")]
             keys[key] = next(filter(None, reversed(sources) if have_worked else sources), b"").strip()
         if not keys[key]:
-            raise InvalidSpec(f"an S3 key is missing; give --{key}-file, or {PLACES}", reason="CredentialsMissing")
+            why = f"--{key}-file {path} is empty" if path else f"give --{key}-file, or {PLACES}{unusable_keys()}"
+            raise InvalidSpec(f"an S3 key is missing; {why}", reason="CredentialsMissing")
     access_key, secret_key = (each.decode(errors="replace") for each in keys.values())
     source = "--access-key-id-file and --secret-access-key-file"
     # A token belongs to its access key, and is never kept for another.

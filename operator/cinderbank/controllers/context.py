@@ -422,8 +422,9 @@ class Banks:
         secret = need_secret(self._secrets, namespace, name)
         for key in (ACCESS_KEY_ID, SECRET_ACCESS_KEY):
             if not secret.data.get(key, b"").strip():
+                found = "an empty key" if key in secret.data else "no key"
                 raise InvalidSpec(
-                    f"Secret {namespace}/{name} has no key {key}; it needs {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}",
+                    f"Secret {namespace}/{name} has {found} {key}; it needs {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}",
                     reason="SecretKeyMissing",
                 )
         # a Secret that was edited by hand often ends with a line feed

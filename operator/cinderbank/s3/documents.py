@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime
@@ -15,7 +16,7 @@ from minio.time import to_iso8601utc
 
 from cinderbank.bank.store import Listed
 from cinderbank.bank.versions import BucketLock, LockMode, Retention, Version
-from cinderbank.s3.errors import S3Problem
+from cinderbank.s3.errors import NO_FEATURE, S3Problem
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 MOST_TAGS = 200_000
@@ -48,10 +49,11 @@ def page_of(body: bytes) -> tuple[list[Listed], dict[str, str]]:
     return rows, {"continuation-token": token}
 
 
-def versions_page_of(body: bytes) -> tuple[list[Version], dict[str, str]]:
-    """As `page_of`, for a listing of versions. Their order is that of the document, in which markers and versions mix."""
+def versions_page_of(body: bytes, moves_times: bool = False) -> tuple[list[Version], dict[str, str]]:
+    """As `page_of`, for a listing of versions: by key, and those of one key newest first. `moves_times` says that the
+    store changes the time of a version when it extends its lock."""
     root = root_of(body, "ListVersionsResult")
-    name, rows = _names_in(root), []
+    name, rows, latest = _names_in(root), [], set()
     for each in root:
         if (kind := each.tag.rpartition("}")[2]) not in ("Version", "DeleteMarker"):
             continue
@@ -63,19 +65,36 @@ def versions_page_of(body: bytes) -> tuple[list[Version], dict[str, str]]:
         else:
             etag, storage_class = text_of(each, "ETag"), text_of(each, "StorageClass").upper()
             rows.append(Version(key, version_id, moment, False, _size_bytes(each), etag, storage_class))
+        if text_of(each, "IsLatest").lower() == "true":
+            latest.add(rows[-1])
+    rows = _newest_first(rows, latest, moves_times)
     if not _is_truncated(root):
-        return _newest_first(rows), {}
+        return rows, {}
     key, version_id = name(root, "NextKeyMarker"), text_of(root, "NextVersionIdMarker")
     if not key:
         raise S3Problem.retryable("the listing is not complete and does not say where it continues")
-    return _newest_first(rows), {"key-marker": key, **({"version-id-marker": version_id} if version_id else {})}
+    return rows, {"key-marker": key, **({"version-id-marker": version_id} if version_id else {})}
 
 
-def _newest_first(rows: list[Version]) -> list[Version]:
-    """Some stores list all markers of a page before or after its versions. Then only the times tell their order."""
-    if all(one.key <= other.key for one, other in pairwise(rows)):
+def _newest_first(rows: list[Version], latest: set[Version], moves_times: bool) -> list[Version]:
+    """S3 promises that versions come newest first, but not how delete markers mix with them. Times alone cannot give the
+    order: some stores round them to seconds, and some change them. So they decide only what the document leaves open, or
+    where IsLatest contradicts it."""
+
+    def is_ordered(some: list[Version]) -> bool:
+        return all(a.key < b.key or (a.key == b.key and b not in latest) for a, b in pairwise(some))
+
+    are_apart = sum(a.is_marker != b.is_marker for a, b in pairwise(rows)) == 1
+    if is_ordered(rows) and (moves_times or not are_apart):
         return rows
-    return sorted(rows, key=lambda row: (row.key, -row.last_modified.timestamp()))
+    markers, versions = ([row for row in rows if row.is_marker is kind] for kind in (True, False))
+
+    def rank(row: Version) -> tuple[str, bool, float]:
+        return row.key, row not in latest, -row.last_modified.timestamp()
+
+    if are_apart and is_ordered(markers) and is_ordered(versions):
+        return list(heapq.merge(markers, versions, key=rank))
+    return sorted(rows, key=rank)
 
 
 def retention_of(body: bytes) -> Retention | None:
@@ -95,6 +114,10 @@ def bucket_lock_of(body: bytes) -> BucketLock:
     default_days = int(days) if days.isdecimal() else 0
     default_days = default_days or (365 * int(years) if years.isdecimal() else 0)
     return BucketLock(text_of(root, "ObjectLockEnabled") == "Enabled", default_days)
+
+
+def was_never_versioned(body: bytes) -> bool:
+    return not text_of(root_of(body, "VersioningConfiguration"), "Status")
 
 
 def _names_in(root: ElementTree.Element) -> Callable[[ElementTree.Element, str], str]:
@@ -135,7 +158,10 @@ def root_of(body: bytes, name: str) -> ElementTree.Element:
         if error.code == OUT_OF_MEMORY:  # says nothing about the response
             raise MemoryError from error
         root = None
-    if root is None or root.tag.rpartition("}")[2] != name:
+    found = "" if root is None else root.tag.rpartition("}")[2]
+    if found == "ListBucketResult" != name:  # what remains of a request to a bucket when its subresource is ignored
+        raise S3Problem(NO_FEATURE, f"{NO_FEATURE.says}: it answers with a list of objects; {NO_FEATURE.way_out}")
+    if root is None or found != name:
         raise S3Problem.retryable(f"the response does not come from an S3 server: no complete {name}")
     return root
 

@@ -46,7 +46,8 @@ class Refusal:
     statuses: frozenset[int] = field(default_factory=frozenset)
     """HTTP statuses, for responses whose code is in no row."""
     phrase: re.Pattern[bytes] | None = None
-    """Matches the message, for stores that use one code for many problems."""
+    """The fixed sentences of stores that have no code for this problem. They must begin the message: later on, a
+    message repeats names of permissions, buckets and keys, which can contain any word."""
     try_again: bool = False
     """True when the same request may succeed within seconds."""
     without_document: bool = False
@@ -74,7 +75,10 @@ FULL = Refusal(
     ),
     frozenset({507}),
     # Backblaze: AccessDenied; Swift: EntityTooLarge; Garage: AccessDenied.
-    _phrase(rb"storage cap exceeded|quota|no space left"),
+    _phrase(
+        rb"(?:Cannot upload files, )?storage cap exceeded|Upload exceeds quota|(?:bucket )?quota exceeded"
+        rb"|Forbidden: (?:Object|Bucket size) quota is reached|no space left on device"
+    ),
     without_document=True,
 )
 
@@ -84,7 +88,9 @@ CAP = Refusal(
     "BankUnavailable",
     "a cap of the account on requests or downloads is used up",
     "raise it at the provider, or wait until it is reset",
-    phrase=_phrase(rb"cap exceeded"),
+    phrase=_phrase(
+        rb"(?:Cannot download file, )?(?:download (?:bandwidth )?or )?transaction (?:\(Class .\) )?cap exceeded"
+    ),
 )
 
 LOCKED = Refusal(
@@ -94,7 +100,9 @@ LOCKED = Refusal(
     "the object is under an object lock, a retention rule or a legal hold",
     "wait until that ends, or remove it",
     _codes("FileImmutable ObjectLocked ObjectLockedByBucketPolicy ObjectUnderActiveHold RetentionPolicyNotMet"),
-    phrase=_phrase(rb"WORM protected|object lock|retention|legal hold"),
+    phrase=_phrase(
+        rb"Object is WORM protected|(?:Access Denied because object )?(?:protected|forbidden) by object lock"
+    ),
 )
 
 CLOCK = Refusal(
@@ -284,11 +292,11 @@ def meaning(status: int, code: str, message: bytes = b"") -> Refusal:
     if status == 507:
         return FULL
     known = _CODES.get(code)
-    if known is NO_FEATURE and WRITING.phrase is not None and WRITING.phrase.search(message):  # MinIO without a KMS
+    if known is NO_FEATURE and WRITING.phrase is not None and WRITING.phrase.match(message):  # MinIO without a KMS
         return WRITING
     if message and 400 <= status < 500 and known in (None, NO_RIGHT, TOO_LARGE):
         for row in TABLE:
-            if row.phrase is not None and row.phrase.search(message):
+            if row.phrase is not None and row.phrase.match(message):
                 return row
     if known is not None:
         return known
@@ -304,7 +312,6 @@ _EXPECTED_REGION = re.compile(rb"expect(?:ing|ed)[^<]{0,40}?['\"/]([a-z0-9-]{1,3
 MAY_BE_A_FEATURE = frozenset({"InvalidArgument", "InvalidRequest", "InvalidHeader", "BadRequest"})
 """Codes that some stores send, with status 400, for a header or a query parameter that they do not know. Others invent
 their own, so a code that is in no row counts as well."""
-_CHECKSUM = re.compile(rb"content-?md5|checksum", re.IGNORECASE)
 
 
 @dataclass(eq=False)
@@ -323,7 +330,7 @@ class S3Problem(Exception):
     is_final: bool = False
     """True when a retry within seconds does not help, whatever `refusal` says."""
     is_about_checksum: bool = False
-    """True when the store wants a checksum of the body, or another kind of one."""
+    """True when the store may want a checksum of the body, or another kind of one. There is no code for that."""
 
     @property
     def try_again(self) -> bool:
@@ -373,22 +380,17 @@ def problem_of_code(code: str, message: str = "") -> S3Problem:
 
 
 def _problem(status: int, code: str, text: bytes, region: str = "") -> S3Problem:
-    refusal = meaning(status, code, _raw(text, b"Message"))
+    refusal = meaning(status, code, _raw(text, b"Message").strip())
     says, way_out = refusal.says, refusal.way_out
     if storage_class := _plain(text, b"StorageClass"):
         says += f" (class {storage_class})"
     region = region or _plain(text, b"Region")
-    if not region and (expected := _EXPECTED_REGION.search(_raw(text, b"Message"))):
+    if not region and refusal is ELSEWHERE and (expected := _EXPECTED_REGION.search(_raw(text, b"Message"))):
         region = expected.group(1).decode("ascii")
     if region and refusal.reason == "BankServedElsewhere":
         way_out = f"the store says that its region is {region}; {way_out}"
     detail = f"{code}, HTTP {status}" if code else f"HTTP {status}"
-    # A checksum that does not match is an outage.
-    wants = (
-        status in (400, 501)
-        and refusal is not OUTAGE
-        and bool(_CHECKSUM.search(code.encode() + _raw(text, b"Message")))
-    )
+    wants = status in (400, 501) and refusal in (UNKNOWN, NO_FEATURE)
     said = f"{says} ({detail}); {way_out}"
     return S3Problem(refusal, said, code=code, status=status, region=region, is_about_checksum=wants)
 

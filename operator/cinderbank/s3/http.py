@@ -5,7 +5,7 @@ This includes region, proxies, TLS and bandwidth. Failed requests are not retrie
 The SDK of MinIO creates the signatures. Its own requests are not used: they hash every body (five times the CPU of
 everything else), cannot send If-None-Match with one, and take any 404 for a missing object. The signature is sent in a
 header and not in a presigned URL: proxies write URLs into their logs, and some stores (Cloudflare R2) accept presigned
-URLs for some methods only.
+URLs for some methods only. docs/adr/0040 compares the libraries.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from urllib.parse import SplitResult, quote, unquote, urlencode, urlsplit
 from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
 
 import urllib3
-from minio.credentials.credentials import Credentials
+from minio.credentials import Credentials
 from minio.signer import sign_v4_s3
 from minio.time import to_amz_date, utcnow
 from urllib3.exceptions import HTTPError, ProtocolError, SSLError
@@ -33,6 +33,7 @@ from cinderbank.bank.pace import MOST_REQUESTS
 from cinderbank.bank.store import Body, Buffer, body_bytes
 from cinderbank.errors import InvalidSpec
 from cinderbank.network import checked
+from cinderbank.s3.aws_hosts import REGION, regional_host, s3_host
 from cinderbank.s3.errors import S3Problem, problem_of_answer
 from cinderbank.s3.writing import Writing
 
@@ -46,8 +47,7 @@ _BUCKET = re.compile(r"[A-Za-z0-9._:-]{1,255}", re.ASCII)
 _HOST_NAME = re.compile(r"[a-z0-9][a-z0-9-]{1,61}[a-z0-9]", re.ASCII)
 _PATH = re.compile(r"(?:/[A-Za-z0-9._~-]+)*", re.ASCII)
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
-_AWS = re.compile(r"s3(?:[.-](?:dualstack\.)?([a-z0-9-]+))?\.amazonaws\.com(?:\.cn)?", re.ASCII)
-_REGION_OF_HOST = re.compile(r"s3[.-](?:dualstack\.)?([a-z]{2}(?:-[a-z]+)+-\d+)\.", re.ASCII)
+_REGION_OF_HOST = re.compile(rf"s3[.-](?:dualstack\.)?({REGION})\.", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,17 +127,19 @@ class S3Location:
     @property
     def first_region(self) -> str:
         """The region to sign for, until the store names another one."""
-        if self.region:
-            return self.region
-        host = urlsplit(self.endpoint_url).hostname or ""
-        named = _REGION_OF_HOST.match(host)
-        return named.group(1) if named else DEFAULT_REGION
+        return self.region or self._region_of_host() or DEFAULT_REGION
 
     @property
     def may_learn_region(self) -> bool:
         """True when neither the spec nor the endpoint names the region."""
+        return not self.region and not self._region_of_host()
+
+    def _region_of_host(self) -> str:
         host = urlsplit(self.endpoint_url).hostname or ""
-        return not self.region and not _REGION_OF_HOST.match(host)
+        if aws := s3_host(host):
+            return aws.region
+        named = _REGION_OF_HOST.match(host)  # other providers imitate the names of AWS
+        return named[1] if named else ""
 
     def address(self, region: str) -> SplitResult:
         """Return the URL of the bucket if it is in this region. Its path is quoted and does not end with a slash."""
@@ -145,7 +147,7 @@ class S3Location:
         host, path = url.hostname or "", url.path.rstrip("/")
         if host == "s3.amazonaws.com" and region != DEFAULT_REGION:
             # The global host name belongs to us-east-1, which only redirects.
-            host = f"s3.{region}.amazonaws.com"
+            host = regional_host("s3", region)
         host = f"[{host}]" if ":" in host else host
         if self._is_virtual(url):
             host = f"{self.bucket}.{host}"
@@ -161,7 +163,8 @@ class S3Location:
             return self.addressing == "virtual"
         host = url.hostname or ""
         # These providers refuse path style, or will. A bucket name with a dot matches no wildcard certificate.
-        wants = _AWS.fullmatch(host) is not None or host.endswith((".aliyuncs.com", ".myqcloud.com"))
+        aws = s3_host(host)
+        wants = aws.is_public if aws else host.endswith((".aliyuncs.com", ".myqcloud.com"))
         return wants and _HOST_NAME.fullmatch(self.bucket) is not None
 
 
@@ -289,6 +292,11 @@ class S3Requests:
     def close(self) -> None:
         self._pool.clear()
 
+    @property
+    def region(self) -> str:
+        """The region for which the next request is signed."""
+        return self._place[0]
+
     def learnt_region(self, region: str) -> bool:
         """Use the region that the store names from now on. Returns False when that changes nothing, or when the bank's
         spec names a region."""
@@ -315,9 +323,7 @@ class S3Requests:
         # The content of an object is hashed already; a second hash would cost more than everything else.
         payload = UNSIGNED if method == "PUT" else hashlib.sha256(cast("bytes", body or b"")).hexdigest()
         url = address._replace(path=path, query=asked)
-        headers = headers or {}
-        of_s3 = {name: value for name, value in headers.items() if name.startswith("x-amz-")}
-        headers = {**headers, **self._signed(method, url, region, payload, of_s3)}
+        headers = dict(headers or {})
         sent: Iterable[Buffer] | None = None
         if body is not None:
             # The pieces are never joined. Without a length they would be sent chunked, which S3 refuses with 411.
@@ -330,21 +336,22 @@ class S3Requests:
             method,
             url.geturl(),
             body=pieces,
-            headers=headers,
+            headers=self._signed(method, url, region, payload, headers),
             preload_content=False,
             redirect=False,
             **({} if wait is None else {"timeout": wait}),
         )
 
     def _signed(
-        self, method: str, url: SplitResult, region: str, payload: str, of_s3: dict[str, str]
+        self, method: str, url: SplitResult, region: str, payload: str, given: dict[str, str]
     ) -> dict[str, str]:
-        """Return the signed headers. S3 demands that of its own. Others are not signed, as proxies may change them."""
+        """Return all headers of a request, with their signature. Stores refuse headers that are sent and not signed. The
+        exception is Expect, which is meant for the next hop: a proxy removes it."""
         keys = self._credentials() if callable(self._credentials) else self._credentials
         now = utcnow()
         headers: dict[str, str | list[str] | tuple[str]] = {
-            **of_s3,
-            "host": url.netloc,
+            **{name: value for name, value in given.items() if name != "Expect"},
+            "Host": url.netloc,  # for a proxy, urllib3 adds a second one unless it has this spelling
             "x-amz-content-sha256": payload,
             "x-amz-date": to_amz_date(now),
         }
@@ -359,7 +366,7 @@ class S3Requests:
             content_sha256=payload,
             date=now,
         )
-        return cast("dict[str, str]", signed)
+        return given | cast("dict[str, str]", signed)
 
     def put(self, key: str, body: Body, headers: dict[str, str]) -> urllib3.BaseHTTPResponse:
         """Send a PUT and return the response. Some servers refuse a large body by its length and close the connection:

@@ -13,7 +13,7 @@ import re
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from operator import attrgetter
 from typing import TypeVar
@@ -23,8 +23,8 @@ import urllib3
 
 from cinderbank.bank.flight import Line, Outcome
 from cinderbank.bank.store import Body, DeleteFailure, Listed, OutOfTime, Peeked, body_bytes
-from cinderbank.bank.versions import BucketLock, Retention, Version
-from cinderbank.errors import CinderbankError, DataCorrupt
+from cinderbank.bank.versions import NO_IDS, BucketLock, Retention, Version
+from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
 from cinderbank.s3.documents import ANSWER_BYTES as ANSWER_BYTES
 from cinderbank.s3.documents import MOST_TAGS as MOST_TAGS
 from cinderbank.s3.documents import NAMESPACE as NAMESPACE
@@ -37,6 +37,7 @@ from cinderbank.s3.documents import (
     root_of,
     text_of,
     versions_page_of,
+    was_never_versioned,
     whole,
 )
 from cinderbank.s3.errors import (
@@ -97,7 +98,8 @@ class S3Store:
     """`bank.versions.VersionedStore` on one bucket and prefix; thread-safe. Close it when done.
 
     When a store refuses `If-None-Match`, it is not used again: PUTs then overwrite. When a store refuses to delete many
-    objects at once, each is deleted with a request of its own. Checksums are sent once the store asks for them.
+    objects at once, each is deleted with a request of its own. A PUT that is refused without a specific code is repeated
+    with a checksum, which is sent from then on if that helps.
     """
 
     def __init__(
@@ -134,6 +136,8 @@ class S3Store:
         self.line = line
         self._takes_conditions = True
         self._deletes_many = True
+        self._knows_retention: bool | None = None
+        """None until a response has shown whether the store understands or ignores `?retention`."""
         self._checksum = Checksum.NONE
         self.has_named_version = self.moves_times = False
 
@@ -158,6 +162,8 @@ class S3Store:
                 if _is_there(answer):
                     raise S3Problem.retryable("the store has the object, but does not send it")
                 return None
+            if version_id not in NO_IDS and answer.headers.get("x-amz-version-id", version_id) != version_id:
+                raise S3Problem(NO_FEATURE, "the store sends another version than the requested one")
             return self._read(answer, key, max_bytes)
 
     def _read(self, answer: urllib3.BaseHTTPResponse, key: str, most_bytes: int) -> bytes:
@@ -254,7 +260,8 @@ class S3Store:
             try:
                 stored = self._send_object(key, body, {**headers, **checksum.headers(body)})
             except S3Problem as problem:
-                if checksum is Checksum.MD5 or not problem.is_about_checksum:
+                lacks_another_feature = checksum is Checksum.NONE and problem.refusal is NO_FEATURE
+                if checksum is Checksum.MD5 or lacks_another_feature or not problem.is_about_checksum:
                     raise
                 checksum, is_learnt = Checksum(checksum + 1), True
             else:
@@ -282,9 +289,9 @@ class S3Store:
             return []
         if self._deletes_many:
             what = f"{len(keys)} objects from {keys[0]}"
-            failures = self._try("DELETE", what, lambda: self._delete_at_once(keys))
-            if failures is not None:
-                return failures
+            with suppress(Unsupported):  # the store ignores `?delete`
+                if (failures := self._try("DELETE", what, lambda: self._delete_at_once(keys))) is not None:
+                    return failures
         with ThreadPoolExecutor(DELETES_AT_ONCE, thread_name_prefix="delete") as pool:
             each = list(pool.map(self._delete, keys))
         self._deletes_many = False
@@ -347,7 +354,11 @@ class S3Store:
         asked = {"versions": "", "encoding-type": "url", "prefix": self._root + prefix}
         after = self._root + start_after if start_after > prefix else ""
         first = {"key-marker": after} if after else {}
-        for row in self._listing(prefix, asked, first, versions_page_of, attrgetter("key", "id")):
+
+        def parse(body: bytes) -> tuple[list[Version], dict[str, str]]:
+            return versions_page_of(body, self.moves_times)
+
+        for row in self._listing(prefix, asked, first, parse, attrgetter("key", "id")):
             if row.key > after:
                 yield self._in_bank(row)
 
@@ -372,9 +383,9 @@ class S3Store:
             with self._http.send("GET", "", {**asked, **going_on}) as answer:
                 if answer.status != 200:
                     raise refusal_of(answer)
-                found, further = parse(whole(answer))
                 signs = (answer.headers.get(name, "") for name in ("Server", "x-amz-request-id"))
                 self.moves_times |= any(map(MOVES_TIMES.match, signs))
+                found, further = parse(whole(answer))
             if any(not row.key.startswith(asked["prefix"]) for row in found):
                 raise S3Problem.retryable("the listing contains a key that was not requested")
             if found and name_of(found[0]) in been:
@@ -400,8 +411,10 @@ class S3Store:
         def ask() -> Retention | None:
             with self._http.send("GET", self._root + key, {"retention": "", **_of_version(version_id)}) as answer:
                 if answer.status == 200:
-                    return retention_of(whole(answer))
+                    return self._retention_in(answer, key, version_id)
                 problem = refusal_of(answer)
+            if problem.code in NOT_LOCKED:
+                self._knows_retention = True
             # The last two: a delete marker, and a bucket without object lock.
             if problem.code in (*ABSENT, *NOT_LOCKED, "MethodNotAllowed", "InvalidRequest"):
                 return None
@@ -409,8 +422,41 @@ class S3Store:
 
         return self._try("GET retention of", key, ask)
 
+    def _retention_in(self, answer: urllib3.BaseHTTPResponse, key: str, version_id: str) -> Retention | None:
+        """A store that ignores `?retention`, as Swift does, sends the object itself, with its ETag."""
+        if "ETag" in answer.headers:
+            body, is_object = answer.read(ERROR_BODY_BYTES), False
+            try:
+                root_of(body, "Retention")
+            except S3Problem:
+                is_object = True
+            with suppress(DataCorrupt):  # an object can hold such a document, too
+                is_object = is_object or body == self._get(key, len(body), version_id)
+            if is_object:
+                self._knows_retention = False
+                return None
+        else:
+            body = whole(answer)
+        found = retention_of(body)
+        self._knows_retention = True
+        return found
+
     def retain(self, version: Version, retention: Retention, *, bypasses: bool = False) -> bool:
-        """With `bypasses` it asks the store to override Governance."""
+        """With `bypasses` it asks the store to override Governance.
+
+        A store that ignores `?retention` would store the document in place of the object. So nothing is written until the
+        answer to a GET has proven that the store understands it. Raises Unsupported if it does not."""
+        if self._knows_retention is None:
+            with suppress(Forbidden):
+                self.retention(version.key, version.id)
+        if self._knows_retention is None:  # the version is gone, or we lack the right
+            return False
+        if not self._knows_retention:
+            raise Unsupported(
+                f"the store at {self.where()} ignores requests for the retention of an object, so it cannot lock. Use a"
+                " store with S3 Object Lock, or remove `lock`",
+                reason="BankCannotLock",
+            )
         body, query = retention_document(retention), {"retention": "", "versionId": version.id}
         headers = _of_document(body) | ({"x-amz-bypass-governance-retention": "true"} if bypasses else {})
 
@@ -447,8 +493,9 @@ class S3Store:
         def ask() -> bool:
             with self._http.send("GET", "", {"versioning": ""}) as answer:
                 if answer.status == 200:
-                    body = whole(answer)
-                    return b"VersioningConfiguration" in body[:1024] and not re.search(b"Enabled|Suspended", body)
+                    with suppress(S3Problem):  # any other document proves nothing
+                        return was_never_versioned(whole(answer))
+                    return False
                 problem = refusal_of(answer)
             if problem.refusal in (NO_RIGHT, UNKNOWN) or problem.may_be_a_feature:
                 return False
@@ -460,22 +507,23 @@ class S3Store:
         def ask() -> BucketLock:
             with self._http.send("GET", "", {"object-lock": ""}) as answer:
                 if answer.status == 200:
-                    body = whole(answer)
-                    # A store that does not know the request takes it for a listing.
-                    return BucketLock(False) if b"<ListBucketResult" in body[:1024] else bucket_lock_of(body)
+                    return bucket_lock_of(whole(answer))
                 problem = refusal_of(answer)
             if problem.code in NOT_LOCKED or problem.may_be_a_feature:
                 return BucketLock(False)
             raise problem
 
-        return self._try("GET object lock of", "", ask)
+        try:
+            return self._try("GET object lock of", "", ask)
+        except Unsupported:  # the store ignores `?object-lock`
+            return BucketLock(False)
 
     def _try(self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
         """Call until it succeeds, and return the result. Raises the last problem as one of our exceptions. `call` MUST
         be safe to repeat."""
         attempt, renewals = 1, 0
         while True:
-            keys = None
+            keys, region = None, self._http.region
             with self.line.request(sent_bytes) if self.line else nullcontext(Outcome()) as outcome:
                 try:
                     keys = self._keys.current()
@@ -492,7 +540,8 @@ class S3Store:
                     if problem.refusal is SLOW_DOWN:
                         outcome.is_slow_down = True
                         self._slow_down()
-            may_work = self._http.learnt_region(problem.region) or problem.try_again
+            self._http.learnt_region(problem.region)
+            may_work = problem.try_again or self._http.region != region  # another thread may have learnt it first
             if may_work and attempt != self._retries.tries:
                 self._retries.pause(attempt)
                 attempt += 1

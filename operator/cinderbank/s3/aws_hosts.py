@@ -1,0 +1,35 @@
+"""The host names of S3 and STS at AWS. Pure. A test compares them with botocore's for every public region."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+REGION = r"(?:[a-z]{2}|eusc)(?:-[a-z]+)+-\d+"
+_S3 = re.compile(
+    rf"(?P<label>.+\.)?s3(?P<fips>-fips)?(?:-accelerate|-external-1)?(?:\.dualstack)?(?:[.-](?P<region>{REGION}))?"
+    r"(?:\.vpce)?\.amazonaws\.(?:com|com\.cn|eu)",
+    re.ASCII,
+)
+
+
+class S3Host(NamedTuple):
+    region: str
+    """Empty for a global host name."""
+    is_fips: bool
+    is_public: bool
+    """False with a label in front, as a VPC endpoint has."""
+
+
+def s3_host(host: str) -> S3Host | None:
+    """Returns None unless this is a host of Amazon S3. A load balancer or a server in EC2 is none."""
+    found = _S3.fullmatch(host)
+    return found and S3Host(found["region"] or "", bool(found["fips"]), not found["label"])
+
+
+def regional_host(service: str, region: str, *, is_fips: bool = False, is_dualstack: bool = False) -> str:
+    """`service` is s3 or sts; only S3 takes `is_dualstack`."""
+    domain = {"cn": "amazonaws.com.cn", "eusc": "amazonaws.eu"}.get(region.partition("-")[0], "amazonaws.com")
+    if is_fips and not (service == "sts" and region.startswith("us-gov-")):  # there the ordinary STS has FIPS
+        service += "-fips"
+    return f"{service}{'.dualstack' if is_dualstack else ''}.{region}.{domain}"
