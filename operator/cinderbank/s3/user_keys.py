@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import parse_qsl, urlsplit
 
-from minio.credentials import EnvAWSProvider, EnvMinioProvider
+from minio.credentials.providers import EnvAWSProvider, EnvMinioProvider
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.s3.aws_hosts import REGION, regional_host, s3_host
