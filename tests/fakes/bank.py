@@ -65,6 +65,13 @@ class FakeBank:
     """The number of calls that a discard or a delete needs. Each call does a limited amount of work."""
     _work: dict[str, int] = field(default_factory=dict)
 
+    @property
+    def read_only(self) -> bool:
+        return self.is_read_only
+
+    def try_writing(self) -> None:
+        self.faults.read("try_writing")
+
     def observe(self, site: str, backup_id: BackupId) -> BankFacts:
         self.faults.read("bank.observe")
         session = self.sessions.get(backup_id)

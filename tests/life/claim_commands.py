@@ -6,11 +6,9 @@ Each scene runs in a fork of one prepared site. The last line has the result of 
 import gc
 import io
 import json
-import os
 import random
 import sys
 import tempfile
-import traceback
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -31,6 +29,7 @@ from cinderbank.ports.jobs import BackupTransfer  # noqa: E402
 from cinderbank.ui.lists import lists_of  # noqa: E402
 from cinderbank.ui.mirror import item_of  # noqa: E402
 from tests.life.control_plane import STATEFUL_SETS  # noqa: E402
+from tests.life.forks import in_fork  # noqa: E402
 from tests.life.memo import remember_results  # noqa: E402
 from tests.life.site import Site  # noqa: E402
 from tests.life.team import Team  # noqa: E402
@@ -119,27 +118,6 @@ class Shop:
             if len(self.restores()) > before:
                 assert len(self.restores()) == before + 1
                 return
-
-
-def in_fork(work):
-    """Returns what `work` returns, and leaves this process as it was."""
-    sys.stdout.flush()
-    reading, writing = os.pipe()
-    if not (child := os.fork()):
-        try:
-            answer = {"result": work()}
-        except BaseException:
-            answer = {"error": traceback.format_exc()}
-        with open(writing, "w") as pipe:
-            json.dump(answer, pipe)
-        sys.stdout.flush()
-        os._exit(0)
-    os.close(writing)
-    with open(reading) as pipe:
-        answer = json.load(pipe)
-    os.waitpid(child, 0)
-    assert "error" not in answer, answer["error"]
-    return answer["result"]
 
 
 def kill_at_every_request(shop, words, check):

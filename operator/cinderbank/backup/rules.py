@@ -11,6 +11,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | ended | the outcome is final | late clean-up; add or remove the finalizer; DeleteFromBank if deleted with policy Delete; Idle |
 | untouched | the object was deleted before it got our finalizer | Idle |
 | adopting | the bank has, or may have, the backup that this object means | Adopt, Wait, Conclude(Failed); see adoption.py |
+| read_only | the bank is read-only | BackOff; Conclude(Failed) if the backup has resources or its set has begun |
 | in_set | spec.set or spec.hooks, until the snapshots of the set are taken | see set_rules.py |
 | committed | the bank has the seal of this backup | Conclude(Completed), clean-up, Finish; Failed if the manifest is not ours |
 | ending | the backup has failed or was canceled | clean-up in the cloud, then in the bank, then Finish |
@@ -55,11 +56,19 @@ from cinderbank.backup.steps import (
     Seal,
     StartTransfer,
 )
-from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, ResourceFailed, Retryable, SourceGone
+from cinderbank.errors import (
+    CinderbankError,
+    DataCorrupt,
+    Forbidden,
+    InvalidSpec,
+    ResourceFailed,
+    Retryable,
+    SourceGone,
+)
 from cinderbank.facts import BANK_GONE, GIB, Device, ImageFacts, JobRunning, TransferSucceeded, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.claim import source_problem
-from cinderbank.runs.clean_up import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of
+from cinderbank.runs.clean_up import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of, is_hopeless
 from cinderbank.runs.device import clean_device, device_choice, device_kept, device_of, not_attached
 from cinderbank.runs.failure import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
 from cinderbank.runs.properties import not_backed_up
@@ -208,6 +217,22 @@ def _delete_from_bank(o: BackupObserved) -> Step | None:
     return DeleteFromBank()
 
 
+def read_only(o: BackupObserved) -> Step | None:
+    memory = o.memory
+    if (
+        not o.is_bank_read_only
+        or memory.outcome
+        or o.request.cancel
+        or o.identity.deleting
+        or (o.bank and o.bank.sealed)
+    ):
+        return None
+    error = Forbidden("the bank is read-only; back up to a bank with accessMode ReadWrite", reason="BankReadOnly")
+    if intents.has_created(memory) or (memory.set is not None and memory.set.leader):
+        raise error
+    return guarded(o) or BackOff(error)
+
+
 def in_set(o: BackupObserved) -> Step | None:
     return None if o.set is None else set_step(o, _snapshot_to_copy)
 
@@ -344,12 +369,17 @@ def _clean_bank(o: BackupObserved) -> Step | None:
         or intents.is_done(memory, intents.DISCARD)
     ):
         return None
+    # Before its first transfer a session has no data. Garbage collection deletes what is left of any session.
+    is_optional = not memory.transfer_attempt or o.is_bank_read_only
+    if o.is_offline and is_optional:
+        return None
     if o.bank is None:
-        return _bank_unknown(o)
+        is_left = not memory.transfer_attempt and o.bank_error is not None and is_hopeless(o.bank_error, memory)
+        return None if is_left else _bank_unknown(o)
     if o.bank.sealed:
         return None  # the manifest is not ours (see `committed`), but readers see a backup, so it is kept
     # An unanswered seal request could still take effect, and would commit what is deleted here.
-    return wait_until_settled(o, intents.SEAL) or DiscardSession()
+    return wait_until_settled(o, intents.SEAL) or DiscardSession(is_optional)
 
 
 def _bank_unknown(o: BackupObserved) -> BackOff:
@@ -548,6 +578,7 @@ RULES = (
     ended,
     untouched,
     adopting,
+    read_only,
     in_set,
     committed,
     ending,

@@ -31,7 +31,7 @@ from cinderbank.backup.freeze import EndSnapshots, FindPods, Freeze, Thaw, await
 from cinderbank.backup.room import backup_standing
 from cinderbank.backup.sets import Hooks, Member, OnError, Problem, SetFacts, SetMemory, Sets, Stage
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
-from cinderbank.errors import ResourceFailed
+from cinderbank.errors import CinderbankError, ResourceFailed, Retryable, StoreFull, needs_human
 from cinderbank.facts import Condition
 from cinderbank.runs import intents
 from cinderbank.runs.failure import poll_seconds
@@ -72,7 +72,19 @@ def observe_set(o: BackupObserved, context: TickContext) -> BackupObserved:
         facts = replace(facts, run_is_snapshotting=context.sets.run_is_snapshotting())
     if (state is None or not state.leader) and not _is_ending(o) and _gather(o) is None:
         o = _with_quota(o, context)
+        if not o.is_bank_read_only and (o.shortage is None or not o.shortage.passes):
+            _try_bank(context)
     return replace(o, set=facts)
+
+
+def _try_bank(context: TickContext) -> None:
+    """Raises why the bank would refuse the backups of the set, whose sessions open only after hooks and snapshots. An
+    outage does not count: the snapshots wait for its end."""
+    try:
+        context.try_bank()
+    except CinderbankError as error:
+        if isinstance(error, StoreFull) or needs_human(error.reason, retryable=isinstance(error, Retryable)):
+            raise
 
 
 def _with_quota(o: BackupObserved, context: TickContext) -> BackupObserved:
@@ -178,7 +190,7 @@ def _lead(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | Non
     members = [each for each in members if each.leader in ("", state.leader)]
     has_own = o.memory.snapshot_taken_at is not None  # since this tick, perhaps
     members = [replace(each, has_snapshot=has_own) if each.backup_id == state.leader else each for each in members]
-    is_late, is_unwanted = o.now > state.deadline, all(each.is_ending for each in members)
+    is_late, is_unwanted = o.now > state.deadline, o.is_bank_read_only or all(each.is_ending for each in members)
     match state.stage:
         case Stage.FREEZING:
             return MoveOn(thawing(o, state)) if is_unwanted else Freeze.of(state)

@@ -28,6 +28,7 @@ from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
 from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
+from cinderbank.runs.clean_up import is_hopeless
 from cinderbank.runs.properties import NOT_BACKED_UP, not_backed_up, storable
 from cinderbank.runs.record import Memory, Observed, Request, known
 from cinderbank.runs.steps import Effect, Step, TickContext
@@ -133,6 +134,7 @@ class BackupObserved(Observed):
     """Observed only just before the volume is pinned."""
     earlier: BackupDescription | None = None
     """The backup that `request.earlier` names. Observed only until it is adopted."""
+    is_bank_read_only: bool = field(default=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -254,9 +256,21 @@ class DiscardSession(Effect):
     """Delete what an unfinished session has stored in the bank."""
 
     intent = intents.DISCARD
+    is_optional: bool = False
+    """True if the session may be left to garbage collection when the bank does not cooperate."""
 
     def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        finished = context.bank.discard(known(memory.site), known(memory.backup_id))
+        try:
+            finished = context.bank.discard(known(memory.site), known(memory.backup_id))
+        except CinderbankError as error:
+            if not (self.is_optional and is_hopeless(error, memory)):
+                raise
+            if intents.is_done(memory, intents.SESSION):
+                message = (
+                    f"the unfinished session stays in the bank until garbage collection deletes it: {error.message}"
+                )
+                context.records.event(error.reason, message, warning=True)
+            finished = True
         return intents.done(memory, self.intent) if finished else memory
 
 

@@ -49,6 +49,7 @@ def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
     if has_ended or (identity.deleting and not identity.has_finalizer):
         return seen
     cleaning = memory.outcome is not None or request.cancel or identity.deleting
+    seen = replace(seen, is_bank_read_only=context.is_bank_read_only)
     if memory.backup_id is None:
         return seen if cleaning else (with_earlier if request.earlier else _with_source)(seen, context)
     backup_id = memory.backup_id

@@ -37,7 +37,14 @@ from cinderbank.bank.reader import BackupReader, find_chunks
 from cinderbank.bank.recall import Recall
 from cinderbank.bank.selection import Search, read_point
 from cinderbank.bank.state import observe, site_of
-from cinderbank.bank.store import MAX_CONTROL_BYTES, ObjectStore, TimedStore, first_versions, is_empty
+from cinderbank.bank.store import (
+    MAX_CONTROL_BYTES,
+    ObjectStore,
+    TimedStore,
+    deleted_at_the_end,
+    first_versions,
+    is_empty,
+)
 from cinderbank.bank.versions import SEE_THE_PAST, VersionedStore, versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunksFound, PointKey, Selection, VolumeId
@@ -316,6 +323,21 @@ class StoredBank:
             way_out = "use its ReadWrite BackupBank" if self.at is None else "with `at` nothing can be changed"
             raise Forbidden(f"the bank at {self.store.where()} is ReadOnly here; {way_out}", reason="BankReadOnly")
 
+    def _require_backups(self) -> None:
+        """Checked before the transfer, so that a missing key or lock is reported before any work is done."""
+        self.require_writable()
+        if self.lock is not None and not self._can_lock:
+            require_locking(self.store, self.site, self.lock, self.now())
+            self._can_lock = True
+        self.writing_keys()
+
+    def try_writing(self) -> None:
+        """Raise the error that would keep a new session from opening. Writes and deletes one small object."""
+        self._require_backups()
+        key = layout.probe(self.site, str(uuid4()))
+        with deleted_at_the_end(self.store, key):
+            self.store.put(key, b"probe")
+
     # The methods of ports.Bank, in its order; their docstrings are there.
 
     def observe(self, site: str, backup_id: BackupId) -> BankFacts:
@@ -334,12 +356,8 @@ class StoredBank:
         return BackupReader.open(self.store, site, backup_id, self.keys).escrowed_key()
 
     def open_session(self, site: str, backup_id: BackupId, volume_id: VolumeId, *, incremental: bool = True) -> None:
-        self._writable(site)
-        # Checked here and not in the transfer, so that a missing key or lock is reported before any work is done.
-        if self.lock is not None and not self._can_lock:
-            require_locking(self.store, self.site, self.lock, self.now())
-            self._can_lock = True
-        self.writing_keys()
+        self.require_own(site)
+        self._require_backups()
 
         def choose() -> tuple[BaseRef, ...]:
             return choose_base(self.store, site, volume_id) if incremental else ()

@@ -98,6 +98,9 @@ class Backend(Protocol):
     def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
         """Adds the warnings that follow from what is known of backups outside of the bank."""
 
+    def require_writable(self, spec: Raw) -> None:
+        """Raises InvalidSpec if the bank of this backup is known to accept no backups. Changes nothing."""
+
     def prepare(self, kind: str) -> None:
         """Gets ready to start runs of this kind. Comes before `unfinished` and `start`, and never in a dry run."""
 

@@ -63,6 +63,7 @@ def backup(arguments: argparse.Namespace) -> int:
         specs = backup_specs(arguments, bank, credentials)
         if not (has_names or arguments.all):
             raise InvalidSpec("name what to back up, or give --all; `cinderbank backup --help` has examples")
+        backend.require_writable(backup_spec(arguments, {}, bank, credentials))
         if len(set(arguments.claim)) > 1 and len(arguments.tag) < MOST_TAGS:  # so that `restore --replace` sees one run
             batch = {"tags": {BATCH_TAG: secrets.token_hex(8)}}
             specs = {label: merged(batch, spec) for label, spec in specs.items()}

@@ -26,7 +26,7 @@ INTERRUPTED = 130
 
 REFUSALS_OF_A_BANK = frozenset({
     "BankFormatUnknown", "BankHeaderLost", "BankIdMismatch", "BankIdUnknown", "BankNotFound", "BankNotReady",
-    "BankPlainBackup", "BankReadOnly", "BankServedElsewhere",
+    "BankNotWritable", "BankPlainBackup", "BankReadOnly", "BankServedElsewhere",
     "BankKeyFile", "BankKeyInUse", "BankKeyInvalid", "BankKeyMissing", "BankKeyOfAnotherBank", "BankKeyRetired",
     "BankKeyUnknown", "BankKeyWrong",
 })  # fmt: skip

@@ -128,6 +128,9 @@ class InCluster:
                 plans = [with_lost(each, lost) for each in plans]
         return plans
 
+    def require_writable(self, spec: Raw) -> None:
+        self.cluster.require_writable([spec])
+
     def prepare(self, kind: str) -> None:
         """Does nothing: the operator tests the bank, and cleans up."""
 

@@ -169,15 +169,17 @@ class Local:
         """Adds nothing: only the bank tells of backups."""
         return plans
 
+    def require_writable(self, spec: Raw) -> None:
+        if self._file.read_only or self._file.at:
+            has = "`at`" if self._file.at else "readOnly: true"
+            raise InvalidSpec(f"the bank file has {has}; remove that to back up", reason="BankReadOnly")
+
     def prepare(self, kind: str) -> None:
         """Tests the store, and cleans up after earlier commands. The first backup creates the bank."""
         site, folder = self._open(creates=kind == VOLUME_BACKUP)
         if kind == VOLUME_RESTORE:
             with suppress(StoreFull):  # a full store can be read
                 _require_fit(site.bank)
-        elif site.bank.read_only:
-            has = "`at`" if site.bank.at else "readOnly: true"
-            raise InvalidSpec(f"the bank file has {has}; remove that to back up", reason="BankReadOnly")
         else:
             _require_fit(site.bank)
         _clean_up_earlier(site, folder)

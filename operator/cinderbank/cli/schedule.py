@@ -115,6 +115,9 @@ def schedule(arguments: argparse.Namespace) -> int:
     old = cluster.get(VOLUME_BACKUP_POLICY, name)
     spec = _changed(old, selector, backend, arguments) if old else _new(selector, backend, arguments)
     runs = next_runs(spec, datetime.now(UTC))
+    template = spec["template"]["spec"]
+    if not old or arguments.now or template.get("bankRef") != old["spec"]["template"]["spec"].get("bankRef"):
+        cluster.require_writable([template])  # a policy that is on such a bank already can still be changed
     backend.credentials = spec["template"]["spec"]["cloudCredentialsRef"]
     named = resolved(backend, "schedule", [each for each in arguments.volumes if not re.search(r"[*?\[]", each)])
     body = policy_body(name, spec)
@@ -214,6 +217,11 @@ def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
         backend = None
     body = policy_body(name, _new(selector, backend, arguments))
     next_runs(body["spec"], datetime.now(UTC))
+    if backend:
+        try:
+            backend.cluster.require_writable([body["spec"]["template"]["spec"]])
+        except InvalidSpec as error:  # the manifest is valid, and may be meant for another cluster
+            say(f"Warning: {error.message}")
     body["metadata"] = merged(body["metadata"], {"namespace": arguments.namespace})
     print(
         Verbatim(

@@ -6,15 +6,16 @@ import base64
 import re
 import time
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import unquote
 
+from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.kinds import RESOURCES
-from cinderbank.api.view import AnyKind, BackupBank, Run, VolumeBackup, VolumeBackupPolicy, stored, typed
-from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION
+from cinderbank.api.view import AnyKind, BackupBank, Run, VolumeBackup, VolumeBackupPolicy, stored, typed, view
+from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, VolumeBackupSpec
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.client import KubeApi
@@ -154,6 +155,22 @@ class Cluster:
                 f"namespace {self.namespace} has no BackupBank {name!r}; {way_out}", reason="BankNotFound"
             )
         return banks[name]
+
+    def require_writable(self, backup_specs: Iterable[Raw]) -> None:
+        """Raises InvalidSpec (BankReadOnly, BankNotWritable) if one of these specs asks for a new backup in a bank that
+        cannot be written. A BackupBank that is missing, or that the user may not read, is left to the operator."""
+        specs = (view(VolumeBackupSpec, each) for each in backup_specs)
+        for name in sorted({each.bank_ref.name for each in specs if each.bank_ref.name and not each.backup_id}):
+            with suppress(Forbidden):
+                bank = BackupBank(self.get(BACKUP_BANK, name))
+                if is_read_only(bank.spec):
+                    raise InvalidSpec(
+                        f"bank/{name} is read-only, so it accepts no backups; choose another bank, or create one with"
+                        " `cinderbank init`",
+                        reason="BankReadOnly",
+                    )
+                if (ready := bank.condition("Ready")).reason == "BankNotWritable":
+                    raise InvalidSpec(f"bank/{name} accepts no backups: {ready.message}", reason=ready.reason)
 
     def credentials(self, bank: Raw) -> dict[str, str]:
         """Returns the default cloudCredentialsRef: the one that `init` has noted on the bank, else the one that the

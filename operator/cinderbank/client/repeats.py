@@ -37,6 +37,8 @@ def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str
             swapping.add(run.metadata.name)
             continue
         spec = with_fields(raw["kind"], spec_alone(raw), fields)
+        if raw["kind"] == VOLUME_BACKUP:
+            cluster.require_writable([spec])
         if raw["spec"].keys() & {"set", "server"}:
             found.notes.append(
                 f"{title(raw)} is repeated as a single volume. To have its server or set, back up all volumes again."

@@ -155,6 +155,12 @@ class PolicyReconciler:
             return self._blocked(PolicyState(*about, rpo), error, human=True)
         credentials = spec.template.spec.cloud_credentials_ref
         tick = Tick(*about, rpo, spec, Project(key.namespace, credentials.secret_name, credentials.cloud_name))
+        if self._context.inventory.is_bank_read_only(key.namespace, bank := spec.template.spec.bank_ref.name):
+            message = (
+                f"BackupBank {bank} is read-only, so this policy makes and deletes no backups; it still populates PVCs."
+                " For new backups, set spec.template.spec.bankRef to a BackupBank with accessMode ReadWrite"
+            )
+            tick = replace(tick, bank_refusal=Forbidden(message, reason="BankReadOnly"))
         try:
             tick = replace(tick, spec=with_members(self._context, key, spec))
             volumes, selection = self._select(tick)
@@ -179,14 +185,15 @@ class PolicyReconciler:
             tick = replace(tick, before=tick.before.model_copy(update={"gone_volumes": None}))
         selected = frozenset(each.id for each in selection.volumes)
         chosen = within(selection.volumes, tick.spec.max_volumes, {child.volume_id for child in children})
-        judged = judge_runs(rules, tick.before.to(RunMemory), children, tick.since, now, selected=bool(selected))
+        can_run = bool(selected) and tick.bank_refusal is None
+        judged = judge_runs(rules, tick.before.to(RunMemory), children, tick.since, now, selected=can_run)
         units = units_of(chosen, selection.servers, has_hooks=tick.spec.is_one_unit)
         # Without its own backups, a repeat that was interrupted finds the same volumes again.
         earlier = [
             c for c in children if c.run_at <= now and not (judged.memory.run and c.run_at == judged.memory.run.at)
         ]
         repeats = pending_repeats((tick.spec.repeat or PolicyRepeat()).limit, repeat_delay, units, earlier)
-        judged, repeat_at = with_repeat(judged, rules, repeats, children, now)
+        judged, repeat_at = with_repeat(judged, rules, repeats if can_run else (), children, now)
         tick, memory = self._begin(tick, judged)
         run = memory.run
         wanted = due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(chosen)
@@ -215,6 +222,7 @@ class PolicyReconciler:
         if recalled is not None and (recalled.is_reading or recalled.adopted):
             return GAP.total_seconds()
         is_waiting = standing.error or coverage.lost or selection.unseen or (checks and checks.is_running)
+        is_waiting = is_waiting or tick.bank_refusal
         is_waiting = is_waiting or (recalled is not None and recalled.left is None)
         is_waiting = is_waiting or (not selected and tick.spec.volumes.persistent_volume_claims is not None)
         # The list of volumes that policies share may be older than this policy, and than its volumes.
@@ -434,6 +442,8 @@ class PolicyReconciler:
         outcome = replace(outcome, verdicts=verdicts, lost=lost)
         if tick.spec.retention.dry_run or all(each.kept for each in verdicts):
             return tick, outcome
+        if tick.bank_refusal is not None:  # the deletions could not finish
+            return tick, replace(outcome, retention_error=tick.bank_refusal)
         limited = limit_of(retention, len({each.child.volume_id for each in verdicts}))
         try:
             going, found_lost, uncopied = self._verified(tick, rules, limited, outcome)

@@ -46,7 +46,7 @@ from cinderbank.runs.conditions import blocked, ready, retrying, stalled
 # | a run is active | True | False | False | Current |
 # | a backup failed once or is lost; hooks failed (the reason says so) | True | False | False | Current |
 # | cloud, bank, Secret or claims cannot be read | False | True | False | InProgress |
-# | invalid schedule or time zone; no or too many volumes selected; a volume lost; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
+# | invalid schedule or time zone; a read-only bank; no or too many volumes selected; a volume lost; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
 
 NO_STATUS_LIMIT = timedelta(minutes=10)
 NOTHING_SELECTED = (
@@ -186,6 +186,8 @@ class Tick(PolicyState):
 
     spec: VolumeBackupPolicySpec
     project: Project
+    bank_refusal: CinderbankError | None = None
+    """Set if its bank is read-only. The policy then creates and deletes no backups, and does everything else."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -334,6 +336,7 @@ def _health(tick: Tick, outcome: Outcome, selection: Selection, standing: Standi
         found = ready(bad[0].reason, f"{bad[0].message}. {usual[0].message}")
     else:
         found = usual
+    found = found if tick.bank_refusal is None else blocked(tick.bank_refusal)
     if group is None:
         return [*found, *others]
     moment = replace(others[-1], type="OneMoment")

@@ -298,6 +298,8 @@ class Reconciler(ABC):
             key_manager=cloud.key_manager,
             project=cloud.project,
             whereabouts=cloud.whereabouts,
+            is_bank_read_only=bank is not None and bank.bank.read_only,
+            try_bank=lambda: bank.bank.try_writing() if bank else None,
             devices=KubeDevices(context, key, cloud, open_nodes),
             ask_quota=partial(context.turns.quota.ask, key),
             take_turn=lambda: context.turns.take(key, raw, at_once),

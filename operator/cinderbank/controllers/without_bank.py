@@ -10,7 +10,6 @@ from cinderbank.backup.freeze import holds_freeze
 from cinderbank.errors import CinderbankError
 from cinderbank.restore.handover import has_left_bank
 from cinderbank.restore.steps import RestoreMemory
-from cinderbank.runs import intents
 from cinderbank.runs.record import Memory
 
 
@@ -28,10 +27,7 @@ class ClosedBank:
 
 
 def works_without_bank(memory: Memory, *, is_ending: bool) -> bool:
-    """True for a run that has resources to give back or an application to thaw, and for a restore that has read all its
-    data."""
-    if holds_freeze(memory):
+    """True for a run that is ending or has an application to thaw, and for a restore that has read all its data."""
+    if is_ending or holds_freeze(memory):
         return True
-    if is_ending:
-        return intents.has_created(memory)
     return isinstance(memory, RestoreMemory) and (has_left_bank(memory) or bool(memory.is_empty))

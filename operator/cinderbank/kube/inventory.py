@@ -148,6 +148,11 @@ class Inventory:
             key = self._banks.get((namespace, name))
             return "" if key is None else self._objects[key].version
 
+    def is_bank_read_only(self, namespace: str, name: str) -> bool:
+        with self._lock:
+            key = self._banks.get((namespace, name))
+            return key is not None and self._objects[key].is_read_only
+
     def is_finished(self, key: Key) -> bool:
         with self._lock:
             known = self._objects.get(key)

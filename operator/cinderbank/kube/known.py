@@ -13,7 +13,7 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Any
 
-from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
 from cinderbank.api.bank_status import COPIED
 from cinderbank.api.run_status import ClaimStatus, Outcome, SourceVolume
 from cinderbank.api.view import (
@@ -85,6 +85,7 @@ class Known:
     """Only for a completed BankCheck of a whole bank: the completion time, and whether it found no damage."""
     version: str = ""
     """Only for a BackupBank: changes with its spec and its keys."""
+    is_read_only: bool = field(default=False, kw_only=True)
     committed: tuple[str, BackupId, str] | None = None
     """Only for a VolumeBackup that was committed and is not being deleted: site, id, and the reason of status.loss."""
 
@@ -104,6 +105,7 @@ def known_of(raw: Mapping[str, Any]) -> Known:
         made=made,
         figures=_figures(found) if isinstance(found, VolumeBackupPolicy) else {},
         version=_bank_version(found) if isinstance(found, BackupBank) else "",
+        is_read_only=isinstance(found, BackupBank) and is_read_only(found.spec),
         uncopied_since=_uncopied_since(found) if isinstance(found, BackupBank) else None,
         committed=_committed(found.status) if isinstance(found, VolumeBackup) and not deleting else None,
         intact=_intact(found) if isinstance(found, BankCheck) else None,

@@ -130,6 +130,7 @@ def _context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> T
         transfers=jobs.of(run, site.access),
         identities=UlidMint(clock),
         site=site.bank.site,
+        is_bank_read_only=site.bank.read_only,
         nova=lambda: OpenStackNova(site.connection),
         claims=cast(Claims, None),  # `request_of` refuses claims
     )

@@ -343,7 +343,10 @@ CREATES = (intents.SECRET, intents.IMAGE, intents.VOLUME, intents.DRILL_IMAGE, i
 def _unpin(o: RestoreObserved) -> UnpinReader | None:
     if intents.find(o.memory, intents.PIN) is None or intents.is_done(o.memory, intents.UNPIN):
         return None
-    return UnpinReader()
+    is_given_up = o.memory.outcome is not None and o.memory.outcome.phase is not Phase.COMPLETED
+    if o.is_offline and is_given_up:
+        return None
+    return UnpinReader(is_optional=is_given_up or o.identity.deleting)
 
 
 def canceled(o: RestoreObserved) -> Step | None:

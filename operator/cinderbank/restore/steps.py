@@ -33,6 +33,7 @@ from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wante
 from cinderbank.restore.swap_facts import ClaimMode, Peer, Swap, SwapSet, Undone
 from cinderbank.runs import intents
 from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, PodFacts, ReclaimPolicy, VolumeMode
+from cinderbank.runs.clean_up import is_hopeless
 from cinderbank.runs.record import Memory, Observed, Request, TransportChoice, known
 from cinderbank.runs.steps import Effect, Step, TickContext, refused_format
 from cinderbank.runs.storage_class import ClassFacts
@@ -340,9 +341,15 @@ class UnpinReader(Effect):
     """Remove that protection."""
 
     intent = intents.UNPIN
+    is_optional: bool = False
+    """True if the pin may be left to garbage collection when the bank does not cooperate."""
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        context.bank.unpin(o.identity.uid)
+        try:
+            context.bank.unpin(o.identity.uid)
+        except CinderbankError as error:
+            if not (self.is_optional and is_hopeless(error, memory)):
+                raise
         return intents.done(memory, self.intent)
 
 

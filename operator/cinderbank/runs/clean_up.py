@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from cinderbank.errors import CinderbankError
-from cinderbank.runs.record import Observed
-from cinderbank.runs.rules import L
+from cinderbank.errors import CinderbankError, Permanent
+from cinderbank.runs import intents
+from cinderbank.runs.record import Memory, Observed
+from cinderbank.runs.rules import STUBBORN_TRIES, L
 from cinderbank.runs.steps import BackOff, Effect, Step
 
 IN_ORDER_SECONDS = 600.0
@@ -21,12 +22,24 @@ def cleaning_seconds(o: Observed) -> float:
     return 0.0 if outcome is None else (o.now - outcome.at).total_seconds()
 
 
+def ends_empty_handed(o: Observed) -> bool:
+    """True for a run that is canceled or deleted, and has created nothing. No service that is down or refuses may hold it up."""
+    return (o.request.cancel or o.identity.deleting) and intents.has_nothing_in_cloud(o.memory)
+
+
+def is_hopeless(error: CinderbankError, memory: Memory) -> bool:
+    """True if an optional step of a clean-up is not worth another try after this error."""
+    return isinstance(error, Permanent) or memory.failures + 1 >= STUBBORN_TRIES
+
+
 def if_readable(seen: L, read: Callable[[L], L], kind: str = "") -> L:
-    """`read(seen)`. If that fails in a late clean-up, `seen` with the error in `unread`; else the error is raised.
-    `kind` is that of the `Temporary` that it reads."""
+    """`read(seen)`. If that fails in a late clean-up, `seen` with the error in `unread`; if the run has nothing to
+    clean up, `seen`; else the error is raised. `kind` is that of the `Temporary` that it reads."""
     try:
         return read(seen)
     except CinderbankError as error:
+        if ends_empty_handed(seen):
+            return seen
         if cleaning_seconds(seen) < IN_ORDER_SECONDS:
             raise
         return replace(seen, unread=seen.unread or error, unread_kinds=(*seen.unread_kinds, kind))

@@ -61,6 +61,7 @@ DEVICE = "device"
 MOVE = "volume-transfer"
 WRITTEN = "written"
 """Not an effect: `resource_id` is the volume that a Job has written completely; `seen` once it was detached."""
+_OUTSIDE_CLOUD = (BUSY, SESSION, DISCARD, PIN, UNPIN)
 
 
 def find(memory: Memory, step: str) -> Intent | None:
@@ -195,6 +196,17 @@ def made_something(memory: Memory, step: str) -> bool:
 def has_created(memory: Memory) -> bool:
     """True if the run has, or may have, created something in the cloud."""
     return has_lost(memory) or any(made_something(memory, step) for step in MADE_IN_CLOUD)
+
+
+def has_nothing_in_cloud(memory: Memory) -> bool:
+    """True if the memory proves that the run has created nothing in the cloud or in the cluster: it has only waited,
+    announced itself in the bank, or had its first create refused."""
+    return not has_created(memory) and all(
+        each.step in _OUTSIDE_CLOUD
+        or each.step.startswith("quota-")
+        or (each.step in MADE_IN_CLOUD and each.tries == 1)
+        for each in memory.intents
+    )
 
 
 def tries_reset(memory: M, step: str) -> M:

@@ -97,6 +97,9 @@ class TickContext(Offline):
     """Reserves quota for the object, or returns why it cannot."""
     count_runs: Callable[[], int] = field(default=lambda: 1, kw_only=True)
     """Returns how many runs of this kind work at once in the same cloud and bank, this one included."""
+    is_bank_read_only: bool = field(default=False, kw_only=True)
+    try_bank: Callable[[], None] = field(default=lambda: None, kw_only=True)
+    """Raises why the bank would refuse a new backup. For a backup whose snapshot comes before its session."""
     devices: Devices | None = None
     """None without a cluster."""
     nova: Callable[[], Nova] | None = None

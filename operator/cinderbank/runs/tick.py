@@ -27,6 +27,7 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import Condition, TransferProgress
 from cinderbank.runs import intents
+from cinderbank.runs.clean_up import ends_empty_handed
 from cinderbank.runs.conditions import PHASE_MESSAGES, Situation, phase_of
 from cinderbank.runs.delay import WORK_FACTOR, cause_of, is_lasting, overdue, with_delay
 from cinderbank.runs.failure import NO_TRANSFER_SLOT, as_cinderbank_error, recovered, with_error
@@ -118,14 +119,13 @@ def tick_blocked(kind: Kind[L], record: Record, offline: Offline, error: Cinderb
 
     A Secret or a BackupBank can be corrected in place, so it is retried, ever less often. The run fails only if it holds
     resources in the cloud for too long (runs/delay.py). Steps that need neither cloud nor bank are
-    taken anyway: an object that has ended, or that never began, can be deleted.
+    taken anyway: an object that has ended, or that has created nothing, can be canceled and deleted.
     """
     identity, request, now = record.identity, record.request, offline.clock.now()
     memory = intents.without_future(record.memory, now)
     initial = kind.observation(identity, request, memory, now, is_offline=True)
     ended = memory.outcome is not None and memory.outcome.final
-    never_began = (identity.deleting or request.cancel) and not memory.intents
-    if (ended or never_began) and not isinstance(kind.next_step(initial), Effect | BackOff):
+    if (ended or ends_empty_handed(initial)) and not isinstance(kind.next_step(initial), Effect | BackOff):
         return _run(kind, initial, offline)
     memory = with_error(memory, error, now=now, seed=identity.uid, performing=False, may_end=False)
     return _publish(kind, initial, offline, memory, None, None, error)

@@ -11,7 +11,6 @@ from typing import Annotated
 
 from pydantic import Field
 
-from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.view import EPOCH, BackupBank, VolumeBackup, VolumeBackupPolicy, stored
 from cinderbank.api.volume_backup import ShortName, VolumeBackupSpec
 from cinderbank.api.volume_backup_policy import Keep, VolumeBackupPolicySpec
@@ -61,12 +60,11 @@ class _OfVolume(Deed):
         """Raises InvalidSpec unless the form names a volume, and a bank that takes backups."""
         if not self.volume:
             raise InvalidSpec("request.volume is empty; give the name or the id of a Cinder volume")
-        if (bank := cluster.get(BACKUP_BANK, self.bank)) is None:
+        if cluster.get(BACKUP_BANK, self.bank) is None:
             raise InvalidSpec(
                 f"namespace {self.namespace} has no BackupBank {self.bank!r}; the overview lists its banks"
             )
-        if is_read_only(BackupBank(bank).spec):
-            raise InvalidSpec(f"{title(bank)} is read-only; choose another bank")
+        cluster.require_writable([{"bankRef": {"name": self.bank}}])
         volume = list(dict.fromkeys((self.label(lists), self.volume)))
         credentials = credentials_text(credentials_named(self.credentials))
         return {"Volume": volume, "Bank": self.bank, "Cloud": _cloud(cluster, credentials), "Credentials": credentials}

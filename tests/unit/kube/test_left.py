@@ -90,12 +90,14 @@ class House:
         return {"p-1": (self.clients.cinder, self.clients.glance)} if self.has_secrets else {}
 
     def run(self, until: str = "", seconds: float = 7200) -> None:
-        """Ticks until the object is gone, or is in this phase."""
+        """Ticks until the object is gone, rests, or is in this phase."""
         end = self.clock.now().timestamp() + seconds
         while (raw := self.kube.get(PATH)) is not None and self.clock.now().timestamp() < end:
             if until and raw.get("status", {}).get("phase") == until:
                 return
-            self.clock.advance(self.runs.reconcile(key_of(raw), raw) or 0.0)
+            if (delay := self.runs.reconcile(key_of(raw), raw)) is None:
+                return
+            self.clock.advance(delay)
 
     def delete_namespace(self) -> None:
         self.has_secrets = False
