@@ -8,12 +8,14 @@ from __future__ import annotations
 import os
 import re
 import secrets
+import selectors
 import shutil
 import signal
 import subprocess
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
+from typing import IO
 
 from cinderbank.errors import InvalidSpec, ResourceFailed
 
@@ -67,11 +69,17 @@ def as_list(words: Iterable[bytes]) -> bytes:
     return b" ".join(b"'" + each.replace(b"'", b"\\'") + b"'" for each in words)
 
 
+def _has_output(pipe: IO[bytes], within_seconds: float) -> bool:
+    with selectors.DefaultSelector() as selector:
+        selector.register(pipe, selectors.EVENT_READ)
+        return bool(selector.select(within_seconds))
+
+
 class Guestfish:
     """NOT thread-safe, except for `close`, which also ends a command that is running."""
 
-    def __init__(self, folder: Path) -> None:
-        """`folder` is private, and gets all temporary files. Raises InvalidSpec (GuestfishMissing)."""
+    def __init__(self, folder: Path, *, emulates: bool = False) -> None:
+        """`folder` is private, and gets all temporary files. With `emulates`, qemu does not use KVM. Raises InvalidSpec (GuestfishMissing)."""
         inherited = {name: value for name, value in os.environ.items() if not name.startswith(_PRIVATE)}
         # libvirt would run qemu as another user, who cannot open our socket.
         own = {
@@ -80,7 +88,10 @@ class Guestfish:
             "XDG_RUNTIME_DIR": str(folder),
             "LC_ALL": "C",
         }
+        if emulates:
+            own["LIBGUESTFS_BACKEND_SETTINGS"] = "force_tcg"
         program, self._errors = require_program(), folder / "guestfish.errors"
+        self._errors.unlink(missing_ok=True)  # it may be that of an earlier attempt
         with self._errors.open("ab") as errors:
             self._process = subprocess.Popen(
                 [program, "--ro"],
@@ -121,18 +132,18 @@ class Guestfish:
             if pipe is not None:
                 pipe.close()
 
-    def ask(self, command: str, *arguments: bytes | str) -> bytes:
+    def ask(self, command: str, *arguments: bytes | str, silence_seconds: float | None = None) -> bytes:
         """Return the whole output of a command. Raises as `stream`."""
         found = bytearray()
-        for piece in self.stream(command, *arguments):
+        for piece in self.stream(command, *arguments, silence_seconds=silence_seconds):
             found += piece
             if len(found) > MOST_ANSWER_BYTES:
                 raise GuestfishError(f"{command}: the answer has more than {MOST_ANSWER_BYTES >> 20} MiB")
         return bytes(found)
 
-    def stream(self, command: str, *arguments: bytes | str) -> Iterator[bytes]:
+    def stream(self, command: str, *arguments: bytes | str, silence_seconds: float | None = None) -> Iterator[bytes]:
         """Yield the output of a command; `-` as a file name means that output. Raises CommandFailed at its end, and
-        GuestfishError (GuestfishFailed) if no further command can work."""
+        GuestfishError (GuestfishFailed) if no further command can work, as after `silence_seconds` without output."""
         words = [each if isinstance(each, bytes) else os.fsencode(each) for each in arguments]
         # With the dash an error does not end guestfish.
         line, mark = b" ".join([b"-" + command.encode(), *map(quoted, words)]), secrets.token_hex(16).encode()
@@ -149,6 +160,8 @@ class Guestfish:
             while not held.endswith(end):
                 if len(held) > len(end):
                     yield held[: -len(end)]
+                if silence_seconds is not None and not _has_output(stdout, silence_seconds):
+                    raise self._ended(f"the virtual machine did not answer within {silence_seconds:g} seconds")
                 if not (piece := stdout.read(1 << 20)):
                     raise BrokenPipeError
                 held = held[-len(end) :] + piece

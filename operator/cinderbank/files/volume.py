@@ -7,6 +7,8 @@ So whatever was read while the disk had an error counts as failed.
 from __future__ import annotations
 
 import io
+import logging
+import os
 import re
 import stat
 import tarfile
@@ -15,6 +17,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import partial
+from pathlib import Path
 from posixpath import basename, join
 from typing import IO
 
@@ -34,7 +37,13 @@ from cinderbank.files.guestfish import (
 from cinderbank.files.members import PIECE_BYTES, Member, attribute_field, name_of, raw_of, shown
 from cinderbank.process import private_folder
 
+log = logging.getLogger(__name__)
+
 MEMORY_MIB = 768
+KVM_DEVICE = "/dev/kvm"
+KVM_START_SECONDS = 60.0
+"""Includes the time in which libguestfs builds its appliance, at the first start."""
+EMULATED_START_SECONDS = 600.0
 ENCRYPTED = ("crypto_LUKS", "BitLocker")
 NO_FILES = ("", "swap", "LVM2_member", "linux_raid_member", "zfs_member", "ceph_bluestore", *ENCRYPTED)
 """What blkid says of a device that cannot be mounted."""
@@ -103,13 +112,8 @@ def opened(bank: StoredBank, reader: BackupReader) -> Iterator[Volume]:
         stack.enter_context(
             served(bank, reader, folder / "disk", lambda error: errors.append(error) if not errors else None)
         )
-        fish = stack.enter_context(closing(Guestfish(folder)))
         try:
-            fish.ask("set-memsize", str(MEMORY_MIB))
-            # readonly puts an overlay on the disk, into which the journal is replayed.
-            server = b"server:" + as_list([b"unix:" + bytes(folder / "disk")])
-            fish.ask("add-drive", "", "format:raw", "protocol:nbd", server, "readonly:true")
-            fish.ask("run")
+            fish = stack.enter_context(closing(_started(folder, errors)))
         except GuestfishError as error:
             raise (
                 errors[0]
@@ -120,6 +124,38 @@ def opened(bank: StoredBank, reader: BackupReader) -> Iterator[Volume]:
                 )
             ) from None
         yield Volume(fish, errors)
+
+
+def _started(folder: Path, errors: Sequence[CinderbankError]) -> Guestfish:
+    """On some hosts, mostly with nested virtualization, KVM can be opened but its guest hangs or crashes."""
+    if os.access(KVM_DEVICE, os.R_OK | os.W_OK) and "force_tcg" not in os.environ.get(
+        "LIBGUESTFS_BACKEND_SETTINGS", ""
+    ):
+        try:
+            return _launch(folder, KVM_START_SECONDS, emulates=False)
+        except GuestfishError as error:
+            if errors:
+                raise
+            log.warning(
+                "libguestfs did not start with KVM: %s. Trying again without KVM; set"
+                " LIBGUESTFS_BACKEND_SETTINGS=force_tcg to skip the first attempt",
+                error.message,
+            )
+    return _launch(folder, EMULATED_START_SECONDS, emulates=True)
+
+
+def _launch(folder: Path, within_seconds: float, *, emulates: bool) -> Guestfish:
+    """Leaves no process behind if it raises."""
+    with ExitStack() as stack:
+        fish = stack.enter_context(closing(Guestfish(folder, emulates=emulates)))
+        ask = partial(fish.ask, silence_seconds=within_seconds)
+        ask("set-memsize", str(MEMORY_MIB))
+        # readonly puts an overlay on the disk, into which the journal is replayed.
+        server = b"server:" + as_list([b"unix:" + bytes(folder / "disk")])
+        ask("add-drive", "", "format:raw", "protocol:nbd", server, "readonly:true")
+        ask("run")
+        stack.pop_all()
+        return fish
 
 
 class Volume:

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import re
+import shutil
 import uuid
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
+import psutil
 import pytest
 
 from cinderbank import cli
+from cinderbank.files import volume
 from tests.fakes.backups import bank_on
 from tests.stage.backed_up import back_up_image
 
@@ -64,6 +68,47 @@ def test_the_backup_is_chosen_as_for_a_restore(files, made):
     assert "give blog/data or shop/data" in files("ls", "--claim", "data", code=64)
     assert "is one backup" in files("ls", old, "--as-of", "2h", code=64)
     assert "needs a cluster" in files("ls", "backup/db", code=64)
+
+
+SLEEP = shutil.which("sleep")
+HANGS = f"{SLEEP} 600 & echo $! >> ${{0%/*}}/pids; wait"
+GUESTFISH = """#!/bin/sh
+echo $$ >> ${0%%/*}/pids
+while read -r command word rest; do
+  case $command/$LIBGUESTFS_BACKEND_SETTINGS in
+    echo/*) echo "$word";;
+    exit/*) exit;;
+    -run/force_tcg) %s;;
+    -run/*) %s;;
+  esac
+done
+"""
+
+
+@pytest.mark.parametrize(
+    ("with_kvm", "without_kvm", "said"),
+    [
+        (HANGS, ":", "FileSystemUnknown"),  # it has started, and shows no disk
+        ("echo KVM: entry failed >&2; exit 1", ":", "FileSystemUnknown"),
+        (HANGS, HANGS, "libguestfs cannot start: the virtual machine did not answer within"),
+    ],
+    ids=["hangs", "crashes", "hangs twice"],
+)
+def test_a_machine_that_does_not_start_is_tried_without_kvm(
+    files, made, tmp_path, monkeypatch, with_kvm, without_kvm, said
+):
+    made("db")
+    (tmp_path / "guestfish").write_text(GUESTFISH % (without_kvm, with_kvm))
+    monkeypatch.delenv("LIBGUESTFS_BACKEND_SETTINGS", raising=False)
+    monkeypatch.setattr(volume, "KVM_DEVICE", str(tmp_path))
+    monkeypatch.setattr(volume, "KVM_START_SECONDS", 1)
+    if without_kvm == HANGS:
+        monkeypatch.setattr(volume, "EMULATED_START_SECONDS", 1)
+    assert said in files("ls", "db")
+    for pid in (tmp_path / "pids").read_text().split():
+        with suppress(psutil.NoSuchProcess):
+            while psutil.Process(int(pid)).status() != psutil.STATUS_ZOMBIE:
+                psutil.wait_procs([psutil.Process(int(pid))], timeout=0.05)
 
 
 def test_without_guestfish_it_says_what_to_install(files, made, tmp_path):
