@@ -294,6 +294,34 @@ def what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop):
         in_fork(partial(ends, trouble, deletes))
 
 
+# Volumes that hang.
+
+
+@scene
+def snapshots_that_hang_cost_healthy_volumes_no_backup(shop):
+    """The project has a quota of ten snapshots, and Cinder deletes none that is still being created."""
+    sick = [shop.cloud.add_volume(shop.cloud.new_id("volume"), metadata={"backup": "nightly"}).id for _ in range(4)]
+
+    def hang(key):
+        for each in shop.cloud.snapshots.values():
+            if each.volume_id in sick:
+                each.next.clear()
+
+    shop.site.on_tick = hang
+    for _ in range(4):
+        shop.trigger("nightly")
+        shop.site.run(HOUR)
+    assert [len(shop.team.stored(each)) for each in shop.team.of("nightly")] == [5, 5]
+    assert len(shop.cloud.snapshots) == 5 and not shop.policy("nightly").holds("BackupsSucceeded")
+
+    shop.site.on_tick = lambda key: None
+    shop.cloud.snapshots.clear()  # by an administrator
+    shop.site.run(HOUR)
+    shop.trigger("nightly")
+    shop.site.run(20 * MINUTE)
+    assert shop.policy("nightly").holds("BackupsSucceeded")
+
+
 def result_of(name, shop):
     try:
         in_fork(partial(SCENES[name], shop))

@@ -84,6 +84,7 @@ from cinderbank.runs.rules import (
     counted,
     delete_images,
     delete_volumes,
+    deleting_seconds,
     end_transfer,
     first_answer,
     first_usable,
@@ -356,7 +357,7 @@ def _delete_snapshots(o: BackupObserved) -> Step | None:
             return paced(o, DeleteSnapshot(snapshot.id))
     for snapshot in o.snapshots:
         message = f"waiting until snapshot {snapshot.id}, which is {snapshot.status}, is deleted"
-        return Wait(poll_seconds(age_seconds(o, DeleteSnapshot.intent)), "CleaningUp", message)
+        return Wait(poll_seconds(deleting_seconds(o, DeleteSnapshot.intent)), "CleaningUp", message)
     return None
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -57,6 +57,7 @@ from cinderbank.lineage import RESTORE_UID
 from cinderbank.model import parse_duration
 from cinderbank.policy.coverage import Coverage, judge_coverage
 from cinderbank.policy.gone import has_gap
+from cinderbank.policy.leftovers import leftovers_of, without_room
 from cinderbank.policy.repeats import due_in, pending_repeats, with_repeat
 from cinderbank.policy.retention import (
     Retention,
@@ -69,7 +70,17 @@ from cinderbank.policy.retention import (
     needed_together,
     plan_drills,
 )
-from cinderbank.policy.schedule import Concurrency, Judged, Run, RunMemory, RunRules, ended, judge_runs, plan_run
+from cinderbank.policy.schedule import (
+    Concurrency,
+    Judged,
+    Run,
+    RunMemory,
+    RunPlan,
+    RunRules,
+    ended,
+    judge_runs,
+    plan_run,
+)
 from cinderbank.policy.selection import (
     Attempt,
     Child,
@@ -364,7 +375,7 @@ class PolicyReconciler:
         concurrency = tick.spec.concurrency_policy
         if concurrency is None or tick.spec.group or memory.run.repeat:
             concurrency = Concurrency.FORBID
-        plan = plan_run(memory.run, chosen, tick.children, concurrency)
+        plan = self._plan(tick, memory.run, selection, chosen, concurrency)
         made, refused = 0, list[CinderbankError]()
         has_hooks = tick.spec.is_one_unit
         divided = divide(sorted(chosen), selection.servers, has_hooks=has_hooks)
@@ -391,7 +402,10 @@ class PolicyReconciler:
             return Outcome(memory, next_at)
         log.info("run of %s: %d backups created, %d rejected", memory.run.at, made, len(refused))
         if plan.left_out:
-            message = f"{len(plan.left_out)} volumes were skipped: an earlier backup is still running"
+            message = (
+                f"{len(plan.left_out)} volumes were skipped: an earlier backup is still running, or cannot delete its"
+                f" temporary resources: {', '.join(sorted(plan.left_out)[:5])}"
+            )
             self._context.events.say(tick.raw, "VolumesLeftOut", message, warning=True)
         not_made = None
         if refused:
@@ -401,6 +415,16 @@ class PolicyReconciler:
         return Outcome(
             ended(memory), next_at, left_out=len(plan.left_out), not_made=not_made, was_repeat=bool(memory.run.repeat)
         )
+
+    def _plan(
+        self, tick: Tick, run: Run, selection: Selection, chosen: Iterable[VolumeId], concurrency: Concurrency
+    ) -> RunPlan:
+        plan = plan_run(run, chosen, tick.children, concurrency)
+        leftovers = leftovers_of(selection.volumes, tick.children)
+        if leftovers.keys().isdisjoint(plan.create):
+            return plan
+        skipped = without_room(leftovers, self.objects.quota_left(tick.project)).intersection(plan.create)
+        return RunPlan(tuple(each for each in plan.create if each not in skipped), (*plan.left_out, *sorted(skipped)))
 
     def _blocked(self, about: PolicyState, error: CinderbankError, *, human: bool) -> float:
         """Writes the status of a policy that cannot work now. Its schedule is evaluated when it can work again."""

@@ -20,7 +20,7 @@ from cinderbank.controllers.context import Context
 from cinderbank.controllers.policy_proofs import Proofs, present
 from cinderbank.controllers.policy_proofs import holds_backup as holds_backup
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
-from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
+from cinderbank.facts import BackupId, QuotaLeft, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.claims import persistent_volume_facts
 from cinderbank.kube.inventory import Project
 from cinderbank.kube.known import child_of
@@ -174,6 +174,14 @@ class PolicyObjects:
             return bool(expected and expected.difference(last.looked_for, (each.id for each in last.found)))
 
         return self._volumes.get(cloud.origin, read, lacks_one).found
+
+    def quota_left(self, project: Project) -> QuotaLeft | None:
+        """Returns None if the quota cannot be read."""
+        with suppress(CinderbankError):
+            return self._context.clouds.open(
+                project.namespace, project.secret_name, project.cloud_name
+            ).cinder.quota_left()
+        return None
 
     def servers(self, project: Project) -> Sequence[ServerFacts]:
         """Returns all servers of the project; may be a minute old."""

@@ -228,6 +228,8 @@ class Child:
     """True if it stands for a backup that it found in the bank."""
     project: str = ""
     """The OpenStack project in which it found its volume; empty if that is not known."""
+    left_kinds: tuple[str, ...] = field(default=(), kw_only=True)
+    """Which of snapshot and volume its clean-up keeps failing to delete."""
 
     @property
     def first_run_at(self) -> datetime:

@@ -298,9 +298,17 @@ def delete_volumes(o: Observed, volumes: Sequence[VolumeFacts]) -> DeleteVolume 
         if volume.status in DELETABLE_VOLUME:
             return paced(o, DeleteVolume(volume.id))
     for volume in volumes:
-        age = age_seconds(o, DeleteVolume.intent)
+        age = deleting_seconds(o, DeleteVolume.intent)
         return Wait(poll_seconds(age), "CleaningUp", undeletable_volume(volume))
     return None
+
+
+def deleting_seconds(o: Observed, step: str) -> float:
+    """Seconds since this delete was requested. While Cinder does not allow it yet: since the clean-up began."""
+    outcome = o.memory.outcome
+    if outcome is None or intents.find(o.memory, step) is not None:
+        return age_seconds(o, step)
+    return max(0.0, (o.now - outcome.at).total_seconds())
 
 
 def wait_until_settled(o: Observed, *steps: str) -> Wait | None:
