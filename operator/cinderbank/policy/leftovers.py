@@ -18,8 +18,10 @@ def leftovers_of(volumes: Iterable[VolumeFacts], children: Iterable[Child]) -> d
     by_id, found = {each.id: each for each in volumes}, dict[VolumeId, list[Need]]()
     for child in sorted((each for each in children if each.left_kinds), key=lambda each: each.run_at):
         if (volume := by_id.get(child.volume_id)) is not None:
-            parts = (Part.WANTED if kind in child.left_kinds else Part.NONE for kind in ("snapshot", "volume"))
-            found.setdefault(volume.id, []).append(Need(volume.size_gib, volume.volume_type, *parts))
+            snapshot, clone = (
+                Part.WANTED if kind in child.left_kinds else Part.NONE for kind in ("snapshot", "volume")
+            )
+            found.setdefault(volume.id, []).append(Need(volume.size_gib, volume.volume_type, snapshot, clone))
     return found
 
 

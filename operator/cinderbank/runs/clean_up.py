@@ -28,8 +28,10 @@ def ends_empty_handed(o: Observed) -> bool:
 
 
 def is_hopeless(error: CinderbankError, memory: Memory) -> bool:
-    """True if an optional step of a clean-up is not worth another try after this error."""
-    return isinstance(error, Permanent) or memory.failures + 1 >= STUBBORN_TRIES
+    """True if an optional step of a clean-up is not worth another try after this error. Only a run that has created
+    nothing does not wait for the end of an outage."""
+    is_lasting = memory.failures + 1 >= STUBBORN_TRIES
+    return isinstance(error, Permanent) or (is_lasting and intents.has_nothing_in_cloud(memory))
 
 
 def if_readable(seen: L, read: Callable[[L], L], kind: str = "") -> L:
