@@ -35,6 +35,7 @@ nav:
   - Size an installation: sizing.md
 - Back up:
   - Back up on a schedule: policies.md
+  - Who may delete a backup: ownership.md
   - Back up servers and databases: servers.md
   - Back up claims: kubernetes-volumes.md
   - Test your backups: verification.md
@@ -107,3 +108,4 @@ nav:
     - adr/0039-files.md
     - adr/0040-signatures-and-aws-profiles.md
     - adr/0041-auto-attaches-whenever-it-can.md
+    - adr/0042-only-the-owner-deletes.md

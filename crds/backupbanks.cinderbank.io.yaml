@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2fac59da78357860
+    cinderbank.io/schema-hash: f877aefd78f01143
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -397,7 +397,8 @@ spec:
                   interval: 5m
                 properties:
                   interval:
-                    description: Time between two validations, for example 5m.
+                    description: Time between two validations, for example 5m. A ReadWrite bank is validated
+                      at least every 6 hours, which shows other clusters that its backups have an owner.
                     type: string
                     default: 5m
                     maxLength: 24
@@ -703,6 +704,20 @@ spec:
                   another id, the operator stops using it, so that two banks are never mixed.
                 type: string
                 maxLength: 64
+              writerID:
+                description: 'Id by which other clusters know this one in the bank: the uid of the namespace
+                  kube-system, or that of this BackupBank if the operator may not read it.'
+                type: string
+                maxLength: 64
+              concurrentWriters:
+                description: Other clusters that have written as spec.site while this BackupBank did.
+                  Each is listed until 30 days after its last write. Until then it may own backups, so
+                  only those that this namespace has made are deleted.
+                type: array
+                items:
+                  type: string
+                  maxLength: 64
+                maxItems: 16
               formatVersion:
                 description: Version of the bank's format, for example 1.
                 type: integer

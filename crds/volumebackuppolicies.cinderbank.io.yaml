@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 92951629ae2813bd
+    cinderbank.io/schema-hash: 4f68828a4001eda8
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -438,7 +438,8 @@ spec:
                         maxLength: 1024
                       deletionPolicy:
                         description: 'What happens to the backup in the bank when this object is deleted:
-                          Retain keeps it, Delete deletes it. Can be changed at any time.'
+                          Retain keeps it, Delete deletes it unless another cluster or namespace owns
+                          it. Can be changed at any time.'
                         type: string
                         default: Retain
                         enum:
@@ -809,7 +810,9 @@ spec:
                     description: 'Makes VolumeBackups of the backups in status.earlierBackups. The bank
                       does not know which of them had spec.hold. Keep: retention deletes no adopted backup,
                       so that you can hold them again. Prune: the rules apply to them. Unset: none is
-                      adopted, and those that were are kept.'
+                      adopted, and those that were are kept. Prune also takes over VolumeBackups that
+                      were restored with their status. Neither has an effect while another cluster is
+                      active under the site''s name.'
                     type: string
                     enum:
                     - Keep

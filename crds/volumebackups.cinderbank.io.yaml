@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 9c77993b28701db0
+    cinderbank.io/schema-hash: 20b39adbf74f007b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -347,7 +347,8 @@ spec:
                 maxLength: 1024
               deletionPolicy:
                 description: 'What happens to the backup in the bank when this object is deleted: Retain
-                  keeps it, Delete deletes it. Can be changed at any time.'
+                  keeps it, Delete deletes it unless another cluster or namespace owns it. Can be changed
+                  at any time.'
                 type: string
                 default: Retain
                 enum:

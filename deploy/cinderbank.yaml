@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2fac59da78357860
+    cinderbank.io/schema-hash: f877aefd78f01143
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -784,7 +784,8 @@ spec:
                   interval: 5m
                 properties:
                   interval:
-                    description: Time between two validations, for example 5m.
+                    description: Time between two validations, for example 5m. A ReadWrite bank is validated
+                      at least every 6 hours, which shows other clusters that its backups have an owner.
                     type: string
                     default: 5m
                     maxLength: 24
@@ -1090,6 +1091,20 @@ spec:
                   another id, the operator stops using it, so that two banks are never mixed.
                 type: string
                 maxLength: 64
+              writerID:
+                description: 'Id by which other clusters know this one in the bank: the uid of the namespace
+                  kube-system, or that of this BackupBank if the operator may not read it.'
+                type: string
+                maxLength: 64
+              concurrentWriters:
+                description: Other clusters that have written as spec.site while this BackupBank did.
+                  Each is listed until 30 days after its last write. Until then it may own backups, so
+                  only those that this namespace has made are deleted.
+                type: array
+                items:
+                  type: string
+                  maxLength: 64
+                maxItems: 16
               formatVersion:
                 description: Version of the bank's format, for example 1.
                 type: integer
@@ -2272,7 +2287,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 92951629ae2813bd
+    cinderbank.io/schema-hash: 4f68828a4001eda8
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2702,7 +2717,8 @@ spec:
                         maxLength: 1024
                       deletionPolicy:
                         description: 'What happens to the backup in the bank when this object is deleted:
-                          Retain keeps it, Delete deletes it. Can be changed at any time.'
+                          Retain keeps it, Delete deletes it unless another cluster or namespace owns
+                          it. Can be changed at any time.'
                         type: string
                         default: Retain
                         enum:
@@ -3073,7 +3089,9 @@ spec:
                     description: 'Makes VolumeBackups of the backups in status.earlierBackups. The bank
                       does not know which of them had spec.hold. Keep: retention deletes no adopted backup,
                       so that you can hold them again. Prune: the rules apply to them. Unset: none is
-                      adopted, and those that were are kept.'
+                      adopted, and those that were are kept. Prune also takes over VolumeBackups that
+                      were restored with their status. Neither has an effect while another cluster is
+                      active under the site''s name.'
                     type: string
                     enum:
                     - Keep
@@ -3785,7 +3803,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 9c77993b28701db0
+    cinderbank.io/schema-hash: 20b39adbf74f007b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4124,7 +4142,8 @@ spec:
                 maxLength: 1024
               deletionPolicy:
                 description: 'What happens to the backup in the bank when this object is deleted: Retain
-                  keeps it, Delete deletes it. Can be changed at any time.'
+                  keeps it, Delete deletes it unless another cluster or namespace owns it. Can be changed
+                  at any time.'
                 type: string
                 default: Retain
                 enum:

@@ -409,6 +409,7 @@ class Operator:
             csi_auth_urls=settings.csi_auth_urls,
             devices=DeviceSettings(settings.devices and as_pods, own_namespace(), settings.cross_az_attach),
             claim_restores=ClaimRestores(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
+            started_at=clock.now(),
         )
 
     def _runner(self, api: KubeApi, kind: Kind, slots: int, as_pods: bool, spare_pods: int = 1) -> Runner:

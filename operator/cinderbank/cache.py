@@ -47,6 +47,10 @@ class Cache(Generic[K, V]):
             self._keep(key, value)
             return value
 
+    def __contains__(self, key: K) -> bool:
+        with self._lock:
+            return key in self._values
+
     def values(self) -> list[V]:
         """Returns all values, the one that was used last at the end."""
         with self._lock:

@@ -7,8 +7,10 @@ followed in a bank alone, at any site.
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Mapping
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 RESTORE_UID = "cinderbank.io/restore-uid"
 RESTORED_FROM = "cinderbank.io/restored-from"
@@ -41,7 +43,15 @@ NAMESPACE_UID_TAG = "cinderbank.io/namespace-uid"
 RUN_TAG = "cinderbank.io/run"
 """Only if a policy created the object: its run; for a repeat the value of the label cinderbank.io/repeat."""
 SET_SIZE_TAG = "cinderbank.io/set-size"
-MAKER_TAGS = (OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG)
+PROJECT_TAG = "cinderbank.io/project"
+"""Only on a backup that was made without Kubernetes: the id of its OpenStack project."""
+MAKER_TAGS = (OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG, PROJECT_TAG)
+
+NOT_OWNER = "NotOwner"
+"""The reason of a refusal to delete or adopt a backup of another owner."""
+ADOPT_ANNOTATION = "cinderbank.io/adopt"
+"""On a VolumeBackup that is about to be deleted: it may delete a backup whose owner is gone. The value is the uid of the
+object, so neither a copy of it nor a manifest in Git can have it."""
 
 # Tags of the backup of an attached volume that was not ordered as a part of its server.
 SERVER_ID_TAG = "cinderbank.io/server-id"
@@ -53,6 +63,19 @@ SERVER_BOOT_TAG = "cinderbank.io/server-boot"
 CSI_CLAIM_NAMESPACE = "csi.storage.k8s.io/pvc/namespace"
 CSI_CLAIM_NAME = "csi.storage.k8s.io/pvc/name"
 CSI_PERSISTENT_VOLUME = "csi.storage.k8s.io/pv/name"
+
+
+class Maker(NamedTuple):
+    """Who has made a backup, as far as it records that."""
+
+    namespace: str = ""
+    namespace_uid: str = ""
+    project: str = ""
+
+
+def maker_of(tags: Mapping[str, str]) -> Maker:
+    found = tags.get(OBJECT_TAG, "").partition("/")[0], tags.get(NAMESPACE_UID_TAG, ""), tags.get(PROJECT_TAG, "")
+    return Maker(*(sys.intern(each[:64]) for each in found))
 
 
 def claim_of(tags: Mapping[str, str], volume_metadata: Mapping[str, str]) -> tuple[str, str] | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import fields
 from typing import Any
 
+from cinderbank.cache import Cache
 from cinderbank.controllers.claim_restores import ClaimRestores
 from cinderbank.controllers.context import Context, DeviceSettings
 from cinderbank.controllers.surveys import Surveys
@@ -38,6 +39,7 @@ class FakeContext(Context):
             "csi_auth_urls": (),
             "devices": DeviceSettings(),
             "surveys": Surveys(),
+            "makers": Cache(1000),
             "claim_restores": ClaimRestores(),
         }
         super().__init__(**usual | {name: given[name] for name in given.keys() & names})

@@ -16,6 +16,7 @@ from tests.fakes.cinder import FakeCinder
 from tests.life.claim_events import CLAIM_ACTS
 from tests.life.clock import HOUR, MINUTE
 from tests.life.promises import EXPIRY, asking_for
+from tests.life.second_cluster import SecondCluster
 from tests.life.team import DISKS, PODS, SITE
 
 # Acts. One that returns False is not possible now.
@@ -235,6 +236,21 @@ def a_copy_lives_beside_its_original(life):
     life.team.delete(volume.id)
 
 
+def the_cluster_is_copied(life):
+    """Into a sandbox whose users delete what they can. That is no trouble for the first cluster."""
+    if len(life.troubles) > 1 or life.promises.unfinished():
+        yield
+        return
+    life.site.beside.append(copy := SecondCluster(life.site, life.rng))
+    copy.become_a_sandbox()
+    for raw in life.rng.sample(found := copy.all("VolumeBackup"), min(2, len(found))):
+        copy.delete_with_data(raw["metadata"]["name"])
+    life.promises.copies.append(copy)
+    yield
+    life.site.beside.clear()
+    life.team.other_cluster_until = life.site.clock.now()
+
+
 def a_replica_cannot_be_reached(life):
     life.site.containers.unreachable.add(PODS[-1])
     yield
@@ -300,6 +316,7 @@ TROUBLES = (
     one_volume_fails,
     a_volume_leaves_its_selector,
     a_copy_lives_beside_its_original,
+    the_cluster_is_copied,
     a_replica_cannot_be_reached,
     no_pod_starts,
     cinder_refuses,

@@ -21,6 +21,8 @@ LONGEST_UNNAMED = timedelta(seconds=30)
 LONGEST_UNSTALLED = timedelta(hours=2)
 LONGEST_TEMPORARY = timedelta(hours=25)
 LONGEST_EXPIRED = timedelta(days=2)
+LONGEST_HANDOVER = timedelta(hours=30)
+"""A day of silence, and the polls that are thinned out at night."""
 EXPIRY = {"12h": timedelta(hours=12), "3d": timedelta(days=3)}
 MOST_TICKS = 1000
 BEHIND_OTHERS = {"NoTransferSlot", "WaitingForQuota", "WaitingForSet"}
@@ -43,12 +45,15 @@ class Promises:
         self.seen = Counter()
         """How often each promise applied. One that never applies proves nothing."""
         self.kept = {}
+        self.copies = []
+        """Of the cluster."""
         self.waits = {}
         self.ticks = Counter()
         self.can_clean_since = self.site.clock.now()
         self.site.on_tick = self._after_tick
 
     def check(self):
+        self._a_copy_deletes_only_its_own()
         self._needed_backups_are_kept()
         self._backups_agree_with_the_bank()
         self._waits_have_a_cause()
@@ -67,6 +72,17 @@ class Promises:
 
     def is_green(self, app):
         return is_true(self.team.policy(app), "Ready", "RPOMet")
+
+    def _a_copy_deletes_only_its_own(self):
+        ours = {each.id for disk in self.team.disks.values() for each in disk.backups}
+        for copy in self.copies:
+            self.seen["cluster copied"] += 1
+            assert not copy.deleted & ours, f"owner: a copy of the cluster has deleted {copy.deleted & ours}"
+
+    def _may_have_another_owner(self):
+        """True while earlier backups are left to another cluster, which has only just stopped."""
+        until = self.team.other_cluster_until
+        return until is not None and self.site.clock.now() - until < LONGEST_HANDOVER
 
     def _is_lost(self, app):
         """True from a rebuild with empty volumes until the restored ones have backups."""
@@ -157,7 +173,7 @@ class Promises:
             {raw["status"].get("backupID") for raw in self.site.all("VolumeBackup")},
         )
         left = {each.id for disk in self.team.of(app) for each in self.team.whole(disk) if each.run} - objects
-        if "adopt" in policy["spec"]["retention"]:
+        if "adopt" in policy["spec"]["retention"] and not self._may_have_another_owner():
             self.seen["adopts"] += 1
             assert not left, f"memory: {app} has not adopted {left}. {policy['status']}"
         elif left:
@@ -168,6 +184,9 @@ class Promises:
     def _backups_of_gone_volumes_expire(self, app):
         policy, now = self.team.policy(app), self.site.clock.now()
         rules, listed = policy["spec"]["retention"], policy["status"].get("goneVolumes", ())
+        bank = self.site.kube.objects[object_path("BackupBank", "team", "main")]
+        if self._may_have_another_owner() or bank["status"].get("concurrentWriters"):
+            return
         for volume_id, since in ((each["volumeID"], datetime.fromisoformat(each["sinceTime"])) for each in listed):
             self.seen["gone"] += 1
             assert volume_id not in self.site.cloud.volumes, f"expiry: volume {volume_id} is not gone"

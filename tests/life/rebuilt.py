@@ -221,5 +221,6 @@ def commands_schedule_and_delete(scene):
     assert scene.team.stored(disk) == [made]
 
 
-with tempfile.TemporaryDirectory() as folder:
-    globals()[sys.argv[1]](Scene(Path(folder)))
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as folder:
+        globals()[sys.argv[1]](Scene(Path(folder)))

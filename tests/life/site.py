@@ -225,7 +225,8 @@ class OnFakes(Operator):
 
 
 class Site:
-    def __init__(self, clock, rng, folder):
+    def __init__(self, clock, rng, folder, is_served=True):
+        """With `is_served`, commands reach this cluster."""
         self.clock, self.folder, self.faults = clock, folder, LastingFaults()
         self.cloud = Cloud(clock, self.faults, 0.5, 0, 0, 0, 0)
         self.cloud.rng = rng
@@ -238,8 +239,11 @@ class Site:
         self.jobs = defaultdict(lambda: Jobs(self))
         self.ticks = defaultdict(int)
         self.on_backup = self.on_tick = lambda *_: None
-        (folder / "kubeconfig").write_text(json.dumps(serve(self.kube)))
-        os.environ["KUBECONFIG"] = str(folder / "kubeconfig")
+        self.beside = []
+        """Other clusters that work whenever this one does."""
+        if is_served:
+            (folder / "kubeconfig").write_text(json.dumps(serve(self.kube)))
+            os.environ["KUBECONFIG"] = str(folder / "kubeconfig")
         self.new_cluster()
 
     def new_cluster(self):
@@ -263,6 +267,7 @@ class Site:
         while self.clock.seconds < end:
             try:
                 next_at = min(self.operator.work(may_doze), self.plane.work())
+                next_at = min([next_at, *(each.work(may_doze) for each in self.beside)])
                 next_at = self.clock.seconds if self.kube.changed else next_at
             except Crash:
                 self.restart()

@@ -77,6 +77,8 @@ class Team:
         self.backed_up = set()
         """Ids of volumes, also of empty ones and of copies."""
         self.policies = {}
+        self.other_cluster_until = None
+        """When another cluster has last worked under the site's name."""
         site.on_backup = self._note
         site.plane.on_provision = lambda volume: self.owners.setdefault(volume.id)
         self.disks = {name: Disk(name, app, None, rng.choice((1, 1, 2))) for app in DISKS for name in DISKS[app]}
@@ -226,6 +228,7 @@ class Team:
             if "/secrets/" in path or raw.get("kind") in ("BackupBank", "VolumeBackupPolicy")
         }
         self.policies = {app: git.pop(object_path("VolumeBackupPolicy", "team", app)) for app in DISKS}
+        self.other_cluster_until = self.site.clock.now()
         self.site.new_cluster()
         self._prepare_cluster()
         for path, raw in git.items():

@@ -13,7 +13,19 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-APPLIED = {"green", "not green", "well", "waits", "lost", "copied", "rolled back", "undone", "rebuilt", "kept"}
+APPLIED = {
+    "green",
+    "not green",
+    "well",
+    "waits",
+    "lost",
+    "copied",
+    "rolled back",
+    "undone",
+    "rebuilt",
+    "kept",
+    "cluster copied",
+}
 """What every life must have seen; see `Promises.seen`."""
 
 
@@ -49,6 +61,7 @@ MUTANTS = {
     "retention judges each volume alone": ("policy/retention.py", "needed_together", "{}", "retention"),
     "an old volume is not kept": ("restore/reservation.py", "keep_old", "None", "kept|swap"),
     "a set does not wait for its members": ("restore/swap_set.py", "wait_for_set", "None", "swap"),
+    "a backup's owner is not asked for": ("controllers/ownership.py", "refusal", "''", "owner"),
     "quota is not reserved": ("runs/reservations.py", "ask", "None", "quota"),
 }
 """File, function, what it returns instead, and the promises of which one must break."""

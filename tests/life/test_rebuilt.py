@@ -1,4 +1,4 @@
-"""Runs the scenes of rebuilt.py, each in a process of its own."""
+"""Runs the scenes of rebuilt.py and owners.py, each in a process of its own."""
 
 import os
 import subprocess
@@ -8,6 +8,13 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
+
+
+def play(module, scene):
+    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "operator"), "PYTHONHASHSEED": "0"}
+    command = [sys.executable, "-m", f"tests.life.{module}", scene]
+    done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr[-3000:]
 
 
 @pytest.mark.parametrize(
@@ -20,7 +27,20 @@ ROOT = Path(__file__).parents[2]
     ],
 )
 def test_in_a_rebuilt_cluster(scene):
-    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "operator"), "PYTHONHASHSEED": "0"}
-    command = [sys.executable, "-m", "tests.life.rebuilt", scene]
-    done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr[-3000:]
+    play("rebuilt", scene)
+
+
+@pytest.mark.parametrize(
+    "scene",
+    [
+        "a_copy_deletes_only_its_own",
+        "a_copy_deletes_none_of_an_earlier_release",
+        "backups_without_an_owner_expire_once_the_copy_is_gone",
+        "a_cluster_restored_with_status_takes_over",
+        "staging_from_git_adopts_nothing",
+        "a_copy_in_another_namespace_deletes_nothing",
+        "a_copy_in_another_namespace_deletes_none_of_an_earlier_release",
+    ],
+)
+def test_beside_another_owner(scene):
+    play("owners", scene)

@@ -257,7 +257,8 @@ class Validation(ApiModel):
     """Regular validation: tests whether the bank can be used."""
 
     interval: Duration = "5m"
-    """Time between two validations, for example 5m."""
+    """Time between two validations, for example 5m. A ReadWrite bank is validated at least every 6 hours, which shows
+    other clusters that its backups have an owner."""
 
 
 class ScheduledCheck(ApiModel):

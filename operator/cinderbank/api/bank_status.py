@@ -152,6 +152,12 @@ class BackupBankStatus(ApiModel):
     bank_id: Annotated[str, Field(max_length=64)] | None = None
     """Id of the bank, which is stored in the bucket. If the bucket suddenly has another id, the operator stops using
     it, so that two banks are never mixed."""
+    writer_id: Annotated[str, Field(max_length=64)] | None = None
+    """Id by which other clusters know this one in the bank: the uid of the namespace kube-system, or that of this
+    BackupBank if the operator may not read it."""
+    concurrent_writers: Annotated[tuple[Annotated[str, Field(max_length=64)], ...], Field(max_length=16)] | None = None
+    """Other clusters that have written as spec.site while this BackupBank did. Each is listed until 30 days after its
+    last write. Until then it may own backups, so only those that this namespace has made are deleted."""
     format_version: Count | None = None
     """Version of the bank's format, for example 1."""
     patches: bool | None = None

@@ -86,9 +86,9 @@ def _site_shared(found: BankFound, was_shared: bool) -> tuple[Condition, ...]:
     if not others:
         return ()
     message = (
-        "another operator writes to this bank with the same site name, so each can delete backups of the other,"
-        f" and the counts of the site include both: {', '.join(others[:5])} (the uid of that cluster's"
-        " namespace kube-system, or of its BackupBank). No data is lost by this alone. Create a new BackupBank"
+        "another operator writes to this bank with the same site name, so backups that do not record their owner do not"
+        f" expire, and the counts of the site include both: {', '.join(others[:5])} (status.writerID of its"
+        " BackupBank). Neither deletes backups of the other. Create a new BackupBank"
         " with another site name for one of them (docs/banks.md); this condition ends a day after the other"
         " operator last wrote"
     )

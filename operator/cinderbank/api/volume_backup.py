@@ -361,8 +361,8 @@ class VolumeBackupSpec(ApiModel):
     description: Annotated[str, Field(max_length=1024)] | None = None
     """Free text that is stored with the backup, for example its purpose."""
     deletion_policy: DeletionPolicy = DeletionPolicy.RETAIN
-    """What happens to the backup in the bank when this object is deleted: Retain keeps it, Delete deletes it. Can be
-    changed at any time."""
+    """What happens to the backup in the bank when this object is deleted: Retain keeps it, Delete deletes it unless
+    another cluster or namespace owns it. Can be changed at any time."""
     cancel: CancelSwitch = False
     hold: bool = False
     """While true, the backup in the bank is not deleted. If deletionPolicy is Delete, the deletion of this object

@@ -392,7 +392,8 @@ class Retention(ApiModel):
     adopt: Literal["Keep", "Prune"] | None = None
     """Makes VolumeBackups of the backups in status.earlierBackups. The bank does not know which of them had spec.hold.
     Keep: retention deletes no adopted backup, so that you can hold them again. Prune: the rules apply to them. Unset:
-    none is adopted, and those that were are kept."""
+    none is adopted, and those that were are kept. Prune also takes over VolumeBackups that were restored with their status.
+    Neither has an effect while another cluster is active under the site's name."""
     expire_gone_after: Age | None = None
     """Deletes all backups of a volume once Cinder has not had it for this long, for example 90d or 6mo. Held ones stay,
     and so do all if its claim or name now has a volume that was not restored from it. Unset: they stay."""

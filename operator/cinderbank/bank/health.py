@@ -1,8 +1,8 @@
 """Tests whether an object store can hold a bank, and detects another operator that writes as the same site.
 
-Two operators with the same site name, by mistake, lose no data (docs/how-it-works.md, "Two sites of one name"). But each
-may delete backups of the other, and numbers and selectors of the site cover both. So it is reported, and nothing is
-stopped.
+Two operators with the same site name, by mistake, lose no data (docs/how-it-works.md, "Two sites of one name"). But
+numbers and selectors of the site cover both, and each may delete only what it can prove to be its own. So it is reported,
+and backups continue.
 
 Each operator writes a marker of its own at every check, always with the same bytes. An old marker proves nothing: a
 rebuilt cluster follows its predecessor under the same name, as intended. Two operators are proven when both write in
@@ -13,10 +13,10 @@ from __future__ import annotations
 
 import os
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from itertools import islice
 
@@ -36,6 +36,8 @@ SILENT_AFTER = timedelta(hours=24)
 """An operator without a marker for this time has stopped."""
 KEPT = timedelta(days=30)
 SPARED_FOR, ANSWERED_AFTER = timedelta(hours=12), timedelta(hours=1)
+LONGEST_INTERVAL = timedelta(hours=6)
+"""Between two calls of `sign`. With SPARED_FOR it stays below SILENT_AFTER, so a running operator never looks stopped."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +48,26 @@ class OtherWriters:
     """Operators that wrote their marker after our last one: two are running."""
     lately: tuple[str, ...] = ()
     """Operators that wrote theirs within a day: a successor of ours, a predecessor, or one running in parallel."""
+    known: tuple[str, ...] | None = field(default=None, compare=False)
+    """All whose markers are still kept; None if the markers were not read."""
+
+
+def markers(store: ObjectStore, site: str) -> dict[str, datetime]:
+    """Return when each operator has last written its marker as this site, by the store's clock. Sends one LIST."""
+    found: dict[str, datetime] = {}
+    for row in islice(store.list_keys(layout.folder(site, "writers")), MOST_WRITERS):
+        token = row.key.removeprefix(layout.folder(site, "writers"))
+        if layout.is_uuid(token) and row.last_modified is not None:
+            found[token] = row.last_modified
+    return found
+
+
+def active_writer(others: Mapping[str, datetime], site: str, now: datetime) -> str:
+    """Say which of these `markers` shows an operator that has not stopped, as a clause; empty if none does."""
+    last = max(others, key=others.__getitem__, default=None)
+    if last is None or now - others[last] >= SILENT_AFTER:
+        return ""
+    return f"another cluster ({last}) has written as site {site} within a day, last at {others[last]:%FT%TZ}"
 
 
 def sign(store: ObjectStore, site: str, writer: str, spares_at: datetime | None = None) -> OtherWriters:
@@ -57,11 +79,7 @@ def sign(store: ObjectStore, site: str, writer: str, spares_at: datetime | None 
     Raises Unavailable when the store does not say when an object was put, and what the store raises.
     """
     ours = layout.writer(site, writer)
-    found: dict[str, datetime] = {}
-    for row in islice(store.list_keys(layout.folder(site, "writers")), MOST_WRITERS):
-        token = row.key.removeprefix(layout.folder(site, "writers"))
-        if layout.is_uuid(token) and row.last_modified is not None:
-            found[token] = row.last_modified
+    found = markers(store, site)
     before = found.pop(writer, None)
     is_answer = before is not None and any(at > before for at in found.values())
     if before and spares_at and abs(spares_at - before) < (ANSWERED_AFTER if is_answer else SPARED_FOR):
@@ -72,6 +90,7 @@ def sign(store: ObjectStore, site: str, writer: str, spares_at: datetime | None 
     return OtherWriters(
         beside_us=tuple(sorted(w for w, at in found.items() if before is not None and at > before)),
         lately=tuple(sorted(w for w, at in found.items() if now - at < SILENT_AFTER)),
+        known=tuple(sorted(w for w, at in found.items() if now - at <= KEPT)),
     )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Set
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, NamedTuple
@@ -20,7 +20,7 @@ from cinderbank.bank.crypto import parse_kek
 from cinderbank.cli.bank_place import FILE_VARIABLE, ClusterBank
 from cinderbank.client.cluster import Cluster, kind_and_name, title
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.kube.client import connect_as_user
+from cinderbank.kube.client import connect_as_user, may_exist
 from cinderbank.kube.objects import VOLUME_BACKUP
 from cinderbank.process import secret_files
 from cinderbank.s3.http import S3Credentials
@@ -116,6 +116,14 @@ def objects_of(place: ClusterBank) -> Mapping[str, str]:
     """The VolumeBackups of the namespace, by the id of their backup."""
     found = ((VolumeBackup(raw).status.backup_id, title(raw)) for raw in _cluster(place).all(VOLUME_BACKUP))
     return {backup_id: name for backup_id, name in found if backup_id}
+
+
+def writer_of(place: ClusterBank, namespaces: Set[str]) -> tuple[str, set[str]]:
+    """Returns the id with which the operator of the BackupBank signs, and those of `namespaces` that may exist beside its
+    own."""
+    cluster = _cluster(place)
+    others = {each for each in namespaces if each != cluster.namespace and may_exist(cluster.api, each)}
+    return BackupBank(cluster.bank(place.name)).status.writer_id or "", others
 
 
 def namespace_of(place: ClusterBank) -> str:

@@ -19,7 +19,7 @@ from cinderbank.cli.look import names_of, needs_attention
 from cinderbank.cli.where import TIMEOUT
 from cinderbank.client.advice import problems
 from cinderbank.client.cluster import KINDS, Cluster, kind_and_name, title
-from cinderbank.client.deletion import Deletion, begin, deletion_of, forget_points, namespace_of
+from cinderbank.client.deletion import Deletion, begin, deletion_of, forget_points, namespace_of, withdrawn
 from cinderbank.client.points import point_of
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
@@ -76,7 +76,7 @@ def delete(arguments: argparse.Namespace) -> int:
         except CinderbankError as error:
             say(f"{title(each.raw)} was not deleted: {error.reason}: {error.message}")
             refused.append(each)
-    left = _awaited(cluster, going, arguments.timeout or PATIENCE_SECONDS)
+    left = _awaited(cluster, going, arguments.timeout or PATIENCE_SECONDS, refused)
     for _, raw in left:
         say(f"{title(raw)} is still being deleted; {command(arguments, 'describe', title(raw))} shows its state.")
         for problem in problems(raw):
@@ -143,14 +143,21 @@ def _backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> lis
     return list(found.values())
 
 
-def _awaited(cluster: Cluster, going: list[tuple[Deletion, Raw]], seconds: float) -> list[tuple[Deletion, Raw]]:
-    """Returns those that still exist at the end."""
+def _awaited(
+    cluster: Cluster, going: list[tuple[Deletion, Raw]], seconds: float, refused: list[Deletion]
+) -> list[tuple[Deletion, Raw]]:
+    """Returns those that still exist at the end. Adds those to `refused` whose backups stay for another owner."""
     deadline = time.monotonic() + seconds
     while True:
         left = []
         for deletion, raw in going:
             try:
-                left.append((deletion, cluster.again(raw)))
+                found = cluster.again(raw)
+                if why := withdrawn(cluster, found):
+                    say(f"{title(deletion.raw)}: {why}. `cinderbank bank delete` deletes a backup of any owner.")
+                    refused.append(deletion)
+                else:
+                    left.append((deletion, found))
             except Unavailable:
                 left.append((deletion, raw))
             except SourceGone:

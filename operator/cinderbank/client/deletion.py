@@ -25,9 +25,9 @@ from cinderbank.client.cluster import Cluster, new, title
 from cinderbank.client.creation import create_once
 from cinderbank.client.locks import after_deletion, is_locked, shown_time
 from cinderbank.client.swaps import ClaimRestore, digest
-from cinderbank.errors import Conflict, Forbidden, InvalidSpec, Unavailable
+from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
-from cinderbank.lineage import OBJECT_TAG
+from cinderbank.lineage import ADOPT_ANNOTATION, NOT_OWNER, OBJECT_TAG
 from cinderbank.model import FINALIZER
 from cinderbank.restore.steps import OnDelete
 
@@ -106,7 +106,9 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
             reason="BankReadOnly",
         )
     maker = namespace_of(point)
-    foreign = f" It was made in namespace {maker}, which may still hold it." * (maker not in ("", cluster.namespace))
+    foreign = f" It was made in namespace {maker}, and stays while that exists." * (
+        maker not in ("", cluster.namespace)
+    )
     until, now = point.status.locked_until, datetime.now(UTC)
     effect = _erased(spec.backup_id, point.status.volume_name or spec.volume_id, until, now)
     effect += foreign + after_deletion("The backup", until, now)
@@ -185,6 +187,17 @@ def begin(cluster: Cluster, deletion: Deletion) -> Raw:
     return raw
 
 
+def withdrawn(cluster: Cluster, raw: Raw) -> str:
+    """If the operator refuses to delete the backup of this object because it has another owner, lets the object go
+    without it, and returns why. Otherwise it returns an empty text."""
+    refusal = next((each for each in problems(raw) if each.reason == NOT_OWNER), None)
+    if refusal is None or raw["kind"] != VOLUME_BACKUP:
+        return ""
+    with suppress(SourceGone, Unavailable):  # the operator does the same after a while
+        _changed(cluster, raw, "deletionPolicy", "Retain")
+    return refusal.message
+
+
 def _changed(cluster: Cluster, raw: Raw, field: str, value: str, *, protects: bool = False) -> Raw:
     """Without our finalizer in the same write, the object could go before the operator has seen the change."""
 
@@ -193,6 +206,8 @@ def _changed(cluster: Cluster, raw: Raw, field: str, value: str, *, protects: bo
             metadata.get("finalizers", ()),
             {name: metadata[name] for name in ("uid", "resourceVersion")},
         )
+        if protects:
+            changed["annotations"] = {ADOPT_ANNOTATION: metadata["uid"]}
         if protects and FINALIZER not in finalizers and "deletionTimestamp" not in metadata:
             changed["finalizers"] = [*finalizers, FINALIZER]
         return cluster.api.merge_patch(cluster.path(raw), {"metadata": changed, "spec": {field: value}})

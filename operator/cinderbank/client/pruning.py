@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
-from cinderbank.bank.catalog import FUTURE
+from cinderbank.bank.catalog import FUTURE, begun_at
 from cinderbank.client.bank_points import Listed
 from cinderbank.facts import VolumeId
-from cinderbank.policy.retention import Retention, Verdict, judge, needed_together
+from cinderbank.policy.retention import LEAST_DELETES_PER_RUN, Retention, Verdict, judge, needed_together
 from cinderbank.policy.selection import Child, ChildState
 
 
@@ -26,6 +26,17 @@ def verdicts_on(backups: Sequence[Listed], retention: Retention, zone: ZoneInfo,
     lines = {each.volume_id: each.volume_id for each in children}
     rules = replace(retention, now=now)
     return judge(rules, children, zone, needed=needed_together(rules, children, zone, lines))
+
+
+def default_limit(backups: Sequence[Listed], last_deleted_at: datetime | None) -> int:
+    """Returns how many backups one call may delete: enough to keep up with any schedule, but not a whole history after
+    a typing error in the rules. Backups count as new since the site's last deletion, and for a day before the newest."""
+    times = [begun_at(each.point.key.backup_id) for each in backups]
+    if not times:
+        return LEAST_DELETES_PER_RUN
+    since = min(filter(None, (max(times) - timedelta(days=1), last_deleted_at)))
+    volumes = {each.point.key.volume_id for each in backups}
+    return max(LEAST_DELETES_PER_RUN, 2 * len(volumes), 2 * sum(at > since for at in times))
 
 
 def is_of_an_operator(backup: Listed) -> bool:

@@ -14,6 +14,7 @@ from cinderbank.api.backup_bank import BackupBankSpec, PlainCopy
 from cinderbank.api.bank_status import COPIED, BackupBankStatus
 from cinderbank.api.deprecated import CopyPhase, CopyStatus, CopyTarget, owes_copies
 from cinderbank.api.run_status import at_rest, progress_of
+from cinderbank.api.view import VolumeBackup
 from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.bank.bank import StoredBank
@@ -21,6 +22,7 @@ from cinderbank.bank.layout import SealKey
 from cinderbank.controllers.bank import NEXT_SECONDS, NOT_STARTED, POLL_SECONDS, not_started
 from cinderbank.controllers.bank_copies import LONGEST_STALL, RETRIES, STALLS, transfer_of
 from cinderbank.controllers.context import Context, merged
+from cinderbank.controllers.ownership import Ownership
 from cinderbank.controllers.policy_proofs import holds_backup, present
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, SourceGone
 from cinderbank.facts import BackupId, Condition, JobAbsent, JobFailed, JobRunning, TransferSucceeded, VolumeId
@@ -28,6 +30,7 @@ from cinderbank.kube.client import is_torn_down
 from cinderbank.kube.objects import BACKUP_BANK, Key, Raw, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.queue import Work
+from cinderbank.lineage import NOT_OWNER
 from cinderbank.model import seconds_left
 from cinderbank.runs.failure import NO_TRANSFER_SLOT, jittered
 from cinderbank.runs.record import known
@@ -195,6 +198,9 @@ class BackupCopies:
             if self._copied_by_bank(backup) == copy.bank:  # it would make the copy again
                 return backup.moved(copy, "Left", "Pending", "spec.copyTo of its BackupBank deletes it after 7 days")
             if copy.attempts or copy.completion_time:
+                ownership = Ownership(self._context, backup.key.namespace, copy.bank)
+                if why := ownership.refusal_for(VolumeBackup(backup.raw), BackupId(copy.backup_id)):
+                    return backup.moved(copy, "Left", NOT_OWNER, f"copy {copy.backup_id} stays: {why}")
                 bank = self._context.open_bank(backup.key.namespace, copy.bank).bank
                 if not bank.delete(backup.seal.site, BackupId(copy.backup_id)):
                     return backup.moved(copy, "Deleting", "Deleting", "the copy is being deleted", failures=0)

@@ -62,7 +62,7 @@ def earlier_of(
     """For an object that has not begun. None if it is to take a snapshot. Raises what the bank and the API server raise."""
     backup = VolumeBackup(raw)
     if (child := child_of(raw)) is not None:
-        return _of_run(context, bank, backup, child)
+        return _of_run(context, bank, backup, child, home)
     # A given snapshot has the old data.
     if home is None or request.snapshot_id is not None or _has_new_name(backup):
         return None
@@ -76,7 +76,9 @@ def _has_new_name(backup: VolumeBackup) -> bool:
     return bool(backup.metadata.generate_name) and not is_applied
 
 
-def _of_run(context: Context, bank: StoredBank, backup: VolumeBackup, child: Child) -> Earlier | None:
+def _of_run(
+    context: Context, bank: StoredBank, backup: VolumeBackup, child: Child, home: Home | None
+) -> Earlier | None:
     metadata = backup.metadata
     created_at = metadata.creation_timestamp or child.run_at
     meant_at = read_run_label(metadata.annotations.get(CREATED_ANNOTATION, "")) or child.run_at
@@ -85,7 +87,7 @@ def _of_run(context: Context, bank: StoredBank, backup: VolumeBackup, child: Chi
         for made in makers.made_since(bank, child.volume_id, child.run_at) if layout.is_uuid(child.volume_id) else ():
             # Without a namespace it may be the backup of the same run by a policy of the same name next door.
             is_ours = made.namespace == metadata.namespace if made.namespace else made.begun_at < created_at
-            if made.name == child.name and is_ours:
+            if made.name == child.name and is_ours and not (is_due and home and home.lives_beside(made)):
                 return Earlier(made.backup_id)
     except CinderbankError:
         if not is_due:  # otherwise a store that is down must not delay the snapshots of a run

@@ -32,6 +32,7 @@ from cinderbank.api.bank_status import (
 from cinderbank.api.bank_verdict import ROLLED_BACK, SITE_SHARED, BankFound, BankVerdict, judge_bank
 from cinderbank.api.recovery_point import BANK_LABEL
 from cinderbank.api.run_status import shown_bytes
+from cinderbank.bank.health import LONGEST_INTERVAL, OtherWriters
 from cinderbank.bank.marks import FORMAT_MAJOR
 from cinderbank.controllers.bank_losses import Losses
 from cinderbank.controllers.context import Context, merged, read_cluster_uid, require_enough
@@ -86,6 +87,8 @@ class BankReconciler:
             return None
         spec = BackupBankSpec.read(raw.get("spec"), "spec")
         interval = parse_duration(spec.validation.interval, "spec.validation.interval")
+        if not is_read_only(spec):
+            interval = min(interval, LONGEST_INTERVAL)
         before = BackupBankStatus.read(raw.get("status"), "status")
         left_seconds = self._seconds_to_validation(raw, before, interval)
         if left_seconds > 0:
@@ -176,6 +179,8 @@ class BankReconciler:
         if found is not None:
             changes |= {
                 "bank_id": found.bank_id,
+                "writer_id": self._cluster_uid() or raw["metadata"]["uid"],
+                "concurrent_writers": _concurrent(before.concurrent_writers or (), found.others) or None,
                 "format_version": FORMAT_MAJOR,
                 "patches": found.has_patches,
                 "counts": _counts(found.counts, before.counts),
@@ -243,6 +248,12 @@ def _counts(found: BackupCount, before: Counts | None) -> Counts:
         newest_backup_id=found.newest,
         newest_snapshot_time=found.newest_snapshot_at,
     )
+
+
+def _concurrent(before: Sequence[str], others: OtherWriters) -> tuple[str, ...]:
+    """Returns the clusters that were seen to run at the same time as this one, and whose markers are still kept."""
+    seen = dict.fromkeys((*before, *others.beside_us))
+    return tuple(each for each in seen if others.known is None or each in others.known)[:16]
 
 
 def _is_kept(each: Condition, verdict: BankVerdict, now: datetime) -> bool:

@@ -50,6 +50,7 @@ from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.kube.queue import Turns
 from cinderbank.kube.records import KubeEvents, StatusWriter
+from cinderbank.lineage import Maker
 from cinderbank.metrics import Metrics
 from cinderbank.model import Condition, condition_of, merge_conditions
 from cinderbank.network import denied
@@ -88,6 +89,9 @@ SEALS_SECONDS = 20.0
 """The time limit for reading seals in one check of a bank; the next check continues there."""
 MOST_SEALS = 300_000
 """The maximum number of seals whose sizes are kept in memory, of all banks together: some 100 MiB."""
+
+MOST_MAKERS = 100_000
+"""The maximum number of backups whose makers are kept in memory: some 30 MiB."""
 
 SHARE_OF_PATIENCE = 0.5
 """A transfer must be able to store all its chunks in this share of timeouts.noProgress; the rest is a margin for a slow
@@ -608,6 +612,10 @@ class Context:
     devices: DeviceSettings = field(default_factory=DeviceSettings)
     claim_restores: ClaimRestores = field(default_factory=ClaimRestores)
     surveys: Surveys = field(default_factory=Surveys)
+    makers: Cache[tuple[str, ...], Maker] = field(default_factory=lambda: Cache(MOST_MAKERS))
+    """What the manifests of backups say about their makers; see `controllers.ownership`."""
+    started_at: datetime | None = None
+    """When this operator began to work."""
 
     def open_bank(self, namespace: str, name: str) -> OpenBank:
         """Opens the bank of a BackupBank. Raises CinderbankError with a reason if it does not exist or cannot be used."""

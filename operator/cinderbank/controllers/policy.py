@@ -24,6 +24,7 @@ from cinderbank.controllers.policy_checks import verify
 from cinderbank.controllers.policy_group import holds_snapshot, release, with_members
 from cinderbank.controllers.policy_memory import confirm_gone, gone_since, recall
 from cinderbank.controllers.policy_objects import COPIES_MISSING, PolicyObjects
+from cinderbank.controllers.policy_ownership import Refusals
 from cinderbank.controllers.policy_sets import divide, sets_of, units_of
 from cinderbank.controllers.policy_status import (
     Checks,
@@ -462,8 +463,13 @@ class PolicyReconciler:
         zone, lines = rules.timetable.zone, outcome.coverage.watched
         needed = needed_together(retention, tick.children, zone, lines)
         verdicts = judge(retention, children, zone, outcome.memory.deleted_in_run, needed, lines)
+        refusals = Refusals(self._context, tick.key.namespace, adopts=asked.adopt == "Prune")
+        refusals.read_ahead(verdicts)
+        if refusals.found:
+            retention = replace(retention, not_owned=frozenset(refusals.found))
+            verdicts = judge(retention, children, zone, outcome.memory.deleted_in_run, needed, lines)
         lost = [each.child.name for each in verdicts if each.child.state is ChildState.LOST]
-        outcome = replace(outcome, verdicts=verdicts, lost=lost)
+        outcome = replace(outcome, verdicts=verdicts, lost=lost, not_owned=dict(refusals.found))
         if tick.spec.retention.dry_run or all(each.kept for each in verdicts):
             return tick, outcome
         if tick.bank_refusal is not None:  # the deletions could not finish
@@ -475,6 +481,8 @@ class PolicyReconciler:
                 message = f"older backups are kept until {min(uncopied)} has the copies of its spec.copies"
                 outcome = replace(outcome, retention_error=Unavailable(message, reason=COPIES_MISSING))
             outcome = replace(outcome, lost=list(dict.fromkeys([*lost, *found_lost])))
+            if not all(refusals.allows(each.child) for each in going):
+                return tick, replace(outcome, more=True)  # the next tick reads further ahead
             # if the policy has changed, the next tick decides by its new rules
             if going and self.objects.is_unchanged(tick.raw):
                 confirm_gone(self._context, tick, retention.expired & {each.child.volume_id for each in going})

@@ -18,6 +18,7 @@ from cinderbank.backup.sets import MOST_MEMBERS, SET_TAG
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.makers import Survey
 from cinderbank.controllers.context import Cloud, Context
+from cinderbank.controllers.ownership import Ownership
 from cinderbank.controllers.policy_objects import PolicyObjects
 from cinderbank.controllers.policy_proofs import present
 from cinderbank.controllers.policy_status import Recalled, Tick
@@ -25,6 +26,7 @@ from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId, VolumeFacts, VolumeId
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP
 from cinderbank.kube.paths import object_path
+from cinderbank.lineage import NOT_OWNER
 from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.earlier import Left, Owner, group_of, group_of_policy, left_of, outlived, silent_at
 from cinderbank.policy.gone import may_expire
@@ -93,6 +95,8 @@ def _require_alone(context: Context, tick: Tick) -> None:
             " none is adopted, and no adopted one is deleted. Its condition SiteShared says what to do",
             reason="SiteNameShared",
         )
+    if why := Ownership(context, tick.key.namespace, name).other_writer:
+        raise InvalidSpec(f"no earlier backup is adopted, and no adopted one is deleted: {why}", reason=NOT_OWNER)
 
 
 def _adopt(

@@ -26,6 +26,7 @@ from cinderbank.kube.inventory import Project
 from cinderbank.kube.known import child_of
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import claim_path, collection_path, object_path, persistent_volume_path
+from cinderbank.lineage import ADOPT_ANNOTATION
 from cinderbank.model import API_VERSION, FINALIZER
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.selection import (
@@ -433,8 +434,8 @@ class PolicyObjects:
         )
 
     def delete_child(self, key: Key, child: Child) -> bool:
-        """Deletes a VolumeBackup together with its data in the bank. Returns False, and deletes nothing, if it has
-        changed since retention decided about it."""
+        """Deletes a VolumeBackup together with its data in the bank, also if an owner that is gone has made that. Returns
+        False, and deletes nothing, if it has changed since retention decided about it."""
         path = object_path(VOLUME_BACKUP, key.namespace, child.name)
         raw = self._api.get(path)
         if raw is None or child.hold or child_of(raw) != child:
@@ -462,6 +463,7 @@ class PolicyObjects:
                 "uid": metadata["uid"],
                 "resourceVersion": metadata["resourceVersion"],
                 "finalizers": finalizers,
+                "annotations": {ADOPT_ANNOTATION: metadata["uid"]},
             },
             "spec": {"deletionPolicy": "Delete"},
         }

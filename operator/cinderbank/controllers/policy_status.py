@@ -27,6 +27,7 @@ from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.kube.inventory import Project
 from cinderbank.kube.known import is_late
 from cinderbank.kube.objects import Key, Raw
+from cinderbank.lineage import NOT_OWNER
 from cinderbank.model import clipped, condition_of
 from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.earlier import Left
@@ -242,6 +243,8 @@ class Outcome:
     recalled: Recalled | None = None
     gone: Mapping[VolumeId, datetime] | None = None
     """Since when each volume is gone whose backups will expire. Both are None if retention did not get so far."""
+    not_owned: Mapping[str, str] = field(default_factory=dict)
+    """Why backups that no rule keeps stay for their owner, by name."""
 
 
 def build_status(
@@ -448,6 +451,8 @@ def _retention(tick: Tick, outcome: Outcome, conditions: list[facts.Condition]) 
         conditions.append(Condition("RetentionApplied", "False", error.reason, error.message))
     elif outcome.lost and not tick.spec.retention.dry_run:
         conditions.append(backups_lost(outcome.lost))
+    elif outcome.not_owned:
+        conditions.append(_not_owned(outcome.not_owned, tick))
     elif outcome.verdicts is not None:
         dry_run = tick.spec.retention.dry_run
         judged = {each.child.volume_id for each in outcome.verdicts}.union(outcome.coverage.lines, outcome.gone or ())
@@ -465,6 +470,14 @@ def _retention(tick: Tick, outcome: Outcome, conditions: list[facts.Condition]) 
         to_delete=len(outcome.verdicts) - kept,
         preview=tuple(_judgement(each) for each in outcome.verdicts[:MAX_LISTED]),
     )
+
+
+def _not_owned(refusals: Mapping[str, str], tick: Tick) -> Condition:
+    name = max(refusals)
+    message = f"{len(refusals)} backups stay although no rule keeps them, such as {name}: {refusals[name]}"
+    if tick.spec.retention.adopt != "Prune":
+        message += ". If this namespace replaces their owner, set spec.retention.adopt to Prune"
+    return Condition("RetentionApplied", "False", NOT_OWNER, message)
 
 
 def _with_earlier(applied: Condition, tick: Tick, outcome: Outcome) -> Condition:

@@ -14,7 +14,7 @@ from typing import Any, ClassVar, cast
 
 from cinderbank.api.deprecated import has_ranges_as_objects
 from cinderbank.api.run_status import RunStatus
-from cinderbank.api.view import VolumeRestore
+from cinderbank.api.view import VolumeBackup, VolumeRestore
 from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_restore import LostRanges, VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.backup.freeze import holds_freeze
@@ -28,6 +28,7 @@ from cinderbank.controllers.backup_origins import earlier_of, home_of, maker_tag
 from cinderbank.controllers.context import Cloud, Context, OpenBank, claims_refusal, sharing_transfers
 from cinderbank.controllers.devices import KubeDevices
 from cinderbank.controllers.left import PATIENCE
+from cinderbank.controllers.ownership import Ownership, asks_to_adopt
 from cinderbank.controllers.sets import SetOf
 from cinderbank.controllers.without_bank import ClosedBank, works_without_bank
 from cinderbank.errors import (
@@ -49,6 +50,7 @@ from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTOR
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.queue import LONGEST_RETRY_SECONDS
 from cinderbank.kube.records import KubeRecords
+from cinderbank.lineage import NOT_OWNER
 from cinderbank.model import FINALIZER
 from cinderbank.policy.earlier import Home
 from cinderbank.ports.bank import Bank
@@ -67,6 +69,7 @@ log = logging.getLogger(__name__)
 SILENT_STEPS = frozenset({"", "Wait", "Idle"})
 CLEAN_UP_TURN = timedelta(minutes=5)
 """A clean-up that takes longer does not delay the next backup any more."""
+REFUSAL_SHOWN = timedelta(minutes=2)
 
 
 class Reconciler(ABC):
@@ -386,6 +389,8 @@ class BackupReconciler(Reconciler):
 
     def recalled(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> dict[str, Any]:
         bank = self._opened[key.uid][1]
+        if bank is not None and self._keeps_for_its_owner(key, raw, spec, memory):
+            return {"deletion_policy": DeletionPolicy.RETAIN}
         is_ending = memory.outcome is not None or spec.cancel or "deletionTimestamp" in raw["metadata"]
         if bank is None or is_ending or spec.backup_id or holds_freeze(memory):
             return {}
@@ -395,6 +400,26 @@ class BackupReconciler(Reconciler):
         if memory.backup_id is not None:
             return {"maker_tags": maker_tags(raw, home)}
         return {"earlier": earlier_of(self._context, bank.bank, raw, spec.to_request(key.name), home)}
+
+    def _keeps_for_its_owner(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> bool:
+        """True if only the object may go, although it asks to delete its backup. An Event says why. For a deletion by
+        `cinderbank delete` it first raises that for REFUSAL_SHOWN, so that the command can report it."""
+        backup, context = VolumeBackup(raw), self._context
+        if not (backup.is_deleting and spec.deletion_policy is DeletionPolicy.DELETE and is_committed(memory)):
+            return False
+        if spec.hold or memory.ignores_delete or memory.backup_id is None or intents.is_done(memory, intents.FREE):
+            return False
+        if self._is_torn_down(key, raw):
+            return False  # `request` keeps the backup
+        if not (why := Ownership(context, key.namespace, spec.bank_ref.name).refusal_for(backup, memory.backup_id)):
+            return False
+        message = f"backup {memory.backup_id} stays in the bank: {why}"
+        deleting_for = context.clock.now() - datetime.fromisoformat(raw["metadata"]["deletionTimestamp"])
+        if asks_to_adopt(backup) and abs(deleting_for) < REFUSAL_SHOWN:
+            raise InvalidSpec(message, reason=NOT_OWNER)
+        log.warning("%s", message)
+        context.events.say(raw, NOT_OWNER, message, warning=True)
+        return True
 
     def named(self, namespace: str, spec: VolumeBackupSpec, memory: BackupMemory) -> Named:
         return Named(BackupId(""), spec.bank_ref.name)

@@ -423,6 +423,14 @@ SETTLED_SECONDS = 15.0
 difference between two clocks."""
 
 
+def may_exist(api: KubeApi, namespace: str) -> bool:
+    """False only if the API server says that there is no such namespace."""
+    try:
+        return api.get(namespace_path(namespace)) is not None
+    except Forbidden:
+        return True
+
+
 def is_torn_down(api: KubeApi, kind: str, namespace: str, deleting_for: timedelta) -> bool:
     """True if the namespace or the CRD of `kind` is being deleted or is gone. `deleting_for` is the time since one of
     its objects was marked for deletion.

@@ -142,6 +142,16 @@ class Inventory:
         with self._lock:
             return {it[1] for known in self._objects.values() if (it := known.committed) and it[0] == site}
 
+    def committed_outside(self, namespace: str) -> dict[tuple[str, BackupId], str]:
+        """Returns site and id of the backups that a VolumeBackup of another namespace stands for, with that namespace."""
+        with self._lock:
+            found = ((key.namespace, known.committed) for key, known in self._objects.items())
+            return {(it[0], it[1]): other for other, it in found if it and other != namespace}
+
+    def bank_uids(self) -> list[str]:
+        with self._lock:
+            return [key.uid for key in self._banks.values()]
+
     def bank_version(self, namespace: str, name: str) -> str:
         """Returns a text that changes when a BackupBank may open other backups than before."""
         with self._lock:

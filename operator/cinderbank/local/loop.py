@@ -24,11 +24,13 @@ from pathlib import Path
 from typing import Any, cast
 
 from cinderbank.backup.room import backup_standings
+from cinderbank.backup.steps import BackupRequest
 from cinderbank.backup.tick import BACKUP
 from cinderbank.bank.bank import StoredBank
 from cinderbank.errors import BrokenInvariant, CinderbankError, needs_human
 from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
+from cinderbank.lineage import PROJECT_TAG
 from cinderbank.local.records import NOT_WRITTEN, FileRecords
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
@@ -131,6 +133,7 @@ def _context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> T
         identities=UlidMint(clock),
         site=site.bank.site,
         is_bank_read_only=site.bank.read_only,
+        project=site.connection.session.get_project_id() or "",
         nova=lambda: OpenStackNova(site.connection),
         claims=cast(Claims, None),  # `request_of` refuses claims
     )
@@ -140,6 +143,8 @@ def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> 
     """Returns the seconds until the next tick; None if this command does no more for the run."""
     kind: Kind[Any] = BACKUP if run.is_backup else RESTORE
     record = run.record()
+    if isinstance(record.request, BackupRequest) and context.project:
+        record = replace(record, request=replace(record.request, maker_tags={PROJECT_TAG: context.project}))
     if forgets_failures:
         fresh = replace(record.memory, failures=0, next_try_at=None, delay=None, cloud=context.whereabouts or None)
         record = replace(record, memory=fresh)

@@ -115,6 +115,10 @@ class Home:
     def has_made(self, made: Made) -> bool:
         return made.namespace_uid == self.uid if made.namespace_uid else made.begun_at >= self.created_at
 
+    def lives_beside(self, made: Made) -> bool:
+        """True if another namespace has made the backup while this one existed, so it is no predecessor."""
+        return not self.has_made(made) and made.begun_at >= self.created_at
+
 
 @dataclass(frozen=True, slots=True)
 class Predecessor:

@@ -29,6 +29,7 @@ from cinderbank.policy.together import BOUND, Kind, Lines, complete_groups, hist
 # | `Last` `Hourly` `Daily` `Weekly` `Monthly` `Yearly` | it is among the newest keepLast, or the newest of its hour (day, ...), for the newest keepHourly (keepDaily, ...) hours that have one |
 # | `Within` | it is at most keepWithin older than the newest |
 # | `Adopted` | it was found in the bank, and may have had a hold, or be another cluster's (`policy.earlier`) |
+# | `NotOwner` | another namespace or cluster owns it (`controllers.ownership`) |
 # | `WholeServer` `WholeSet` `Consistent` | it is in a group that is kept (`needed_together`) |
 # | `NewestFailed` | the last finished backup of its volume failed or was lost, so the older ones stay |
 # | `NoRule` | the policy has no keep rule, so nothing is deleted |
@@ -52,6 +53,7 @@ class Why(StrEnum):
     YEARLY = "Yearly"
     WITHIN = "Within"
     ADOPTED = "Adopted"
+    NOT_OWNER = "NotOwner"
     WHOLE_SERVER = "WholeServer"
     WHOLE_SET = "WholeSet"
     CONSISTENT = "Consistent"
@@ -96,6 +98,8 @@ class Retention:
     expired: frozenset[VolumeId] = frozenset()
     """Volumes that are gone, and whose backups no keep rule keeps any more."""
     prunes_adopted: bool = False
+    not_owned: frozenset[str] = frozenset()
+    """The names of backups that must stay for their owner."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,9 +132,10 @@ def judge(
         for line, found in per_volume.items()
         for v in (_of_expired(found) if line in retention.expired else _of_volume(retention, found, zone))
     ]
-    why = needed if isinstance(needed, Mapping) else dict.fromkeys(needed, Why.WHOLE_SERVER)
+    together = needed if isinstance(needed, Mapping) else dict.fromkeys(needed, Why.WHOLE_SERVER)
+    why = {**dict.fromkeys(retention.not_owned, Why.NOT_OWNER), **together}
     verdicts = [
-        Verdict(v.child, True, (why[v.child.name],)) if not v.kept and v.child.name in needed else v for v in verdicts
+        Verdict(v.child, True, (why[v.child.name],)) if not v.kept and v.child.name in why else v for v in verdicts
     ]
     most = limit_of(retention, len(per_volume)).max_deletes_per_run or 0
     deleted = sorted((v for v in verdicts if not v.kept), key=_failed_first)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from cinderbank.api.volume_backup_policy import Retention
@@ -14,15 +16,18 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.health import require_fit
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import VOLUME, volumes_of
+from cinderbank.cli.bank.pruner import pruner_of
 from cinderbank.cli.bank_file import objects_of, open_bank
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, number, options, pairs
-from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED, USAGE
+from cinderbank.cli.exit_codes import DAMAGED, OK, TRY_AGAIN, UNCHECKED, USAGE
 from cinderbank.cli.keep_options import KEEP, retention_of, zone_of
 from cinderbank.client import bank_points
 from cinderbank.client.bank_points import Listed
-from cinderbank.client.pruning import is_of_an_operator, verdicts_on
-from cinderbank.errors import InvalidSpec
+from cinderbank.client.prune_owners import refusals
+from cinderbank.client.pruning import default_limit, is_of_an_operator, verdicts_on
+from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.facts import BackupId, PointKey
+from cinderbank.lineage import NOT_OWNER
 from cinderbank.policy import retention
 from cinderbank.policy.retention import Verdict, Why
 from cinderbank.policy.selection import ChildState
@@ -36,18 +41,20 @@ from cinderbank.policy.selection import ChildState
         "--max-deletes",
         type=number(0, 10_000),
         metavar="N",
-        help="delete at most so many; by default twice the number of volumes, at least 10",
+        help="delete at most so many; by default twice the number of volumes, or of new backups, at least 10",
     ),
     Option(
         "--adopt",
         action="store_true",
-        help="also consider backups that an operator has made; their holds are not known",
+        help="also consider the backups of an operator or project that is gone; their holds are not known",
     ),
+    Option("--clouds", type=Path, metavar="FILE", help="clouds.yaml, if it is not in a usual place"),
+    Option("--cloud", metavar="NAME", help="the cloud whose project's backups are pruned; by default as for `backup`"),
     AGREEMENT,
     *BANK_AND_OUTPUT,
 )
 def prune(arguments: argparse.Namespace) -> int:
-    """Delete the backups of this site that no keep rule keeps, by the rules of policies (docs/policies.md).
+    """Delete the backups of this site and project that no keep rule keeps, by the rules of policies (docs/policies.md).
     Without --yes it only shows what would be deleted, and why the others stay.
 
     The newest good backup of a volume always stays. If it is damaged or cannot be read, all backups of that volume stay.
@@ -58,6 +65,9 @@ def prune(arguments: argparse.Namespace) -> int:
     rules, zone = _rules(arguments), ZoneInfo(zone_of(arguments))
     with open_bank(arguments.bank, writes=arguments.yes) as bank:
         backups = _considered(bank, arguments)
+        if rules.max_deletes_per_run is None:
+            last_at = max(filter(None, (at for _, at in state.tombs(bank.store, bank.site))), default=None)
+            rules = replace(rules, max_deletes_per_run=default_limit(list(backups.values()), last_at))
         verdicts = _proven(bank, backups, rules, zone)
         going = [BackupId(each.child.name) for each in verdicts if not each.kept]
         if going and arguments.yes:
@@ -73,7 +83,10 @@ def prune(arguments: argparse.Namespace) -> int:
     troubled = [backups[each.child.name].point for each in verdicts if each.child.state is ChildState.LOST]
     for point in troubled[:10]:
         _say(f"{point}: {point.problem}", arguments)
-    return DAMAGED if any(not each.is_locked for each in troubled) else UNCHECKED if troubled else OK
+    if troubled:
+        return DAMAGED if any(not each.is_locked for each in troubled) else UNCHECKED
+    is_behind = arguments.max_deletes is None and any(Why.DELETES_LIMITED in each.why for each in verdicts)
+    return TRY_AGAIN if is_behind and arguments.yes else OK
 
 
 def _rules(arguments: argparse.Namespace) -> retention.Retention:
@@ -92,12 +105,20 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Li
             arguments,
         )
     objects, tags = objects_of(arguments.bank), dict(arguments.tag).items()
-    found = [each for each in bank_points.read(bank, keys) if each.point.unreadable or tags <= each.point.tags.items()]
-    own = [each for each in found if each.point.key.backup_id not in objects]
-    own = [each for each in own if arguments.adopt or not is_of_an_operator(each)]
-    if left := len(found) - len(own):
-        way_out = "" if arguments.adopt else "; once that is gone, --adopt includes them, even those that it held"
-        _say(f"{left} backups of an operator are left to its retention{way_out}", arguments)
+    everything = bank_points.read(bank, keys)
+    refused = refusals(everything, pruner_of(bank, everything, arguments))
+    refused |= dict.fromkeys(objects, "of an operator are left to its retention, because they have VolumeBackups")
+    found = [each for each in everything if each.point.unreadable or tags <= each.point.tags.items()]
+    own = [each for each in found if each.point.key.backup_id not in refused]
+    left = [each.point.key.backup_id for each in found if each.point.key.backup_id in refused]
+    for why, count in Counter(refused[each] for each in left).items():
+        _say(f"{count} backups {why}", arguments)
+    if not own and any(not is_of_an_operator(each) and each.point.key.backup_id not in objects for each in found):
+        raise Forbidden(
+            f"no backup of site {bank.site} is known to be of this project, so nothing was deleted. Check the cloud"
+            " credentials, and give each project a site of its own in the bank file",
+            reason=NOT_OWNER,
+        )
     if arguments.volume is not None:
         wanted = set(volumes_of(bank, arguments.volume, bank.site))
         servers = (each.server for each in own if each.server and each.point.key.volume_id in wanted)

@@ -1,0 +1,102 @@
+"""Decides which backups of a site `bank prune` may delete. Pure functions.
+
+| the backup was made | it is pruned |
+|---|---|
+| without Kubernetes, in this project | always |
+| without Kubernetes, in another project | with --adopt, once that project has made no backup for SILENT_AFTER |
+| by an operator | with --adopt, once no other cluster is active and no other namespace of this one owns it |
+| by a release that recorded no maker | while neither an operator nor another project is active |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from cinderbank.bank.catalog import begun_at
+from cinderbank.client.bank_points import Listed
+from cinderbank.client.pruning import is_of_an_operator
+from cinderbank.errors import InvalidSpec
+from cinderbank.lineage import maker_of
+
+SILENT_AFTER = timedelta(days=8)
+"""A command leaves no marker, so only its backups show that a project is active. This covers a weekly schedule."""
+
+
+@dataclass(frozen=True, slots=True)
+class Pruner:
+    """What is known about whoever runs the command."""
+
+    now: datetime
+    adopts: bool = False
+    project: str = ""
+    """Empty without cloud credentials."""
+    volumes: Collection[str] | None = None
+    """Those of the project; None if they are not known."""
+    other_operator: str = ""
+    """Says which other cluster is active under the site's name."""
+    other_namespaces: Collection[str] = ()
+    """Those that have made backups and still exist in the cluster of the BackupBank."""
+
+
+def projects_of(backups: Iterable[Listed]) -> set[str]:
+    return {maker_of(each.point.tags).project for each in backups} - {""}
+
+
+def recent_without_maker(backups: Iterable[Listed], now: datetime) -> list[Listed]:
+    recent = (each for each in backups if _is_recent(each, now) and not each.point.unreadable)
+    return [each for each in recent if not is_of_an_operator(each) and not maker_of(each.point.tags).project]
+
+
+def refusals(backups: Sequence[Listed], pruner: Pruner) -> dict[str, str]:
+    """`backups` are all of one site. Returns, by id, why a backup must stay: the end of a sentence that begins with
+    "N backups". Raises InvalidSpec if it is not clear which of several projects is meant."""
+    projects = projects_of(backups)
+    if not pruner.project and len(projects) > 1:
+        raise InvalidSpec(
+            f"this site has backups of several projects ({', '.join(sorted(projects)[:5])}), and each prunes only its"
+            " own. Source the openrc of yours, or give --cloud; nothing was deleted"
+        )
+    own = pruner.project or next(iter(projects), "")
+    active = projects_of(each for each in backups if _is_recent(each, pruner.now)) - {own}
+    other_writer = pruner.other_operator or _other_project(backups, active, pruner)
+
+    def refusal(backup: Listed) -> str:
+        maker = maker_of(backup.point.tags)
+        if is_of_an_operator(backup):
+            return _of_operator(maker.namespace, pruner)
+        if not maker.project:
+            return other_writer and f"do not record their owner, and stay because {other_writer}"
+        if maker.project in active:
+            return f"belong to project {maker.project}, which has made a backup within {SILENT_AFTER.days} days"
+        if maker.project != own and not pruner.adopts:
+            return f"belong to project {maker.project}; if this project replaces it, --adopt includes them"
+        return ""
+
+    # One that cannot be read is never deleted, but it keeps the older backups of its volume.
+    found = ((each.point.key.backup_id, refusal(each)) for each in backups if not each.point.unreadable)
+    return {backup_id: why for backup_id, why in found if why}
+
+
+def _of_operator(namespace: str, pruner: Pruner) -> str:
+    left = "of an operator are left to its retention"
+    if not pruner.adopts:
+        return f"{left}; once that is gone, --adopt includes them, even those that it held"
+    if namespace in pruner.other_namespaces:
+        return f"{left}, because their namespace {namespace} still exists"
+    return pruner.other_operator and f"{left}, because {pruner.other_operator}"
+
+
+def _other_project(backups: Sequence[Listed], active: Collection[str], pruner: Pruner) -> str:
+    within = f"within {SILENT_AFTER.days} days"
+    if active:
+        return f"project {min(active)} has made a backup under this site name {within}"
+    for each in recent_without_maker(backups, pruner.now):
+        if pruner.volumes is not None and (volume_id := each.point.key.volume_id) not in pruner.volumes:
+            return f"volume {volume_id}, which project {pruner.project} does not have, was backed up {within}"
+    return ""
+
+
+def _is_recent(backup: Listed, now: datetime) -> bool:
+    return now - begun_at(backup.point.key.backup_id) < SILENT_AFTER

@@ -1,0 +1,113 @@
+"""`cinderbank bank prune` deletes only the backups of its own project, and keeps up with any schedule."""
+
+import json
+import time
+import uuid
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from cinderbank.bank import catalog, layout
+from cinderbank.bank.health import sign
+from cinderbank.lineage import OBJECT_TAG, PROJECT_TAG
+from tests.fakes.backups import SITE, bank_on, sample, write_chunks
+from tests.unit.cli.conftest import VOLUME
+from tests.unit.openstack.cloud import PROJECT, Answer
+
+THEIRS = str(uuid.UUID(int=7, version=4))
+OURS, OTHER = {PROJECT_TAG: PROJECT}, {PROJECT_TAG: "2" * 32}
+PRUNE = "bank prune --keep-last 1 --yes"
+
+
+@pytest.fixture
+def made(s3, bank_file):
+    """Makes backups so many hours ago, and returns their ids."""
+    bank_file.write_text(f"{s3.bank_file}site: {SITE}\n")
+
+    def made(hours, volume_id=VOLUME, tags=None):
+        bank, ids = bank_on(s3.store, now=lambda: datetime.now(UTC)), []
+        for each in hours:
+            ids.append(backup_id := layout.ulid(int((time.time() - each * 3600) * 1000) << 80 | len(s3.store.objects)))
+            bank.open_session(SITE, backup_id, volume_id, incremental=False)
+            about = {"volume_id": volume_id, "snapshot_at": catalog.begun_at(backup_id), "tags": tags or {}}
+            write_chunks(s3.store, sample("t"), bank_id=bank.open().bank_id, backup_id=backup_id, about=about)
+            bank.seal(SITE, backup_id, volume_id)
+        return ids
+
+    return made
+
+
+def left(s3):
+    return {each.backup_id for each in catalog.sealed_keys(s3.store)}
+
+
+def test_a_backup_records_its_project(run):
+    made = json.loads(run("backup v0 --tag cinderbank.io/project=forged -o json").out)["items"][0]
+    assert f'"{PROJECT_TAG}": "{PROJECT}"' in run(f"bank show {made['status']['backupID']} -o json").out
+
+
+@pytest.mark.parametrize("adopt", ["", "--adopt"])
+def test_the_backups_of_an_active_project_stay(made, run, s3, adopt):
+    ours, theirs = made([3, 2], tags=OURS), made([7 * 24, 6 * 24], THEIRS, OTHER)
+    assert f"2 backups belong to project {'2' * 32}" in run(f"{PRUNE} {adopt}").err
+    assert left(s3) == {ours[1], *theirs}
+
+
+def test_those_of_a_project_that_has_stopped_need_adopt(made, run, s3):
+    theirs = made([10 * 24, 9 * 24], THEIRS, OTHER)
+    assert "--adopt includes them" in run(PRUNE, 66).err and left(s3) == {*theirs}
+    run(f"{PRUNE} --adopt")
+    assert left(s3) == {theirs[1]}
+
+
+def test_without_credentials_only_a_site_of_one_project_is_pruned(made, run, s3, tmp_path):
+    (tmp_path / "clouds.yaml").rename(tmp_path / "mine.yaml")
+    ours = made([4, 3], tags=OURS)
+    run(PRUNE)
+    assert left(s3) == {ours[1]}
+    ours, theirs = made([2], tags=OURS), made([3, 2], THEIRS, OTHER)
+    assert "several projects" in run(PRUNE, 64).err and len(left(s3)) == 4
+    run(f"{PRUNE} --clouds mine.yaml")
+    assert left(s3) == {*ours, *theirs}
+
+
+def test_nothing_is_deleted_when_the_login_fails(made, run, s3, cloud):
+    theirs = made([3, 2], THEIRS, OTHER)
+    cloud.login = Answer(401, {"error": {"code": 401, "title": "Unauthorized", "message": "wrong password"}})
+    assert "logs in to learn" in run(PRUNE, 66).err and left(s3) == {*theirs}
+
+
+@pytest.mark.parametrize("writer", ["nobody", "project", "released CLI", "operator"])
+def test_backups_without_an_owner_expire_only_while_no_other_writer_is_active(made, run, s3, writer):
+    old = made([30, 20])
+    made([1], tags=OURS)
+    if writer == "operator":
+        s3.store.now = datetime.now(UTC)
+        sign(s3.store, SITE, THEIRS)
+    elif writer != "nobody":
+        made([5], THEIRS, OTHER if writer == "project" else None)
+    said = run(f"{PRUNE} --adopt").err
+    assert (left(s3) >= {*old}) == ("do not record their owner" in said) == (writer != "nobody")
+
+
+@pytest.mark.parametrize(("hours", "stays"), [(23, True), (25, False)])
+def test_adopt_takes_nothing_from_an_operator_that_runs(made, run, s3, hours, stays):
+    ids = made([50, 30], tags={OBJECT_TAG: "team/db"})
+    s3.store.now = datetime.now(UTC) - timedelta(hours=hours)
+    sign(s3.store, SITE, THEIRS)
+    said = run(f"{PRUNE} --adopt").err
+    assert (ids[0] in left(s3)) == (f"another cluster ({THEIRS})" in said) == stays
+
+
+def test_a_nightly_prune_keeps_up_with_hourly_backups(made, run, s3):
+    for day in (2, 1):
+        newest = made(range(day * 24, day * 24 - 24, -1), tags=OURS)[-1]
+        run(PRUNE)
+        assert left(s3) == {newest}
+
+
+def test_it_says_when_it_falls_behind(made, run, s3):
+    ids = made(range(14 * 24, 0, -24), tags=OURS)
+    assert "3 more are left" in run(PRUNE, 75).err
+    run(PRUNE)
+    assert left(s3) == {ids[-1]}
