@@ -70,8 +70,8 @@ class _Loader(yaml.SafeLoader):
     def _expanded(self, anchor: str | None, line: str) -> _Size:
         if (size := self._sizes.get(anchor or "")) is None:
             raise InvalidSpec(
-                f"{self._where} has an alias without an anchor before it: {line}replace it by its value, or quote a text"
-                " that begins with *"
+                f"{self._where} is not YAML, because it has an alias without an anchor before it: {line}replace it by"
+                " its value, or quote a text that begins with *"
             )
         self._aliased = self._aliased.with_child(size)
         for found, limit, unit in (

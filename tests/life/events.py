@@ -238,10 +238,12 @@ def a_copy_lives_beside_its_original(life):
 
 def the_cluster_is_copied(life):
     """Into a sandbox whose users delete what they can. That is no trouble for the first cluster."""
-    if len(life.troubles) > 1 or life.promises.unfinished():
+    if life.troubles.keys() & {the_store_is_down, a_secret_is_gone}:  # the first one would look like a lost one
         yield
         return
     life.site.beside.append(copy := SecondCluster(life.site, life.rng))
+    for raw in life.promises.unfinished():  # they have no owner yet
+        copy.kube.drop(object_path(raw["kind"], raw["metadata"]["namespace"], raw["metadata"]["name"]))
     copy.become_a_sandbox()
     for raw in life.rng.sample(found := copy.all("VolumeBackup"), min(2, len(found))):
         copy.delete_with_data(raw["metadata"]["name"])

@@ -4,7 +4,7 @@ import logging
 import random
 
 from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.events import ACTS, TROUBLES
+from tests.life.events import ACTS, TROUBLES, the_cluster_is_copied
 from tests.life.promises import Promises
 from tests.life.site import Site
 from tests.life.team import Team
@@ -25,7 +25,7 @@ class Life(logging.Handler):
         self.promises = Promises(self.team)
         self.kube, self.cloud = self.site.kube, self.site.cloud
         self.troubles = {}
-        self.decks = {ACTS: [], TROUBLES: []}
+        self.decks = {ACTS: [], TROUBLES: [the_cluster_is_copied]}  # also a short life has a second cluster
 
     def emit(self, record):
         self.bugs.append(self.format(record))
