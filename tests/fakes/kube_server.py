@@ -122,6 +122,9 @@ class _Handler(BaseHTTPRequestHandler):
         asked = json.loads(body)
         if self.command == "POST":
             return asked if path.endswith("/events") else self.kube.create(path, asked)
+        if self.command == "DELETE":
+            self.kube.delete(path, asked["preconditions"]["uid"])
+            return {"kind": "Status", "status": "Success"}
         if "json-patch" in self.headers["Content-Type"]:
             return self.kube.json_patch(path, asked, "")
         if "merge-patch" in self.headers["Content-Type"]:
@@ -144,7 +147,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.wfile.write(b"".join(event for of, event in new if _is_in(of, collection)))
             self.wfile.flush()
 
-    do_GET = do_POST = do_PATCH = _answer  # noqa: N815 - http.server's names
+    do_GET = do_POST = do_PATCH = do_DELETE = _answer  # noqa: N815 - http.server's names
 
     def log_message(self, *args: Any) -> None:
         """Keep the output of tests clean."""

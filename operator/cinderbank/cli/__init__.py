@@ -2,22 +2,34 @@
 
 from __future__ import annotations
 
-import io
 import sys
 from collections.abc import Sequence
 
 from cinderbank import moved
+from cinderbank.cli import streams
 from cinderbank.cli.dispatch import run
-from cinderbank.cli.exit_codes import USAGE
+from cinderbank.cli.exit_codes import LOCAL_FILE, OK, USAGE
 
 USAGE_ERROR = USAGE
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Runs one command and returns its exit code."""
-    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors == "strict":
-        sys.stdout.reconfigure(errors="backslashreplace")  # for a name that the terminal's encoding lacks
-    return run(sys.argv[1:] if argv is None else argv)
+    """Runs one command and returns its exit code. That is never 0 if a part of stdout was lost."""
+    with streams.protected():
+        try:
+            return run(sys.argv[1:] if argv is None else argv) or _code_of_output()
+        except SystemExit as end:  # after --help
+            if not end.code and (code := _code_of_output()):
+                return code
+            raise
+
+
+def _code_of_output() -> int:
+    if (error := streams.loss_of(sys.stdout)) is None:
+        return OK
+    if not isinstance(error, BrokenPipeError):  # after `| head` a message would be noise
+        print(f"cinderbank: the command has succeeded, but its output is lost: {error.strerror}", file=sys.stderr)
+    return LOCAL_FILE
 
 
 def complete_for_kubectl() -> int:

@@ -12,6 +12,7 @@ from dataclasses import asdict, dataclass, field
 from cinderbank.cli.answers import Row, print_json, print_table
 from cinderbank.cli.cluster import print_labeled, problem_lines, say
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.streams import loss_of
 from cinderbank.client.advice import Problem
 from cinderbank.client.plan import Planned, quota_warning
 from cinderbank.client.times import told
@@ -112,11 +113,14 @@ def confirmed(count: int, arguments: argparse.Namespace) -> bool:
 
 
 def asked(question: str, arguments: argparse.Namespace) -> bool:
-    """True if the user agrees."""
+    """True if the user agrees. Nobody can agree to a plan or a question that could not be shown."""
     if arguments.yes:
         return True
     print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
     if not sys.stdin.isatty():
         say("There is no terminal to ask; add --yes.")
+        return False
+    if loss_of(sys.stdout) or loss_of(sys.stderr):
+        say("A part of the output is lost, so no answer is accepted; add --yes.")
         return False
     return sys.stdin.readline().strip().lower() in ("y", "yes")

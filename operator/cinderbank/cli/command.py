@@ -17,7 +17,7 @@ from typing import Any, NoReturn, TypeVar
 from cinderbank.bank import layout
 from cinderbank.cli.bank_place import FILE_VARIABLE as FILE_VARIABLE
 from cinderbank.cli.bank_place import place_of
-from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, OK, USAGE, exit_code
+from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, USAGE, exit_code
 from cinderbank.cli.terminal import printable
 from cinderbank.durations import EXAMPLES, read_duration
 from cinderbank.errors import CinderbankError
@@ -134,10 +134,8 @@ def guarded(command: str, work: Callable[[], int]) -> int:
     except KeyboardInterrupt:
         print(f"cinderbank {command}: interrupted", file=sys.stderr)
         return INTERRUPTED
-    except BrokenPipeError:
-        # For example `| head` has ended. Nothing may be written at exit either.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return LOCAL_FILE if command in ("bank export", "files get") else OK
+    except BrokenPipeError:  # after `| head` a message would be noise
+        return LOCAL_FILE
     except OSError as error:
         where = error.filename or "output"
         print(f"cinderbank {command}: {printable(str(where))}: {error.strerror}", file=sys.stderr)

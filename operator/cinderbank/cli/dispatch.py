@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 from itertools import takewhile
 
-from cinderbank.cli import table
+from cinderbank.cli import streams, table
 from cinderbank.cli.command import guarded, parse, parser_of, warn_deprecated
 from cinderbank.cli.exit_codes import OK, USAGE
 from cinderbank.cli.suggestions import aimed
@@ -30,8 +30,10 @@ def run(words: Sequence[str]) -> int:
         case name, rest if {"-h", "--help"} & set(takewhile("--".__ne__, rest)):
             parser_of(f"cinderbank {name}", *words_of(name)).parse_known_args(line.arguments)
     if line.name in table.SERVICES:
-        return _run_line(line)
-    return guarded(line.name, lambda: _run_line(line))
+        with streams.stdout_required():
+            return _run_line(line)
+    with streams.stdout_required() if line.name in table.NEED_A_READER else streams.hangup_ignored():
+        return guarded(line.name, lambda: _run_line(line))
 
 
 def _run_line(line: table.Line) -> int:

@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from datetime import timedelta
 from functools import cached_property
 
 import yaml
@@ -34,6 +35,11 @@ from cinderbank.facts import BackupSelector, VolumeFacts, Warned
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.kube.paths import claim_path
+
+UNSEEN_SECONDS = 900
+"""Without --timeout, a command waits so long for the first sign of an operator."""
+SILENT_SECONDS = 24 * 3600
+"""After that, it waits so long for any change. A working operator ends a run without progress sooner (runs/delay.py)."""
 
 
 class InCluster:
@@ -206,12 +212,23 @@ def _show_only(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
 def _states(
     cluster: Cluster, objects: list[Raw], arguments: argparse.Namespace, began: float | None = None
 ) -> Iterator[list[Raw]]:
-    """Shows and yields the states of the objects, until --timeout has passed since `began`."""
+    """Shows and yields the states of the objects, until --timeout has passed since `began`. Without that option it
+    ends when the operator or the API server has been silent for too long."""
     progress = Progress()
     deadline = (time.monotonic() if began is None else began) + (arguments.timeout or float("inf"))
+    changed_at = time.monotonic()
     for current in cluster.follow(objects):
         progress.show(current)
         yield current
+        if current != objects:
+            objects, changed_at = current, time.monotonic()
+        limit = SILENT_SECONDS if any(raw.get("status") for raw in current) else UNSEEN_SECONDS
+        if not arguments.timeout and time.monotonic() - changed_at > limit:
+            doctor = command(arguments, "doctor")
+            say(
+                f"Nothing has changed for {timedelta(seconds=limit)}, so this command ends. {doctor} checks the operator."
+            )
+            return
         if time.monotonic() > deadline:
             return
 

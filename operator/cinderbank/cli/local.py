@@ -1,6 +1,7 @@
 """Does backups and restores without Kubernetes: with a bank file, the command does the operator's work itself.
 
-A command that asks for the same as an unfinished run continues that run. docs/bank-cli.md describes the signals.
+A command that asks for the same as an unfinished run continues that run. If that is a backup of older data, a new backup
+follows it. docs/bank-cli.md describes the signals.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import sys
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
+from datetime import UTC, datetime
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
@@ -29,20 +31,21 @@ from cinderbank.cli.backend import Catalogue, Finish, Order, Project
 from cinderbank.cli.bank_file import BankFile, opened_bank
 from cinderbank.cli.bank_place import FILE_VARIABLE, file_or_url
 from cinderbank.cli.cluster import say
-from cinderbank.cli.exit_codes import INTERRUPTED, OK, TRY_AGAIN
+from cinderbank.cli.exit_codes import BUG, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.progress import Progress, report
 from cinderbank.client import bank_points
+from cinderbank.client.advice import Problem, explained
 from cinderbank.client.clouds import connected, read_cloud
 from cinderbank.client.cluster import new, title
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS
 from cinderbank.client.plan import Planned
 from cinderbank.client.servers import MOST_MANIFESTS
-from cinderbank.errors import InvalidSpec, SourceGone, StoreFull, Unsupported
+from cinderbank.errors import BrokenInvariant, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import VolumeFacts, Warned
 from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.local.loop import RENEWAL_SECONDS, Site, work
-from cinderbank.local.records import FileRecords, RunFolder
+from cinderbank.local.records import Begun, FileRecords, RunFolder
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.session import Connection, whereabouts
 from cinderbank.process import private_folder
@@ -96,9 +99,8 @@ class Local:
     @cached_property
     def _connection(self) -> Connection:
         _ = self._store  # a wrong bank file costs no login
-        for number in (signal.SIGTERM, signal.SIGHUP):  # so that the files with the secrets of jobs are deleted
-            if signal.getsignal(number) is signal.SIG_DFL:
-                signal.signal(number, lambda *_: sys.exit(INTERRUPTED))
+        if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:  # so that the files with the secrets of jobs are deleted
+            signal.signal(signal.SIGTERM, lambda *_: sys.exit(INTERRUPTED))
         return self._stack.enter_context(connected(self._cloud))
 
     def _open(self, *, creates: bool = False) -> tuple[Site, RunFolder]:
@@ -192,12 +194,16 @@ class Local:
     def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
         """Calls `finish` only when all runs have completed: else the same command continues them."""
         site, folder = self._open()
-        runs = folder.begin(orders)
-        return _finish(site, folder, runs, self._arguments) or (finish([run.raw for run in runs]) if finish else OK)
+        if all(each.body["kind"] == VOLUME_BACKUP for each in orders):
+            begun = folder.begin_backups(orders, datetime.now(UTC))
+        else:  # all or none: a command that is repeated for a skipped volume would restore the others again
+            begun = Begun(folder.begin(orders))
+        code = _finish(site, folder, begun, self._arguments)
+        return code or (finish([run.raw for run in begun.own]) if finish else OK)
 
     def wait(self, names: Sequence[str]) -> int:
         site, folder = self._open()
-        return _finish(site, folder, _named(folder, names), self._arguments)
+        return _finish(site, folder, Begun(_named(folder, names)), self._arguments)
 
     def cancel(self, names: Sequence[str]) -> int:
         site, folder = self._open()
@@ -229,22 +235,44 @@ def _named(folder: RunFolder, names: Sequence[str]) -> list[FileRecords]:
     return runs
 
 
-def _finish(site: Site, folder: RunFolder, runs: Sequence[FileRecords], arguments: argparse.Namespace) -> int:
+def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Namespace) -> int:
     """Works on the runs, prints their results, and returns the exit code."""
-    runs = list(dict.fromkeys(runs))
+    runs = list(dict.fromkeys([*begun.outdated, *begun.own]))
+    skipped = {title(run.raw): _already_running(run) for run in begun.busy}
+    for problem in skipped.values():
+        say(f"Warning: {problem.message}.")
     for run in runs:
         if started := run.memory.started_at:
-            say(f"Continuing {title(run.raw)}, which began at {started:%Y-%m-%d %H:%M:%S}Z.")
+            then = " A new backup of the current data follows." * (run in begun.outdated)
+            say(f"Continuing {title(run.raw)}, which began at {started:%Y-%m-%d %H:%M:%S}Z.{then}")
     try:
         is_interrupted = _show_work(site, runs, arguments.timeout or math.inf)
-        code = report([run.raw for run in runs], arguments.output)
+        # An outdated backup is no result of this command. It is reported only if it keeps its successor from beginning.
+        results = [run.raw for run in runs if run not in begun.outdated or run.memory.outcome is None]
+        code = report(results, arguments.output, skipped)
         # Until all are decided, a repeated command must find the volumes that are restored already.
         is_decided = all(run.memory.outcome for run in runs)
         folder.retire([run for run in runs if is_decided or run.is_over])
     finally:
         folder.close()
         _say_what_is_left([run for run in folder.idle() if not (run.is_over and run.has_ended)], arguments)
-    return INTERRUPTED if is_interrupted else code if is_decided else TRY_AGAIN
+    if is_interrupted:
+        return INTERRUPTED
+    if any(map(_has_met_a_bug, runs)):
+        return BUG
+    return (code or (TRY_AGAIN if skipped else OK)) if is_decided else TRY_AGAIN
+
+
+def _already_running(run: FileRecords) -> Problem:
+    source = run.raw["spec"]["source"]
+    volume = source.get("volumeName") or source.get("volumeID") or f"of snapshot {source.get('snapshotID')}"
+    message = f"volume {volume} is skipped, because another command on this machine works on {run.name}"
+    return explained("AlreadyRunning", message)
+
+
+def _has_met_a_bug(run: FileRecords) -> bool:
+    error = run.memory.last_error if run.memory.failures else None
+    return error is not None and error.reason == BrokenInvariant.default_reason
 
 
 def _clean_up_earlier(site: Site, folder: RunFolder) -> None:

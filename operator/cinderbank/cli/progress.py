@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import shutil
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict
 from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeRestore
@@ -13,7 +14,7 @@ from cinderbank.cli.cluster import print_labeled, problem_lines, say
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.look import run_of
 from cinderbank.cli.terminal import Verbatim
-from cinderbank.client.advice import activity, has_delivered, is_ready, problems
+from cinderbank.client.advice import Problem, activity, has_delivered, is_ready, problems
 from cinderbank.client.cluster import title
 from cinderbank.client.locks import shown_lock
 from cinderbank.kube.objects import Raw
@@ -92,20 +93,23 @@ def _phase(raw: Raw) -> str:
     return str((swap and swap.stage) or run.status.phase or "")
 
 
-def report(objects: Sequence[Raw], output: str) -> int:
-    """Prints the results to stdout, and each problem with its advice to stderr. Returns the exit code."""
+def report(objects: Sequence[Raw], output: str, skipped: Mapping[str, Problem] | None = None) -> int:
+    """Prints the results to stdout, and each problem with its advice to stderr. Returns the exit code of the objects.
+
+    `skipped` says by name why other work was not begun."""
+    skipped = skipped or {}
     if output == "json":
-        print_json({"items": objects})
+        refused = [{"name": name, **asdict(problem)} for name, problem in skipped.items()]
+        print_json({"items": objects, **({"problems": refused} if refused else {})})
     else:
         is_spread = len({run_of(raw).metadata.namespace for raw in objects}) > 1
         rows = list(map(_result, objects))
         locks = "locked-until" * any(row["locked-until"] for row in rows)
         print_table(f"{'namespace' * is_spread} name phase snapshotAt backupID volumeID {locks}", rows)
     sys.stdout.flush()
-    for raw in objects:
-        for problem in problems(raw):
-            say("")
-            print_labeled([("Name:", title(raw)), *problem_lines(problem)], sys.stderr)
+    for name, problem in [*((title(raw), each) for raw in objects for each in problems(raw)), *skipped.items()]:
+        say("")
+        print_labeled([("Name:", name), *problem_lines(problem)], sys.stderr)
     return OK if all(map(has_delivered, objects)) else FAILED
 
 

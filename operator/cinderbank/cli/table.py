@@ -73,6 +73,10 @@ COMMANDS = {
 SERVICES = frozenset({"operator", "job"})
 """Commands that programs start. They report errors and handle signals themselves."""
 
+NEED_A_READER = frozenset({"logs", "ui", "files ls", "bank ls", "bank serve"})
+"""Commands that may run for long, and only for the one who reads them. They end when stdout or the terminal is lost.
+All other commands finish their work first."""
+
 DEPRECATED = {"bank key rotate": "use `cinderbank bank key add FILE`, then `cinderbank bank key remove ID`"}
 """Commands that work, and print a warning that ends with this text."""
 

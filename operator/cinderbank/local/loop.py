@@ -11,6 +11,9 @@ a person has one of two results:
 Other errors have the same results after PATIENT_TRIES, except in the middle of a run: there runs/delay.py limits them.
 The runs of one command reserve quota among themselves. Another command may hold some for a while, so a backup for which
 it is too small is tried PATIENT_TRIES times, too.
+
+runs/delay.py does not limit the waits before a run has created anything, or those of its clean-up. Here they have the same
+results: the former once the run is Stalled, the latter after CLEAN_UP_SECONDS. So every command ends.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ import time
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, cast
@@ -42,12 +46,14 @@ from cinderbank.restore.room import restore_standings
 from cinderbank.restore.tick import RESTORE
 from cinderbank.runs import intents
 from cinderbank.runs.claim import Claims
+from cinderbank.runs.clean_up import IN_ORDER_SECONDS, SNAPSHOT_LAST_SECONDS
+from cinderbank.runs.delay import cause_of, is_lasting
 from cinderbank.runs.failure import concluded
-from cinderbank.runs.record import Outcome, Phase
+from cinderbank.runs.record import Memory, Outcome, Phase
 from cinderbank.runs.reservations import Reservations
 from cinderbank.runs.room import QUOTA_TOO_SMALL
 from cinderbank.runs.steps import TickContext
-from cinderbank.runs.tick import Kind, tick
+from cinderbank.runs.tick import Kind, TickResult, tick
 
 PATIENT_TRIES = 5
 PAUSE_SECONDS = 0.1
@@ -55,6 +61,12 @@ REREAD_SECONDS = 2.0
 """The interval at which running jobs get the S3 keys that their source has now."""
 RENEWAL_SECONDS = 15.0
 """How long a job waits for them: a tick of another run may hold the loop."""
+CLEAN_UP_SLOT_SECONDS = 120.0
+"""A clean-up that takes longer gives its slot to the next run, and continues beside it."""
+CLEAN_UP_SECONDS = SNAPSHOT_LAST_SECONDS + IN_ORDER_SECONDS
+"""By then a clean-up has tried to delete each resource, even if another one hangs. The rest is left to a later command."""
+SLOW_POLL_SECONDS = 2.0
+"""The shortest wait of a run without a slot, because there may be many of them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,12 +81,53 @@ class Site:
     """Returns `access` with the S3 keys that their source has now. Raises CinderbankError, OSError."""
 
 
+class _Line:
+    """Decides which runs are worked on. A backup does not begin before an earlier one of the same source has ended."""
+
+    def __init__(self, runs: Sequence[FileRecords], slots: int) -> None:
+        self._slots = slots
+        self._waiting = sorted(
+            dict.fromkeys(runs), key=lambda run: (not intents.has_created(run.memory), not run.memory.started_at)
+        )
+        self._with_slot: list[FileRecords] = []
+        self.without_slot: list[FileRecords] = []
+
+    def advance(self, now: datetime) -> list[FileRecords]:
+        """Gives out the free slots. Returns the runs to work on; none at the end."""
+        for run in [*self._with_slot]:
+            if _cleaning_seconds(run.memory, now) > CLEAN_UP_SLOT_SECONDS:
+                self._with_slot.remove(run)
+                self.without_slot.append(run)
+        while len(self._with_slot) < self._slots and (first := next(filter(self._may_begin, self._waiting), None)):
+            self._waiting.remove(first)
+            self._with_slot.append(first)
+        return [*self._with_slot, *self.without_slot]
+
+    def leave(self, run: FileRecords) -> None:
+        (self._with_slot if run in self._with_slot else self.without_slot).remove(run)
+        if run.memory.outcome is None:
+            # It keeps its temporary resources. A successor would add its own every night, and stop for the same reason.
+            self._waiting = [each for each in self._waiting if each.is_canceled or not _follows(each, run)]
+
+    def _may_begin(self, run: FileRecords) -> bool:
+        return not any(_follows(run, each) for each in self._with_slot)
+
+
+def _cleaning_seconds(memory: Memory, now: datetime) -> float:
+    """A clock that was set back must not prolong a clean-up."""
+    return 0.0 if memory.outcome is None else abs((now - memory.outcome.at).total_seconds())
+
+
+def _follows(run: FileRecords, other: FileRecords) -> bool:
+    return run.is_backup and bool(run.raw["spec"] == other.raw["spec"])
+
+
 def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[None]:
     """Works on at most `at_once` runs at a time, and yields between ticks. The caller may then cancel runs.
 
-    Closing the iterator ends the jobs. Raises Unavailable if a record cannot be written, BrokenInvariant.
+    Closing the iterator ends the jobs. Raises Unavailable if a record cannot be written.
     """
-    left = sorted(dict.fromkeys(runs), key=lambda run: not intents.has_created(run.memory))
+    line, clock = _Line(runs, at_once), SystemClock()
     due_at: dict[FileRecords, float] = {}
     canceled: dict[FileRecords, bool] = {}
     woken: set[FileRecords] = set()
@@ -86,17 +139,17 @@ def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[Non
             run: replace(_context(site, jobs, run), ask_quota=partial(quota.ask, run), whereabouts=where)
             for run in runs
         }
-        for run in left[:at_once]:
+        for run in line.advance(clock.now()):
             _reserve(quota, run, contexts[run])
         access, read_at = site.access, time.monotonic()
-        while left:
+        while active := line.advance(clock.now()):
             if site.reread is not None and time.monotonic() - read_at >= REREAD_SECONDS:
                 with suppress(CinderbankError, OSError):  # it may be half written
                     access = site.reread()
                 read_at = time.monotonic()
-                for run in left[:at_once]:
+                for run in active:
                     contexts[run] = replace(contexts[run], transfers=jobs.of(run, access))
-            for run in left[:at_once]:
+            for run in active:
                 is_news = canceled.get(run) != run.is_canceled  # its first tick, or the first one after a cancel
                 if not is_news and run not in woken and time.monotonic() < due_at[run]:
                     continue
@@ -107,8 +160,10 @@ def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[Non
                 if seconds is None:
                     quota.forget(run, contexts[run].clock.now())
                     jobs.forget(run)
-                    left.remove(run)
+                    line.leave(run)
                 else:
+                    if run in line.without_slot and cause_of(run.memory):
+                        seconds = max(seconds, SLOW_POLL_SECONDS)
                     due_at[run] = time.monotonic() + seconds
             yield
             time.sleep(PAUSE_SECONDS)
@@ -150,19 +205,30 @@ def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> 
         record = replace(record, memory=fresh)
     result = tick(kind, record, context)
     memory, error = result.memory, result.memory.last_error
-    if result.error is not None and result.error.reason in (NOT_WRITTEN, BrokenInvariant.default_reason):
+    if result.error is not None and result.error.reason == NOT_WRITTEN:
         raise result.error
+    if isinstance(result.error, BrokenInvariant):
+        return None
     if run.has_ended:
         # The result of an unanswered request may appear for an hour. Later commands look for it.
         return None if result.error or result.step == "Wait" else result.requeue_after_seconds
+    is_under_way = memory.outcome is None and not run.is_canceled and intents.has_created(memory)
+    now, cause = context.clock.now(), cause_of(memory)
+    may_wait = is_under_way if memory.outcome is None else _cleaning_seconds(memory, now) < CLEAN_UP_SECONDS
+    if cause is not None and is_lasting(memory) and not may_wait:
+        return _give_up(run, result, Outcome(Phase.FAILED, cause.reason, cause.message, now))
     if error is None or not memory.failures:
         return result.requeue_after_seconds
-    is_under_way = memory.outcome is None and not run.is_canceled and intents.has_created(memory)
     may_pass = not needs_human(error.reason, retryable=error.retryable)
     may_pass |= run.is_backup and error.reason == QUOTA_TOO_SMALL
     if may_pass and (is_under_way or memory.failures < PATIENT_TRIES):
         return result.requeue_after_seconds
-    if memory.outcome is not None or memory.transfer_attempt:
+    return _give_up(run, result, Outcome(Phase.FAILED, error.reason, error.message, error.at))
+
+
+def _give_up(run: FileRecords, result: TickResult, failure: Outcome) -> float | None:
+    """Fails the run or stops it, by the table above. Returns as `_tick`."""
+    if result.memory.outcome is not None or result.memory.transfer_attempt:
         return None
-    run.remember(concluded(memory, Outcome(Phase.FAILED, error.reason, error.message, error.at)), result.report)
+    run.remember(concluded(result.memory, failure), result.report)
     return 0.0

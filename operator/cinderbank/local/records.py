@@ -15,9 +15,9 @@ import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from cinderbank.api.run_status import RunStatus
 from cinderbank.api.volume_backup import VOLUME_BACKUP, VolumeBackupSpec, VolumeBackupStatus
@@ -37,6 +37,8 @@ OTHER_FILES = 256
 """What a command opens beside the locks of its runs."""
 NAMESPACE = "shell"
 """Stands for the namespace in the descriptions of temporary resources."""
+FRESH = timedelta(minutes=5)
+"""An interrupted backup that began at most so long ago still has the data that a repeated command asks for."""
 
 
 def request_of(raw: Mapping[str, Any]) -> Request:
@@ -90,6 +92,11 @@ class FileRecords:
     def serves(self, spec: Raw) -> bool:
         return spec in (self.raw.get("asked"), self.raw["spec"]) and not self.is_over
 
+    def is_fresh(self, now: datetime) -> bool:
+        """True if it began a moment ago, or has not begun."""
+        started_at = self.memory.started_at
+        return started_at is None or abs(now - started_at) <= FRESH
+
     def cancel(self) -> None:
         if self.memory.outcome is None:
             self.write(spec=self.raw["spec"] | {"cancel": True})
@@ -136,6 +143,17 @@ class FileRecords:
         self.raw = raw
 
 
+class Begun(NamedTuple):
+    """The runs that a command has found or created."""
+
+    own: Sequence[FileRecords]
+    """They deliver what the command was asked for."""
+    outdated: Sequence[FileRecords] = ()
+    """Interrupted backups with older data. They are taken too, and each has a successor in `own`."""
+    busy: Sequence[FileRecords] = ()
+    """Another process works on them."""
+
+
 class RunFolder:
     """The runs between one cloud and one bank. Those that it takes stay locked until `close`.
 
@@ -180,11 +198,25 @@ class RunFolder:
                 if run.is_busy:
                     raise Conflict(f"another command on this machine works on {run.name}", reason="AlreadyRunning")
                 chosen.append(run)
-            for run in chosen:
-                run.folder.mkdir(exist_ok=True)
-                self._taken(run).write()
-            _sync(self._path)
+            self._record(chosen)
             return chosen
+
+    def begin_backups(self, wanted: Sequence[tuple[Raw, Raw]], now: datetime) -> Begun:
+        """As `begin`, but only a fresh run replaces a new one, and a backup on which another process works is left out."""
+        with self._all() as runs:
+            own, outdated, busy = list[FileRecords](), list[FileRecords](), list[FileRecords]()
+            for asked, body in wanted:
+                found = [each for each in runs if each.serves(asked) or each.serves(body["spec"])]
+                if theirs := next((each for each in found if each.is_busy), None):
+                    busy.append(theirs)
+                    continue
+                run = next((each for each in found if each.is_fresh(now)), None)
+                if run is None:
+                    runs.append(run := self._new(asked, body))
+                own.append(run)
+                outdated += (each for each in found if each is not run)
+            self._record([*outdated, *own])
+            return Begun(own, outdated, busy)
 
     def retire(self, runs: Sequence[FileRecords]) -> None:
         """Deletes the records of taken runs whose results nobody needs any more. A run that may still have something in
@@ -204,6 +236,12 @@ class RunFolder:
         uid = str(uuid.uuid4())
         metadata = body["metadata"] | {"name": body["metadata"]["generateName"] + uid[:5], "uid": uid}
         return FileRecords(self._path / uid, {**body, "metadata": metadata, "asked": asked, "status": QUEUED})
+
+    def _record(self, runs: Sequence[FileRecords]) -> None:
+        for run in runs:
+            run.folder.mkdir(exist_ok=True)
+            self._taken(run).write()
+        _sync(self._path)
 
     def _taken(self, run: FileRecords) -> FileRecords:
         if run.folder not in self._locks:

@@ -16,6 +16,7 @@ from cinderbank.cli import answers
 from cinderbank.cli.command import OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
+from cinderbank.cli.streams import stdout_required
 from cinderbank.errors import InvalidSpec
 from cinderbank.files.members import Member, as_tar, shown
 from cinderbank.files.target import require_free, write_file, write_tree
@@ -106,9 +107,10 @@ def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> None:
 
 
 def _print(pieces: Iterable[bytes]) -> None:
-    sys.stdout.flush()
-    sys.stdout.buffer.writelines(pieces)
-    sys.stdout.buffer.flush()
+    with stdout_required():
+        sys.stdout.flush()
+        sys.stdout.buffer.writelines(pieces)
+        sys.stdout.buffer.flush()
 
 
 class _Tally:

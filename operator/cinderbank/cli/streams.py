@@ -1,0 +1,130 @@
+"""Keeps a command working when its output cannot be written: a closed pipe or descriptor, a full disk, a lost terminal.
+
+A write that fails is dropped and recorded, so that no `print` can abort a backup or skip the code that reports a failure.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import select
+import signal
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any, TextIO
+
+
+class _Descriptor(io.RawIOBase):
+    """Writes to a file descriptor, which it never closes."""
+
+    def __init__(self, number: int) -> None:
+        self._number = number
+        self.error: OSError | None = None
+        """Why output was first lost. Later writes are still tried, because a disk may have room again."""
+        self.raises = False
+
+    def writable(self) -> bool:
+        return True
+
+    def fileno(self) -> int:
+        return self._number
+
+    def isatty(self) -> bool:
+        return os.isatty(self._number)
+
+    def write(self, data: Any) -> int:
+        while True:
+            try:
+                return os.write(self._number, data)
+            except BlockingIOError:  # another process has made the shared pipe non-blocking, and its reader is slow
+                select.select([], [self._number], [])
+            except OSError as error:
+                self.error = self.error or error
+                if self.raises:
+                    raise
+                return len(data)
+
+
+@contextmanager
+def protected() -> Iterator[None]:
+    """Within the block, the three standard streams exist, and a write to stdout or stderr raises no OSError."""
+    _occupy_closed_descriptors()
+    before = sys.stdin, sys.stdout, sys.stderr
+    sys.stdin = sys.stdin or io.StringIO()
+    sys.stdout, sys.stderr = ours = _protected(sys.stdout, 1), _protected(sys.stderr, 2)
+    try:
+        yield
+    finally:
+        for stream in ours:
+            loss_of(stream)
+        sys.stdin, sys.stdout, sys.stderr = before
+
+
+def loss_of(stream: TextIO) -> OSError | None:
+    """Flushes a protected stream. Returns the reason if any of its output was lost."""
+    try:
+        stream.flush()
+    except OSError as error:
+        return error
+    descriptor = _descriptor_of(stream)
+    return descriptor.error if descriptor else None
+
+
+@contextmanager
+def stdout_required() -> Iterator[None]:
+    """Within the block, a failed write to stdout raises OSError. For work that is useless without a reader."""
+    descriptor = _descriptor_of(sys.stdout) or _Descriptor(1)
+    before, descriptor.raises = descriptor.raises, True
+    try:
+        yield
+    finally:
+        descriptor.raises = before
+
+
+@contextmanager
+def hangup_ignored() -> Iterator[None]:
+    """Within the block, the process and its new children outlive their terminal, as with nohup."""
+    if threading.current_thread() is not threading.main_thread() or signal.getsignal(signal.SIGHUP) != signal.SIG_DFL:
+        yield
+        return
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGHUP, signal.SIG_DFL)
+
+
+def _occupy_closed_descriptors() -> None:
+    """Otherwise the next file or socket would get the number, and with it our output and that of child processes."""
+    for number in (0, 1, 2):
+        try:
+            os.fstat(number)
+        except OSError:
+            # Writes still fail, as it is read-only. With /dev/full they also fail if it is reopened as /dev/stdout.
+            path = "/dev/full" if number and os.path.exists("/dev/full") else os.devnull
+            os.set_inheritable(os.open(path, os.O_RDONLY), True)  # `open` returns the lowest free number
+
+
+def _protected(stream: TextIO | None, number: int) -> TextIO:
+    """Python sets a standard stream to None if its descriptor was closed at the start."""
+    if stream is not None:
+        try:
+            number = stream.fileno()
+        except (OSError, AttributeError):  # a program that calls `main` collects the output in memory
+            return stream
+        with suppress(OSError):
+            stream.flush()
+    errors = getattr(stream, "errors", None) or "strict"
+    return io.TextIOWrapper(
+        io.BufferedWriter(_Descriptor(number)),
+        encoding=getattr(stream, "encoding", "utf-8"),
+        errors="backslashreplace" if errors == "strict" else errors,  # for a name that the terminal's encoding lacks
+        line_buffering=any(getattr(stream, name, True) for name in ("line_buffering", "write_through")),
+    )
+
+
+def _descriptor_of(stream: TextIO) -> _Descriptor | None:
+    raw = getattr(getattr(stream, "buffer", None), "raw", None)
+    return raw if isinstance(raw, _Descriptor) else None
