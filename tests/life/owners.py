@@ -11,6 +11,7 @@ from tests.life.rebuilt import DAY, HOUR, MINUTE, PLACES, Scene  # isort: skip  
 
 from cinderbank import lineage
 from cinderbank.api.view import BackupBank, VolumeBackupPolicy
+from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path
 from tests.life.cluster import serve
 from tests.life.second_cluster import SecondCluster
@@ -47,10 +48,21 @@ def retention_of(site):
     )
 
 
-def command(site, words):
+def command(site, words, operator_late_seconds=0):
+    def sleep(seconds):
+        (site.clock.advance if site.clock.seconds < works_at else site.run)(seconds)
+        site.clock.on_sleep = sleep
+
     Path(os.environ["KUBECONFIG"]).write_text(json.dumps(serve(site.kube)))
-    site.run(1)
+    works_at, site.clock.on_sleep = site.clock.seconds + operator_late_seconds, sleep
     return site.command(*words.split())
+
+
+def apply_the_bank_again(scene, site, /, **changes):
+    manifest = scene.manifest("BackupBank", "main")
+    site.kube.remove(path := object_path("BackupBank", "team", "main"))
+    metadata = {"namespace": "team", "name": "main"}
+    site.kube.put(path, manifest | {"metadata": metadata, "spec": manifest["spec"] | changes})
 
 
 def hold_all(scene):
@@ -74,11 +86,15 @@ def a_copy_deletes_only_its_own(scene, **options):
     assert len(scene.stored() - before) == 2  # the first cluster has expired its own, too
 
     name = min(raw["metadata"]["name"] for raw in copy.all("VolumeBackup"))
-    done = command(copy, f"delete backup/{name} --yes")
+    done = command(copy, f"delete backup/{name} --yes", operator_late_seconds=150)
     assert done.code == 1 and "stays in the bank" in done.text and not done.out, done.text
 
     copy.run(4 * DAY, may_doze=True)  # the first cluster has an outage
     assert before <= scene.stored() and "at the same time" in retention_of(copy).message
+
+    apply_the_bank_again(scene, copy, site="staging")
+    copy.run(2 * HOUR)
+    assert before <= scene.stored() and "is of site staging" in retention_of(copy).message
 
 
 def a_copy_deletes_none_of_an_earlier_release(scene):
@@ -135,11 +151,29 @@ def staging_from_git_adopts_nothing(scene):
     path = object_path("BackupBank", "team", "main")
     staging.run(2 * DAY, may_doze=True)
     first = BackupBank(scene.kube.get(path)).status.writer_id
+    assert not any(raw["status"].get("adopted") for raw in staging.all("VolumeBackup"))
     assert before <= scene.stored() and BackupBank(staging.kube.get(path)).status.concurrent_writers == (first,)
-    staging.kube.remove(path)
-    staging.kube.put(path, scene.manifest("BackupBank", "main") | {"metadata": {"namespace": "team", "name": "main"}})
+    apply_the_bank_again(scene, staging)
     staging.run(2 * HOUR)
     assert scene.stored() == {scene.backup("manual").status.backup_id}
+
+
+def a_manifest_that_cannot_be_fetched_keeps_only_its_backup(scene):
+    broken = min(begin(scene))
+    scene.change("VolumeBackupPolicy", "nightly", retention={"keepLast": 2})
+    scene.run(DAY)
+    store, before = scene.site.stores["cinderbank"], scene.stored()
+    get = store.get
+
+    def failing(key, *more, **options):
+        if broken in key and key.endswith("/manifest"):
+            raise Unavailable("InternalError, HTTP 500", reason="BankUnavailable")
+        return get(key, *more, **options)
+
+    store.get = failing
+    scene.run(2 * DAY)
+    assert before & scene.stored() == {broken, scene.backup("manual").status.backup_id}
+    assert retention_of(scene.site).reason == "BankUnavailable"
 
 
 def a_copy_in_another_namespace_deletes_nothing(scene, **options):

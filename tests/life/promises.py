@@ -80,9 +80,10 @@ class Promises:
             assert not copy.deleted & ours, f"owner: a copy of the cluster has deleted {copy.deleted & ours}"
 
     def _may_have_another_owner(self):
-        """True while earlier backups are left to another cluster, which has only just stopped."""
-        until = self.team.other_cluster_until
-        return until is not None and self.site.clock.now() - until < LONGEST_HANDOVER
+        """True while earlier backups are left to another cluster, which has only just stopped or has run beside this one."""
+        until, bank = self.team.other_cluster_until, self.site.kube.objects[object_path("BackupBank", "team", "main")]
+        is_recent = until is not None and self.site.clock.now() - until < LONGEST_HANDOVER
+        return is_recent or "concurrentWriters" in bank["status"]
 
     def _is_lost(self, app):
         """True from a rebuild with empty volumes until the restored ones have backups."""
@@ -184,8 +185,7 @@ class Promises:
     def _backups_of_gone_volumes_expire(self, app):
         policy, now = self.team.policy(app), self.site.clock.now()
         rules, listed = policy["spec"]["retention"], policy["status"].get("goneVolumes", ())
-        bank = self.site.kube.objects[object_path("BackupBank", "team", "main")]
-        if self._may_have_another_owner() or bank["status"].get("concurrentWriters"):
+        if self._may_have_another_owner():
             return
         for volume_id, since in ((each["volumeID"], datetime.fromisoformat(each["sinceTime"])) for each in listed):
             self.seen["gone"] += 1

@@ -38,6 +38,7 @@ def test_in_a_rebuilt_cluster(scene):
         "backups_without_an_owner_expire_once_the_copy_is_gone",
         "a_cluster_restored_with_status_takes_over",
         "staging_from_git_adopts_nothing",
+        "a_manifest_that_cannot_be_fetched_keeps_only_its_backup",
         "a_copy_in_another_namespace_deletes_nothing",
         "a_copy_in_another_namespace_deletes_none_of_an_earlier_release",
     ],

@@ -35,7 +35,9 @@ class Pruner:
     volumes: Collection[str] | None = None
     """Those of the project; None if they are not known."""
     other_operator: str = ""
-    """Says which other cluster is active under the site's name."""
+    """Says which cluster is active under the site's name."""
+    other_cluster: str = ""
+    """The same, without the cluster of the BackupBank through which the bank is opened."""
     other_namespaces: Collection[str] = ()
     """Those that have made backups and still exist in the cluster of the BackupBank."""
 
@@ -53,9 +55,9 @@ def refusals(backups: Sequence[Listed], pruner: Pruner) -> dict[str, str]:
     """`backups` are all of one site. Returns, by id, why a backup must stay: the end of a sentence that begins with
     "N backups". Raises InvalidSpec if it is not clear which of several projects is meant."""
     projects = projects_of(backups)
-    if not pruner.project and len(projects) > 1:
+    if not pruner.project and (len(projects) > 1 or _has_older_writer(backups, pruner.now)):
         raise InvalidSpec(
-            f"this site has backups of several projects ({', '.join(sorted(projects)[:5])}), and each prunes only its"
+            f"this site has backups of several projects, such as {', '.join(sorted(projects)[:5])}, and each prunes only its"
             " own. Source the openrc of yours, or give --cloud; nothing was deleted"
         )
     own = pruner.project or next(iter(projects), "")
@@ -79,13 +81,20 @@ def refusals(backups: Sequence[Listed], pruner: Pruner) -> dict[str, str]:
     return {backup_id: why for backup_id, why in found if why}
 
 
+def _has_older_writer(backups: Sequence[Listed], now: datetime) -> bool:
+    """True if somebody has made a backup without a maker after a project had begun to record itself."""
+    first = min((each.point.key.backup_id for each in backups if maker_of(each.point.tags).project), default=None)
+    return first is not None and any(each.point.key.backup_id > first for each in recent_without_maker(backups, now))
+
+
 def _of_operator(namespace: str, pruner: Pruner) -> str:
     left = "of an operator are left to its retention"
     if not pruner.adopts:
         return f"{left}; once that is gone, --adopt includes them, even those that it held"
     if namespace in pruner.other_namespaces:
-        return f"{left}, because their namespace {namespace} still exists"
-    return pruner.other_operator and f"{left}, because {pruner.other_operator}"
+        return f"{left}, because their namespace {namespace} still exists, or you may not check that"
+    active = pruner.other_cluster if namespace else pruner.other_operator
+    return active and f"{left}, because {active}"
 
 
 def _other_project(backups: Sequence[Listed], active: Collection[str], pruner: Pruner) -> str:

@@ -12,7 +12,7 @@ copy of the cluster has the same one.
 Another writer is a cluster that has written its marker under the site's name within a day, or another namespace of this
 cluster that has made the backup or has a VolumeBackup for it. A cluster that has run at the same time as this one is not
 its predecessor, so its silence more likely means an outage: it counts for as long as its marker is kept, except for a
-backup without an owner that is younger than this namespace. Nothing is stored about an adoption, so an owner that comes
+backup without an owner that is younger than its VolumeBackup. Nothing is stored about an adoption, so an owner that comes
 back is protected again.
 """
 
@@ -40,6 +40,8 @@ from cinderbank.policy.earlier import Home
 SETTLING = timedelta(hours=1)
 """After an outage of the store, or one that has stopped this operator too, other clusters get this long to write their
 markers again."""
+CLOCK_SKEW = timedelta(minutes=5)
+"""Between the API server, which dates an object, and the operator, which dates its backup."""
 
 
 class Ownership:
@@ -49,15 +51,18 @@ class Ownership:
     def __init__(self, context: Context, namespace: str, bank_name: str) -> None:
         self._context, self._namespace, self._bank_name = context, namespace, bank_name
 
-    def refusal(self, site: str, backup_id: BackupId, *, is_adopted: bool) -> str:
-        """Returns why the backup must not be deleted, as a clause; empty if it may be."""
+    def refusal(self, site: str, backup_id: BackupId, *, is_adopted: bool, object_at: datetime | None) -> str:
+        """Returns why the backup must not be deleted, as a clause; empty if it may be. `object_at` is when its
+        VolumeBackup was created; None if that has only found it in the bank."""
         maker = self._maker(site, backup_id)
+        if site != self._bank.site:
+            return f"it is of site {site}, and BackupBank {self._bank_name} is of site {self._bank.site}"
         is_known = bool(maker.namespace_uid) and self._home is not None
         if self._home is not None and maker.namespace_uid == self._home.uid:
             return ""
-        may_be_ours = not is_known and self._home is not None and begun_at(backup_id) >= self._home.created_at
+        may_be_ours = not is_known and object_at is not None and object_at <= begun_at(backup_id) + CLOCK_SKEW
         why = self._neighbour(site, backup_id, maker) or self.other_writer
-        if why := why or ("" if may_be_ours else self._concurrent_writer):
+        if why := why or ("" if may_be_ours else self.concurrent_writer):
             whose = "another namespace has made it" if is_known else "it does not record its owner"
             return f"{whose}, and {why}"
         if is_known and not is_adopted:
@@ -67,7 +72,9 @@ class Ownership:
     def refusal_for(self, backup: VolumeBackup, backup_id: BackupId) -> str:
         """As `refusal`, for the backup of an object that is being deleted, or for a copy of that backup."""
         site = backup.status.site or ""
-        why = self.refusal(site, backup_id, is_adopted=bool(backup.status.adopted) or asks_to_adopt(backup))
+        was_found = bool(backup.status.adopted)
+        object_at = None if was_found else backup.metadata.creation_timestamp
+        why = self.refusal(site, backup_id, is_adopted=was_found or asks_to_adopt(backup), object_at=object_at)
         # A deletion that has begun is finished.
         return "" if why and state.has_tomb(self._bank.store, site, backup_id) else why
 
@@ -94,7 +101,8 @@ class Ownership:
         return ""
 
     @cached_property
-    def _concurrent_writer(self) -> str:
+    def concurrent_writer(self) -> str:
+        """As `other_writer`, for a cluster that has run at the same time as this one and may only have an outage."""
         for writer, at in self._other_markers.items():
             if writer in (self._object.status.concurrent_writers or ()):
                 return (
@@ -121,7 +129,7 @@ class Ownership:
         if maker.namespace == self._namespace:
             return ""  # a cluster has one namespace of a name
         if maker.namespace and may_exist(self._context.api, maker.namespace):
-            return f"its namespace {maker.namespace} still exists"
+            return f"its namespace {maker.namespace} still exists, or this operator may not check that"
         if neighbour := self._next_door.get((site, backup_id)):
             return f"namespace {neighbour} also has a VolumeBackup for it"
         return ""

@@ -481,8 +481,11 @@ class PolicyReconciler:
                 message = f"older backups are kept until {min(uncopied)} has the copies of its spec.copies"
                 outcome = replace(outcome, retention_error=Unavailable(message, reason=COPIES_MISSING))
             outcome = replace(outcome, lost=list(dict.fromkeys([*lost, *found_lost])))
-            if not all(refusals.allows(each.child) for each in going):
-                return tick, replace(outcome, more=True)  # the next tick reads further ahead
+            going = [each for each in going if refusals.allows(each.child)]
+            if refusals.errors:
+                outcome = replace(outcome, retention_error=next(iter(refusals.errors.values())))
+            # after a refusal that is new, the next tick decides again
+            outcome = replace(outcome, more=len(refusals.found) > len(outcome.not_owned))
             # if the policy has changed, the next tick decides by its new rules
             if going and self.objects.is_unchanged(tick.raw):
                 confirm_gone(self._context, tick, retention.expired & {each.child.volume_id for each in going})

@@ -95,7 +95,8 @@ def _require_alone(context: Context, tick: Tick) -> None:
             " none is adopted, and no adopted one is deleted. Its condition SiteShared says what to do",
             reason="SiteNameShared",
         )
-    if why := Ownership(context, tick.key.namespace, name).other_writer:
+    ownership = Ownership(context, tick.key.namespace, name)
+    if why := ownership.other_writer or ownership.concurrent_writer:
         raise InvalidSpec(f"no earlier backup is adopted, and no adopted one is deleted: {why}", reason=NOT_OWNER)
 
 

@@ -414,8 +414,9 @@ class BackupReconciler(Reconciler):
         if not (why := Ownership(context, key.namespace, spec.bank_ref.name).refusal_for(backup, memory.backup_id)):
             return False
         message = f"backup {memory.backup_id} stays in the bank: {why}"
-        deleting_for = context.clock.now() - datetime.fromisoformat(raw["metadata"]["deletionTimestamp"])
-        if asks_to_adopt(backup) and abs(deleting_for) < REFUSAL_SHOWN:
+        shown = backup.condition("Stalled")
+        is_shown = shown.reason == NOT_OWNER and abs(context.clock.now() - shown.last_transition_time) >= REFUSAL_SHOWN
+        if asks_to_adopt(backup) and not is_shown:
             raise InvalidSpec(message, reason=NOT_OWNER)
         log.warning("%s", message)
         context.events.say(raw, NOT_OWNER, message, warning=True)

@@ -254,6 +254,7 @@ def _child(run: Run) -> Child | None:
         identity=_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.claim),
         is_adopted=isinstance(run, VolumeBackup) and bool(run.status.adopted or spec.backup_id),
         project=sys.intern(status.project or ""),
+        created_at=metadata.creation_timestamp,
         left_kinds=tuple(each.kind for each in status.temporaries if left and each.kind in ("snapshot", "volume")),
     )
 

@@ -230,6 +230,7 @@ class Child:
     """The OpenStack project in which it found its volume; empty if that is not known."""
     left_kinds: tuple[str, ...] = field(default=(), kw_only=True)
     """Which of snapshot and volume its clean-up keeps failing to delete."""
+    created_at: datetime | None = field(default=None, compare=False)
 
     @property
     def first_run_at(self) -> datetime:

@@ -9,6 +9,8 @@ import pytest
 
 from cinderbank.bank import catalog, layout
 from cinderbank.bank.health import sign
+from cinderbank.client import bank_points
+from cinderbank.client.prune_owners import Pruner, refusals
 from cinderbank.lineage import OBJECT_TAG, PROJECT_TAG
 from tests.fakes.backups import SITE, bank_on, sample, write_chunks
 from tests.unit.cli.conftest import VOLUME
@@ -71,6 +73,12 @@ def test_without_credentials_only_a_site_of_one_project_is_pruned(made, run, s3,
     assert left(s3) == {*ours, *theirs}
 
 
+def test_without_credentials_a_project_that_has_not_upgraded_is_noticed(made, run, s3, tmp_path):
+    (tmp_path / "clouds.yaml").unlink()
+    ids = [*made([5, 4], THEIRS, OTHER), *made([1])]
+    assert "several projects" in run(PRUNE, 64).err and left(s3) == {*ids}
+
+
 def test_nothing_is_deleted_when_the_login_fails(made, run, s3, cloud):
     theirs = made([3, 2], THEIRS, OTHER)
     cloud.login = Answer(401, {"error": {"code": 401, "title": "Unauthorized", "message": "wrong password"}})
@@ -97,6 +105,14 @@ def test_adopt_takes_nothing_from_an_operator_that_runs(made, run, s3, hours, st
     sign(s3.store, SITE, THEIRS)
     said = run(f"{PRUNE} --adopt").err
     assert (ids[0] in left(s3)) == (f"another cluster ({THEIRS})" in said) == stays
+
+
+def test_through_a_backup_bank_only_orphans_of_this_or_a_deleted_namespace_are_adopted(made, s3):
+    [ours], [gone], [next_door] = (made([5], tags={OBJECT_TAG: f"{each}/db"}) for each in ("team", "gone", "shop"))
+    [unknown] = made([5])
+    backups = bank_points.in_bank(bank_on(s3.store, now=lambda: datetime.now(UTC)), 10)
+    pruner = Pruner(datetime.now(UTC), adopts=True, other_operator="ours runs", other_namespaces={"shop"})
+    assert {ours, gone, next_door, unknown} - refusals(backups, pruner).keys() == {ours, gone}
 
 
 def test_a_nightly_prune_keeps_up_with_hourly_backups(made, run, s3):

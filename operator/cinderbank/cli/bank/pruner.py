@@ -19,13 +19,15 @@ from cinderbank.lineage import maker_of
 
 def pruner_of(bank: StoredBank, backups: Sequence[Listed], arguments: argparse.Namespace) -> Pruner:
     """Logs in to the cloud only if that can change the result. Raises what the store, the cluster and the cloud raise."""
-    markers, namespaces = health.markers(bank.store, bank.site), set[str]()
+    markers, now, writer, namespaces = health.markers(bank.store, bank.site), bank.now(), "", set[str]()
     if isinstance(arguments.bank, ClusterBank):
         writer, namespaces = writer_of(arguments.bank, {maker_of(each.point.tags).namespace for each in backups} - {""})
-        markers.pop(writer, None)
-    now = bank.now()
     pruner = Pruner(
-        now, arguments.adopt, other_operator=health.active_writer(markers, bank.site, now), other_namespaces=namespaces
+        now,
+        arguments.adopt,
+        other_operator=health.active_writer(markers, bank.site, now),
+        other_cluster=health.active_writer({it: at for it, at in markers.items() if it != writer}, bank.site, now),
+        other_namespaces=namespaces,
     )
     needs_volumes = bool(recent_without_maker(backups, now))
     if not (needs_volumes or projects_of(backups)):
