@@ -44,6 +44,7 @@ from cinderbank.errors import BrokenInvariant, InvalidSpec, SourceGone, StoreFul
 from cinderbank.facts import VolumeFacts, Warned
 from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.local.leftovers import crowding
 from cinderbank.local.loop import RENEWAL_SECONDS, Site, work
 from cinderbank.local.records import Begun, FileRecords, RunFolder
 from cinderbank.openstack.cinder import OpenStackCinder
@@ -195,7 +196,10 @@ class Local:
         """Calls `finish` only when all runs have completed: else the same command continues them."""
         site, folder = self._open()
         if all(each.body["kind"] == VOLUME_BACKUP for each in orders):
-            begun = folder.begin_backups(orders, datetime.now(UTC))
+            stuck = {_volume_of(run.raw): run for run in crowding(folder.idle(), OpenStackCinder(site.connection))}
+            skipped = [stuck[volume] for each in orders if (volume := _volume_of(each.body)) in stuck]
+            wanted = [each for each in orders if _volume_of(each.body) not in stuck]
+            begun = folder.begin_backups(wanted, datetime.now(UTC))._replace(stuck=skipped)
         else:  # all or none: a command that is repeated for a skipped volume would restore the others again
             begun = Begun(folder.begin(orders))
         code = _finish(site, folder, begun, self._arguments)
@@ -239,6 +243,7 @@ def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Nam
     """Works on the runs, prints their results, and returns the exit code."""
     runs = list(dict.fromkeys([*begun.outdated, *begun.own]))
     skipped = {title(run.raw): _already_running(run) for run in begun.busy}
+    skipped |= {title(run.raw): _left_out(run) for run in begun.stuck}
     for problem in skipped.values():
         say(f"Warning: {problem.message}.")
     for run in runs:
@@ -263,11 +268,22 @@ def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Nam
     return (code or (TRY_AGAIN if skipped else OK)) if is_decided else TRY_AGAIN
 
 
+def _volume_of(backup: Raw) -> str:
+    source = backup["spec"]["source"]
+    return str(source.get("volumeName") or source.get("volumeID") or f"of snapshot {source.get('snapshotID')}")
+
+
 def _already_running(run: FileRecords) -> Problem:
-    source = run.raw["spec"]["source"]
-    volume = source.get("volumeName") or source.get("volumeID") or f"of snapshot {source.get('snapshotID')}"
-    message = f"volume {volume} is skipped, because another command on this machine works on {run.name}"
+    message = f"volume {_volume_of(run.raw)} is skipped, because another command on this machine works on {run.name}"
     return explained("AlreadyRunning", message)
+
+
+def _left_out(run: FileRecords) -> Problem:
+    message = (
+        f"volume {_volume_of(run.raw)} is skipped, because {run.name} cannot delete its temporary resources, and the"
+        " other volumes need the remaining quota"
+    )
+    return explained("VolumesLeftOut", message, "in a shell")
 
 
 def _has_met_a_bug(run: FileRecords) -> bool:

@@ -30,11 +30,12 @@ def verdicts_on(backups: Sequence[Listed], retention: Retention, zone: ZoneInfo,
 
 def default_limit(backups: Sequence[Listed], last_deleted_at: datetime | None) -> int:
     """Returns how many backups one call may delete: enough to keep up with any schedule, but not a whole history after
-    a typing error in the rules. Backups count as new since the site's last deletion, and for a day before the newest."""
+    a typing error in the rules. Backups count as new since the site's last deletion, but for 1 to 8 days before the newest."""
     times = [begun_at(each.point.key.backup_id) for each in backups]
     if not times:
         return LEAST_DELETES_PER_RUN
-    since = min(filter(None, (max(times) - timedelta(days=1), last_deleted_at)))
+    newest = max(times)
+    since = min(max(last_deleted_at or newest, newest - timedelta(days=8)), newest - timedelta(days=1))
     volumes = {each.point.key.volume_id for each in backups}
     return max(LEAST_DELETES_PER_RUN, 2 * len(volumes), 2 * sum(at > since for at in times))
 

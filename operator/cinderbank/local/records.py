@@ -152,6 +152,8 @@ class Begun(NamedTuple):
     """Interrupted backups with older data. They are taken too, and each has a successor in `own`."""
     busy: Sequence[FileRecords] = ()
     """Another process works on them."""
+    stuck: Sequence[FileRecords] = ()
+    """Earlier backups whose clean-up hangs, so that their volumes are skipped."""
 
 
 class RunFolder:

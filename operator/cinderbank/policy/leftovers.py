@@ -6,7 +6,7 @@ that is left, including what this backup may leave, takes no more of the quota t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 
 from cinderbank.facts import QuotaLeft, VolumeFacts, VolumeId
 from cinderbank.policy.selection import Child
@@ -18,11 +18,14 @@ def leftovers_of(volumes: Iterable[VolumeFacts], children: Iterable[Child]) -> d
     by_id, found = {each.id: each for each in volumes}, dict[VolumeId, list[Need]]()
     for child in sorted((each for each in children if each.left_kinds), key=lambda each: each.run_at):
         if (volume := by_id.get(child.volume_id)) is not None:
-            snapshot, clone = (
-                Part.WANTED if kind in child.left_kinds else Part.NONE for kind in ("snapshot", "volume")
-            )
-            found.setdefault(volume.id, []).append(Need(volume.size_gib, volume.volume_type, snapshot, clone))
+            found.setdefault(volume.id, []).append(need_of(volume, child.left_kinds))
     return found
+
+
+def need_of(volume: VolumeFacts, left_kinds: Container[str]) -> Need:
+    """Returns the quota that one backup of this volume holds."""
+    snapshot, clone = (Part.WANTED if kind in left_kinds else Part.NONE for kind in ("snapshot", "volume"))
+    return Need(volume.size_gib, volume.volume_type, snapshot, clone)
 
 
 def without_room(leftovers: Mapping[VolumeId, Sequence[Need]], quota: QuotaLeft | None) -> frozenset[VolumeId]:

@@ -10,6 +10,7 @@ import configparser
 import os
 import re
 from dataclasses import dataclass
+from difflib import get_close_matches
 from pathlib import Path
 
 from cinderbank.errors import InvalidSpec
@@ -18,6 +19,7 @@ from cinderbank.saved_text import read_text
 MOST_FILE_BYTES = 1 << 20
 Section = dict[str, str]
 _MISPLACED = re.compile(r"(?:s3(?:api)?\.)?(?:aws_)?(?:s3_)?endpoint(?:[-_]?url)?(?:_s3)?")
+_READ = ("endpoint_url", "services")
 _REMEDY = "correct it, or name the store in AWS_ENDPOINT_URL_S3"
 
 
@@ -65,6 +67,11 @@ def _flat(section: configparser.SectionProxy) -> Section:
         for key, _, text in (line.partition("=") for line in nested if line):
             found[f"{name}.{key.strip().lower()}"] = _unquoted(text)
     return found
+
+
+def _is_misspelled(name: str) -> bool:
+    own = name.removeprefix("s3.")
+    return "." not in own and own not in _READ and bool(get_close_matches(own, _READ, cutoff=0.85))
 
 
 def _unquoted(text: str) -> str:
@@ -135,7 +142,12 @@ class Profile:
             )
         for name, value in (self.settings | self._services()).items():
             is_swallowed = name.endswith(".endpoint_url") and self.settings.get(name.partition(".")[0])
-            if value and (is_swallowed or _MISPLACED.fullmatch(name)):
+            if "://" in name:  # an indented line without `=`
+                raise InvalidSpec(
+                    f"profile {self.name!r} or its services section has a URL on a line of its own, or without `=` before"
+                    f" it, below {name.partition('.')[0][:80]}; {_REMEDY}"
+                )
+            if value and (is_swallowed or _MISPLACED.fullmatch(name) or _is_misspelled(name)):
                 raise InvalidSpec(
                     f"profile {self.name!r} or its services section has {name[:80]}, which the AWS CLI does not read. It"
                     f" must be endpoint_url in the profile, or indented below `s3 =` in the section; {_REMEDY}"

@@ -8,9 +8,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from cinderbank.bank import catalog, layout
+from cinderbank.bank.choice import Point
 from cinderbank.bank.health import sign
 from cinderbank.client import bank_points
 from cinderbank.client.prune_owners import Pruner, refusals
+from cinderbank.client.pruning import default_limit
+from cinderbank.facts import PointKey
 from cinderbank.lineage import OBJECT_TAG, PROJECT_TAG
 from tests.fakes.backups import SITE, bank_on, sample, write_chunks
 from tests.unit.cli.conftest import VOLUME
@@ -120,6 +123,15 @@ def test_a_nightly_prune_keeps_up_with_hourly_backups(made, run, s3):
         newest = made(range(day * 24, day * 24 - 24, -1), tags=OURS)[-1]
         run(PRUNE)
         assert left(s3) == {newest}
+
+
+@pytest.mark.parametrize(("deleted_days_ago", "limit"), [(None, 10), (0, 10), (7, 14), (60, 16)])
+def test_the_default_limit_follows_a_weekly_prune_but_not_an_old_deletion(deleted_days_ago, limit):
+    now = datetime.now(UTC)
+    times = (now - timedelta(days=day, hours=1) for day in range(60))
+    keys = ((PointKey(SITE, layout.ulid(int(at.timestamp() * 1000) << 80), VOLUME), at) for at in times)
+    last_at = None if deleted_days_ago is None else now - timedelta(days=deleted_days_ago)
+    assert default_limit([bank_points.Listed(Point(*each)) for each in keys], last_at) == limit
 
 
 def test_it_says_when_it_falls_behind(made, run, s3):

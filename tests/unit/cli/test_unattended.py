@@ -78,6 +78,20 @@ def test_stuck_clean_ups_give_way_and_are_left_to_a_later_command(cloud, s3):
     assert (code, set(backed_up(s3)), len(cloud.things["snapshots"])) == (0, {VOLUME, sick[0]}, 1), err
 
 
+def test_stuck_snapshots_leave_quota_for_the_healthy_volume(cloud, s3):
+    [sick], answer_to = hang(cloud, 1), cloud.answer_to
+
+    def with_quota(request):
+        absolute = {"maxTotalSnapshots": 2, "totalSnapshotsUsed": len(cloud.things["snapshots"])}
+        return Answer(body={"limits": {"absolute": absolute}}) if "/limits" in request.path else answer_to(request)
+
+    cloud.answer_to = with_quota
+    assert ended(ALL, hurry(300, hours=12))[0] == 1
+    code, _, err = ended(ALL, hurry(300, hours=12))
+    assert (code, backed_up(s3), len(cloud.things["snapshots"])) == (75, [VOLUME] * 2, 1), err
+    assert f"volume {sick} is skipped" in err
+
+
 def cron_line():
     [line] = re.findall(r"^0 2 \* \* \* +(.*)$", PAGE, re.MULTILINE)
     assert "%" not in line  # cron would end the command there

@@ -179,6 +179,11 @@ def test_a_profile_resolves_as_in_botocore(home, monkeypatch, config, credential
         (OWN + SERVICES.replace("\n  ", "\n", 1), "indented below"),
         (OWN + "  " + GENERAL, "region.endpoint_url"),
         (OWN + GENERAL.replace("_", "-"), "endpoint-url"),
+        (OWN + GENERAL.replace("endpoint", "endpont"), "endpont_url"),
+        (OWN + GENERAL.replace("_url", "_uri"), "endpoint_uri"),
+        (OWN + GENERAL.replace("= ", "=\n  "), "on a line of its own"),
+        (OWN + SERVICES.replace("services =", "service ="), "has service,"),
+        (OWN + SERVICES.replace("endpoint_url =", "endpoint_url:"), "without `=`"),
         (OWN + GENERAL + "ignore_configured_endpoint_urls = true\n", "ignore_configured_endpoint_urls"),
     ],
 )
