@@ -112,7 +112,7 @@ class Operator:
     def open_bank(self, namespace: str, name: str) -> Any:
         """A bank that has every backup."""
         facts = BankFacts(manifest=True, sealed=True)
-        bank: Any = StoredBank(self.store, "a")
+        bank: Any = StoredBank(self.store, "site-a")
         bank.observe, bank.damaged_backups = lambda site, backup_id: facts, frozenset
         return SimpleNamespace(bank=bank)
 

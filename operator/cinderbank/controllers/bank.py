@@ -96,7 +96,7 @@ class BankReconciler:
             return min(left_seconds, self._maintain_or_sync(key, raw, spec, before), self._follow(key, raw, spec))
         found = self._validate(key, spec, before, _proven(raw, before))
         verdict = judge_bank(found, before.bank_id, _is_true(before, SITE_SHARED))
-        self._context.writer.write_if_worth_it(raw, self._status(raw, before, verdict))
+        self._context.writer.write_if_worth_it(raw, self._status(key, raw, before, verdict))
         self._report_ready(raw, before, verdict)
         self._report_warnings(raw, before, verdict)
         seconds = interval.total_seconds()
@@ -168,7 +168,7 @@ class BankReconciler:
                 reason="BankUnavailable",
             )
 
-    def _status(self, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> dict[str, Any]:
+    def _status(self, key: Key, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> dict[str, Any]:
         now, found = self._context.clock.now().replace(microsecond=0), verdict.found
         kept = (each for each in before.conditions or () if _is_kept(each, verdict, now))
         changes: dict[str, Any] = {
@@ -179,7 +179,7 @@ class BankReconciler:
         if found is not None:
             changes |= {
                 "bank_id": found.bank_id,
-                "writer_id": self._cluster_uid() or raw["metadata"]["uid"],
+                "writer_id": self._cluster_uid() or key.uid,
                 "concurrent_writers": _concurrent(before.concurrent_writers or (), found.others) or None,
                 "format_version": FORMAT_MAJOR,
                 "patches": found.has_patches,

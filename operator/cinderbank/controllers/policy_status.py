@@ -85,7 +85,7 @@ def volumes_selected(spec: VolumeBackupPolicySpec, selection: Selection, left_ou
     if bare := [each.id for each in selection.servers if not each.volume_ids]:
         parts.append(f"{len(bare)} selected servers have no volume and are not backed up, such as {bare[0]}")
     if left_out:
-        parts.append(f"skipped in the last run because an earlier backup is still running or cleaning up: {left_out}")
+        parts.append(f"skipped in the last run because an earlier backup is cleaning up or still running: {left_out}")
     if spec.suspend:
         return ready("Suspended", "; ".join((*parts, "the schedule is suspended")))
     return ready("OnSchedule", "; ".join(parts))
