@@ -25,7 +25,7 @@ class Life(logging.Handler):
         self.promises = Promises(self.team)
         self.kube, self.cloud = self.site.kube, self.site.cloud
         self.troubles = {}
-        self.decks = {ACTS: [], TROUBLES: [the_cluster_is_copied]}  # also a short life has a second cluster
+        self.decks = {ACTS: [], TROUBLES: []}
 
     def emit(self, record):
         self.bugs.append(self.format(record))
@@ -39,6 +39,9 @@ class Life(logging.Handler):
     def live(self, days):
         while self.site.clock.seconds < days * DAY:
             self._some_days(days, acts=3)
+            if not self.promises.copies:  # also a short life has a second cluster
+                self._begin(the_cluster_is_copied)
+                self.check("the cluster is copied")
             for _ in range(self.rng.choice((1, 1, 2))):
                 self._draw(TROUBLES, self._begin)
             self._some_days(days, acts=1)
@@ -47,6 +50,7 @@ class Life(logging.Handler):
                 next(self.troubles.popitem()[1], None)
             self.day(acts=0)
             self.promises.all_is_well()
+            self.team.forget_other_clusters()
 
     def _some_days(self, last, acts):
         for _ in range(self.rng.randint(1, 3)):

@@ -234,6 +234,14 @@ class Team:
         for path, raw in git.items():
             self.kube.put(path, raw)
 
+    def forget_other_clusters(self):
+        """As docs/ownership.md says for one that is gone for good."""
+        raw = self.kube.objects[path := object_path("BackupBank", "team", "main")]
+        if "concurrentWriters" in raw["status"]:
+            self.kube.remove(path)
+            self.kube.put(path, raw | {"metadata": {"namespace": "team", "name": "main"}})
+            self.site.run(60)
+
     def sync(self, *, fills):
         """Applies the policies and the application. With `fills` its claims name the policy."""
         for app, raw in self.policies.items():

@@ -44,7 +44,7 @@ def keeps_promises(seed, days):
 def test_three_weeks_keep_every_promise():
     """Side by side: xdist would give two neighbouring tests to one worker. A life ends some days after its last day."""
     with ThreadPoolExecutor() as pool:
-        list(pool.map(keeps_promises, (1, 2), (17, 17)))
+        list(pool.map(keeps_promises, (3, 4), (17, 17)))
 
 
 @pytest.mark.nightly
