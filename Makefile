@@ -1,29 +1,44 @@
 # The two commands a newcomer needs are `make demo` and `make test`; `make help` lists the others.
-SHELL := /bin/bash
-PYTHON ?= $(shell command -v python3.11 || command -v python3)
+.DEFAULT_GOAL := help
+# The first Python that is new enough; `make test PYTHON=python3.14` chooses another. The system's comes first, because
+# it is built with optimizations, which pyenv leaves out.
+PYTHONS := /usr/bin/python3 python3 python3.11 python3.12 python3.13 python3.14 python3.15 python
+ifeq ($(origin PYTHON),undefined)
+PYTHON := $(shell for each in $(PYTHONS); do $$each -c 'import tomllib' 2>/dev/null && echo $$each && break; done)
+else
+.venv/ready: chosen-python
+endif
+ifeq ($(PYTHON),)
+PYTHON = $(error Python 3.11 or later is needed. Install it, or name it: make PYTHON=/path/to/python)
+endif
 VENV := .venv/bin
 
-.DEFAULT_GOAL := help
-.PHONY: help demo demo-down test check nightly bench fmt crds manifest up down status image image-files executable docs
+.PHONY: help demo demo-real demo-quick demo-down test test-real chosen-python check nightly bench fmt crds manifest up down status image image-files executable docs
 
 help: ## This list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
 
-demo: ## Two sites, two clusters, a bank: back up at A, restore at B, compare the bytes
-	@$(PYTHON) -m tests.rig preflight demo
-	@$(MAKE) --no-print-directory .venv/ready
+demo: ## Back up at site A, restore at site B, compare the bytes: on real OpenStack where it can run, else demo-quick
+	@if $(PYTHON) -m tests.rig preflight demo; then kind=real; else kind=quick; fi; $(MAKE) --no-print-directory demo-$$kind
+
+demo-real: .venv/ready
 	@$(VENV)/python -m tests.demo
 
-demo-down: ## End the demo: stop all that it started
-	@$(PYTHON) -m tests.rig down
+demo-quick: .venv/ready ## The demo with two simulated clouds and a bank in a directory: a minute, no root
+	@$(VENV)/python -m tests.demo.quick
 
-test: ## Style, types, layers and every ring of tests, on a rig of its own
-	@$(PYTHON) -m tests.rig preflight test
-	@$(MAKE) --no-print-directory .venv/ready
-	@$(VENV)/python tests/rings.py $(RINGS)
+demo-down: ## Stop all that the demo has started, and delete its data
+	rm -rf .demo
+	@test ! -e .rig || $(PYTHON) -m tests.rig down
 
-check: .venv/ready ## What needs no rig: style, types, layers, unit, crash
-	@$(VENV)/python tests/rings.py style types layers unit crash
+test: .venv/ready ## Style, types, import rules and the tests on fakes: five minutes, no root (RINGS=)
+	@$(VENV)/python -m tests.rings $(or $(RINGS),quick)
+
+test-real: .venv/ready ## The tests on real OpenStack, Kubernetes, S3 and Chromium, and the exhaustive sweeps (RINGS=)
+	@$(VENV)/python -m tests.rings $(or $(RINGS),real)
+
+check: .venv/ready ## `make test` without the ring `life`
+	@$(VENV)/python -m tests.rings style types layers unit crash
 
 nightly: .venv/ready ## Hours, niced: the model 100,000 times, fuzzing, two sites at once, ...
 	@$(VENV)/uv sync --locked --quiet --inexact --group nightly
@@ -41,7 +56,8 @@ fmt: .venv/ready ## Format the code
 crds: .venv/ready ## Generate crds/ and the reference of the custom resources from the models
 	@$(VENV)/python -m cinderbank crds --write
 
-manifest: .venv/ready ## Render deploy/cinderbank.yaml from the chart
+manifest: .venv/ready ## Copy the version from pyproject.toml, and render deploy/cinderbank.yaml from the chart
+	@$(VENV)/python deploy/version.py
 	@HELM=$$($(VENV)/python -m tests.rig.helm) && HELM=$$HELM $(VENV)/python deploy/render.py
 
 up: ## Start the rig (about a minute once built)

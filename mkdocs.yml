@@ -50,6 +50,8 @@ nav:
   - Troubleshoot: troubleshooting.md
   - Act on an alert: alerts.md
   - Work without Kubernetes: bank-cli.md
+  - Keep a bank in a directory: directory-banks.md
+  - Import a disk image: import.md
   - Credentials, times and confirmations: credentials.md
 - Understand:
   - How it works: how-it-works.md
@@ -109,3 +111,4 @@ nav:
     - adr/0040-signatures-and-aws-profiles.md
     - adr/0041-auto-attaches-whenever-it-can.md
     - adr/0042-only-the-owner-deletes.md
+    - adr/0043-a-bank-in-a-directory.md

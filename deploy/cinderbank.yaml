@@ -288,7 +288,7 @@ spec:
       containers:
       - name: operator
         args: ["operator"]
-        image: localhost/cinderbank:0.1.0
+        image: localhost/cinderbank:0.4.0
         imagePullPolicy: IfNotPresent
         securityContext:
           allowPrivilegeEscalation: false
@@ -369,7 +369,7 @@ template:
     containers:
     - name: job
       args: ["job"]
-      image: localhost/cinderbank:0.1.0
+      image: localhost/cinderbank:0.4.0
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false
@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: f877aefd78f01143
+    cinderbank.io/schema-hash: 07e2aa5d9ee9ef69
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -745,7 +745,7 @@ spec:
               patches:
                 description: 'Stores only the changed blocks of a chunk. Unset: on in a bank that was
                   created with patches, as all new ones are. Upgrade every site of an older bank before
-                  you set it: earlier releases cannot read such backups. Applies to new backups.'
+                  you set it: versions before 0.3.0 cannot read such backups. Applies to new backups.'
                 type: boolean
               limits:
                 description: Limits for the transfers of this bank. A change applies to new transfers.

@@ -1,18 +1,20 @@
-"""Marks each test with the ring (test group) of its folder. In CI a skipped test is a failure."""
+"""Marks each test with its folder, and refuses a test that no tier runs. In CI a skipped test is a failure."""
 
 from __future__ import annotations
 
 import gc
 import os
 import sys
+from functools import cache
 from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests import nightly, tiers
+
 TESTS = Path(__file__).parent
 ON_THE_RIG = ("contract", "integration", "e2e")
-RINGS = ("unit", "crash", "life", *ON_THE_RIG)
 NIGHTLY = os.environ.get("CINDERBANK_NIGHTLY") == "1"
 RING_REQUIRED = os.environ.get("CINDERBANK_RING_REQUIRED") == "1"
 
@@ -26,15 +28,28 @@ settings.register_profile("rings", deadline=None, derandomize=not NIGHTLY, suppr
 settings.load_profile("rings")
 
 
+@cache
+def tier_problem(path: Path, marks: frozenset[str]) -> str:
+    """Empty if a nightly part or exactly one ring runs such a test."""
+    path = path.relative_to(TESTS.parent)
+    if "nightly" in marks:
+        return "" if nightly.parts_of(path) else "has the mark nightly, but no part in tests/nightly.py runs its file"
+    rings = tiers.rings_of(path, marks)
+    return "" if len(rings) == 1 else f"must belong to one ring of tests/tiers.py, but belongs to {rings}"
+
+
+@pytest.hookimpl(tryfirst=True)  # before -m deselects
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if not NIGHTLY:
-        long = [item for item in items if item.get_closest_marker("nightly")]
-        config.hook.pytest_deselected(items=long)
-        items[:] = [item for item in items if item not in long]
+    marks = {item: frozenset(mark.name for mark in item.iter_markers()) for item in items}
     for item in items:
-        ring = item.path.relative_to(TESTS).parts[0]
-        if ring in RINGS:
-            item.add_marker(getattr(pytest.mark, ring))
+        if problem := tier_problem(item.path, marks[item]):
+            raise pytest.UsageError(f"{item.nodeid} {problem}")
+    if not NIGHTLY:
+        config.hook.pytest_deselected(items=[item for item in items if "nightly" in marks[item]])
+        items[:] = [item for item in items if "nightly" not in marks[item]]
+    for item in items:
+        ring = item.path.parts[len(TESTS.parts)]
+        item.add_marker(getattr(pytest.mark, ring))
         if shares_a_fixture(item):
             item.add_marker(pytest.mark.xdist_group(str(item.path.relative_to(TESTS))))
         if ring in ON_THE_RIG and item.get_closest_marker("timeout") is None:

@@ -74,6 +74,11 @@ PARTS = WITHOUT_RIG | SIDE_BY_SIDE | ALONE
 NEEDS_RIG = {*SIDE_BY_SIDE, *ALONE}
 
 
+def parts_of(path: Path) -> list[str]:
+    """The parts that run the tests of this file. `path` is relative to the clone."""
+    return [name for name, words in PARTS.items() if any(map(path.is_relative_to, words))]
+
+
 def main(chosen: list[str]) -> int:
     """Exit code 0 when every part that was chosen passed."""
     unknown = [name for name in chosen if name not in PARTS]

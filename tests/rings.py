@@ -1,8 +1,8 @@
 """Runs the checks and the rings (test groups), and prints how long each took.
 
-`python3 tests/rings.py [RING ...]`; `make test` calls it. Rings that compute run beside rings that wait, so each line of
-output begins with its ring. If a ring fails, the others still run, and a table at the end shows all results, followed by
-the tests that failed. The rig is stopped at the end if it was not up before.
+`python -m tests.rings [TIER | RING ...]`; `make test` and `make test-real` call it. Rings run concurrently, so each line
+of output begins with its ring. If a ring fails, the others still run, and a table at the end shows all results, followed
+by the tests that failed. The rig is stopped at the end if it was not up before.
 """
 
 from __future__ import annotations
@@ -20,23 +20,26 @@ from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+if not __package__:  # started as a script
+    sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+from tests.tiers import SELECTIONS, TIERS
+
 ROOT = Path(__file__).resolve().parent.parent
 BIN = Path(sys.executable).parent
 
-ON_ALL_CORES = ["-n", "auto", "--dist", "worksteal"]
+ON_ALL_CORES = ["-n", "auto", "--maxprocesses", "8", "--dist", "worksteal"]
 SIDE_BY_SIDE = ["-n", "3", "--dist", "loadgroup"]
 """On the rig. Most of a test is waiting for Cinder, so two cores keep three of them going."""
 
 
-IN_A_CLUSTER = ("jobs", "kube")
-"""Contracts with Kubernetes. They run with the ring `integration`, which installs and uninstalls the operator."""
-
-
-def pytest(folder: str, *options: str) -> list[str]:
-    return [sys.executable, "-m", "pytest", "-q", "--durations=15", f"tests/{folder}", *options]
+def pytest(ring: str, *options: str) -> list[str]:
+    return [sys.executable, "-m", "pytest", "-q", "--durations=10", *SELECTIONS[ring].arguments(), *options]
 
 
 RIG = [sys.executable, "-m", "tests.rig"]
+LOW_PRIORITY = ["nice", "-n", "16"]
+"""For CPU-bound rings, so that they use the time in which the workers of `unit` wait."""
 
 
 @dataclass(frozen=True)
@@ -53,24 +56,25 @@ RINGS = {
     # Barbican comes now, because adding it restarts a Cinder.
     "rig": Ring([[*RIG, "up"], [*RIG, "up", "--only", "barbican"]]),
     "unit": Ring([pytest("unit", *ON_ALL_CORES)]),
-    "integration": Ring([pytest("integration", *(f"tests/contract/{each}" for each in IN_A_CLUSTER))], ("rig",)),
-    "contract": Ring(
-        [pytest("contract", *SIDE_BY_SIDE, *(f"--ignore=tests/contract/{each}" for each in IN_A_CLUSTER))],
-        ("rig", "unit"),
-    ),
-    "e2e": Ring([pytest("e2e", *SIDE_BY_SIDE, "-m", "not alone")], ("rig", "integration", "contract")),
-    "e2e-alone": Ring([pytest("e2e", "-m", "alone and not pods")], ("rig", "integration", "contract", "e2e")),
+    "crash": Ring([[*LOW_PRIORITY, *pytest("crash")]]),
+    "life": Ring([[*LOW_PRIORITY, *pytest("life")]]),
+    "integration": Ring([pytest("integration")], ("rig",)),
+    "contract": Ring([pytest("contract", *SIDE_BY_SIDE)], ("rig", "unit")),
+    "e2e": Ring([pytest("e2e", *SIDE_BY_SIDE)], ("rig", "integration", "contract")),
+    "e2e-alone": Ring([pytest("e2e-alone")], ("rig", "integration", "contract", "e2e")),
     # In a process of its own: the operators of the other tests would hold the Lease.
-    "pods": Ring([pytest("e2e", "-m", "pods")], ("rig", "integration", "contract", "e2e", "e2e-alone")),
-    "crash": Ring([pytest("crash", *ON_ALL_CORES)], ("unit", "e2e")),
-    "life": Ring([pytest("life", "-n", "2")], ("unit", "e2e", "crash")),
+    "pods": Ring([pytest("pods")], ("rig", "integration", "contract", "e2e", "e2e-alone")),
+    # Beside the two rings above, which mostly wait.
+    "sweeps": Ring([pytest("sweeps", *ON_ALL_CORES)], ("unit", "e2e")),
     "rights": Ring([[sys.executable, "-m", "tests.rights"]], ("rig", "integration", "e2e", "e2e-alone", "pods")),
 }
 """Each is listed behind those that it waits for."""
 
 
 def environment() -> dict[str, str]:
-    return {**os.environ, "PYTHONPATH": f"{ROOT / 'operator'}{os.pathsep}{ROOT}"}
+    variables = {**os.environ, "PYTHONPATH": f"{ROOT / 'operator'}{os.pathsep}{ROOT}"}
+    variables.pop("PYTHONDONTWRITEBYTECODE", None)  # else each process compiles pytest and its plugins again
+    return variables
 
 
 FAILURE = re.compile(r"(FAILED|ERROR) tests/|E  +\w*(Error|Failed|assert )|tests/\S+:\d+: \w+$")
@@ -114,8 +118,8 @@ def built_meanwhile() -> Iterator[None]:
 
 
 def main(chosen: list[str]) -> int:
-    """Exit code 0 when everything that was chosen passed, else 1."""
-    names = chosen or list(RINGS)
+    """Exit code 0 when everything that was chosen passed, 1 when not, 2 when it cannot run."""
+    names = [name for each in chosen or TIERS for name in TIERS.get(each, (each,))]
     unknown = [name for name in names if name not in RINGS]
     if unknown:
         print(f"no such ring: {', '.join(unknown)}; there are {', '.join(RINGS)}", file=sys.stderr)
@@ -123,6 +127,9 @@ def main(chosen: list[str]) -> int:
     began = time.monotonic()
     if any("rig" in RINGS[name].after for name in names):
         names = [*names, "rig"]
+    if "rig" in names and subprocess.run([*RIG, "preflight", "test-real"], cwd=ROOT, check=False).returncode:
+        print("`make test` needs no rig.", file=sys.stderr)
+        return 2
     starts_rig = "rig" in names and subprocess.run([*RIG, "status", "--quiet"], cwd=ROOT, check=False).returncode != 0
     results: dict[str, Future[tuple[bool, float]]] = {}
     failures: list[str] = []

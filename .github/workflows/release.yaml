@@ -1,4 +1,4 @@
-# A tag such as v0.1.0 makes a release of the repository that this runs in: images and chart in its own registry,
+# A tag vVERSION makes a release of the repository that this runs in: images and chart in its own registry,
 # the manifests that name this image, and the command as one file. Nothing is pushed or signed unless `make test` passes.
 name: release
 on:
@@ -29,6 +29,7 @@ jobs:
       run: |
         version=${GITHUB_REF_NAME#v}
         grep -qx "version = \"$version\"" pyproject.toml || { echo "pyproject.toml has another version"; exit 1; }
+        python3 deploy/version.py --check
         grep -q "^## \[$version\]" CHANGELOG.md || { echo "CHANGELOG.md has no such version"; exit 1; }
         {
           echo "VERSION=$version"

@@ -1,4 +1,4 @@
-# `make test` for each pull request. The other workflows call it, too.
+# `make test` and `make test-real` for each pull request. The other workflows call it, too.
 name: test
 on:
   pull_request:
@@ -36,7 +36,7 @@ jobs:
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
     # The rig needs Debian 12 and root. Its node needs the cgroups of the machine, and loop devices that appear later.
     # The cache is a volume, because overlay mounts cannot be made on the overlay of a container.
-    - name: make test
+    - name: make test test-real
       run: |
         docker run --rm --init --privileged --cgroupns host --volume /dev:/dev --volume /root/.cache \
           --volume "$PWD:/src" --workdir /src --env DEBIAN_FRONTEND=noninteractive debian:12 bash -euc '

@@ -6,7 +6,7 @@
 #   BASE=registry/python:3.11-slim ...      another base image
 #   BASE=local ...                          a base made of Debian packages (debootstrap): no registry
 #                                           is asked; chosen by itself where none can be reached
-#   BUILDER=docker|buildah, TAG=localhost/cinderbank:0.1.0
+#   BUILDER=docker|buildah, TAG=localhost/cinderbank:VERSION
 #
 # To use it: docker load -i dist/cinderbank-image.tar
 #            ctr -n k8s.io images import dist/cinderbank-image.tar        (on a node)

@@ -1,4 +1,4 @@
-"""Backs up OpenStack Cinder volumes into an S3 bank, and restores them anywhere."""
+"""Backs up OpenStack Cinder volumes into a bank in S3 or in a directory, and restores them anywhere."""
 
 import sys
 

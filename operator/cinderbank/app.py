@@ -495,7 +495,7 @@ class ProbeServer:
                 log.debug(format, *args)
 
         self._server = _server(address, port, Handler)
-        self._thread = threading.Thread(target=self._server.serve_forever, name="probes", daemon=True)
+        self._thread = threading.Thread(target=self._server.serve_forever, args=(0.1,), name="probes", daemon=True)
 
     @property
     def port(self) -> int:

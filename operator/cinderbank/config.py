@@ -7,9 +7,12 @@ and nobody would notice until it was needed.
 from __future__ import annotations
 
 import re
+import tomllib
 from collections.abc import Mapping
+from contextlib import suppress
 from importlib.metadata import PackageNotFoundError, version
 from ipaddress import IPv4Network, IPv6Network
+from pathlib import Path
 from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
@@ -143,9 +146,20 @@ class SettingsError(Exception):
 
 
 def installed_version() -> str:
+    """Return the version of the code that runs.
+
+    A source tree answers from its pyproject.toml: the metadata of an editable installation is stale after `git pull`, and
+    with PYTHONPATH it may belong to another installation.
+    """
+    parent = Path(__file__).resolve().parents[1]
+    if parent.name == "operator":
+        with suppress(OSError, ValueError, KeyError):
+            project = tomllib.loads(parent.with_name("pyproject.toml").read_text("utf-8"))["project"]
+            if project["name"] == "cinderbank":
+                return str(project["version"])
     try:
         return version("cinderbank")
-    except PackageNotFoundError:  # a source tree on PYTHONPATH
+    except PackageNotFoundError:  # the package's directory alone was copied
         return "unreleased"
 
 

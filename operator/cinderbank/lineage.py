@@ -45,7 +45,9 @@ RUN_TAG = "cinderbank.io/run"
 SET_SIZE_TAG = "cinderbank.io/set-size"
 PROJECT_TAG = "cinderbank.io/project"
 """Only on a backup that was made without Kubernetes: the id of its OpenStack project."""
-MAKER_TAGS = (OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG, PROJECT_TAG)
+IMPORTER_TAG = "cinderbank.io/imported-by"
+"""Only on a backup that `bank import` has made: its owner, which is a host."""
+MAKER_TAGS = (OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG, PROJECT_TAG, IMPORTER_TAG)
 
 NOT_OWNER = "NotOwner"
 """The reason of a refusal to delete or adopt a backup of another owner."""

@@ -83,7 +83,7 @@ MOVED: dict[str, tuple[str, ...]] = {
 }
 """The modules that are gone, and where their names are now. A package has no successor."""
 
-# Of the first release, the modules that a script can use: errors, resources, clients and the bank's format. They have
+# Of version 0.1.0, the modules that a script can use: errors, resources, clients and the bank's format. They have
 # the names that still exist.
 MOVED |= {
     "adapters": (),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import fcntl
 import os
 import secrets
@@ -36,6 +37,20 @@ class UlidMint:
         milliseconds = int(self._clock.now().timestamp() * 1000)
         number = (milliseconds << 80) | secrets.randbits(80)
         return BackupId(ulid(number))
+
+
+def state_folder() -> Path:
+    """Where the commands of this user keep what must outlive them. It may not exist yet."""
+    return Path(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")) / "cinderbank"
+
+
+def keep_freed_memory() -> None:
+    """Make the malloc of glibc reuse the buffers of chunks, as `jobs.processes.MALLOC` does for a job. Otherwise the
+    kernel zeroes each of them again. Other C libraries stay as they are."""
+    trim_threshold, mmap_threshold, arena_max = -1, -3, -8
+    if mallopt := getattr(ctypes.CDLL(None), "mallopt", None):
+        for parameter, value in ((arena_max, 1), (mmap_threshold, 32 << 20), (trim_threshold, 64 << 20)):
+            mallopt(parameter, value)
 
 
 # Secrets as temporary files that only this user can read, for libraries that only read files.

@@ -75,6 +75,15 @@ RATIOS: dict[str, Ratio] = {
             ("borg", names.BORG, names.OWN),
         )
     },
+    **{
+        f"import{encrypted}_vs_{short}{suffix}": Ratio("import", names.IMPORT, case, peer, own)
+        for case, suffix in ((names.RANDOM, ""), (names.HALF_COMPRESSIBLE, "_half_compressible"))
+        for encrypted, own, short, peer in (
+            ("", names.OWN, "borg", names.BORG),
+            ("", names.OWN, "restic", names.RESTIC),
+            ("_encrypted", names.OWN_ENCRYPTED, "restic", names.RESTIC),
+        )
+    },
 }
 PEAK_RSS = "transfer_peak_rss_mib"
 
@@ -104,6 +113,7 @@ def _figures() -> dict[str, Figure]:
         PEAK_RSS: partial(_peak_rss, "memory"),
         "night_job_peak_rss_mib": partial(_peak_rss, "nights"),
         "far_job_peak_rss_mib": partial(_peak_rss, "far"),
+        "import_peak_rss_mib": partial(_peak_rss, "import"),
     }
 
 

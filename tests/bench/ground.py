@@ -25,6 +25,7 @@ GROUPS = {
     "peers": ("openstack", "kubernetes", "s3", "peers"),
     "growth": ("openstack", "kubernetes", "s3"),
     "path": ("openstack", "s3"),
+    "import": (),
     "memory": (),
     "policies": ("kubernetes",),
     "backups": (),

@@ -95,5 +95,7 @@ VOLUMES = {**ON_CEPH, LARGE: Volume("a", 8, 100), **ON_NFS}
 """The cases of part `peers`."""
 RANDOM, HALF_COMPRESSIBLE = "random", "half compressible"
 """The images of part `path`."""
+IMPORT, COPY, SPARSE_TIB = "import", "cp, then sync", "sparse, 1 TiB"
+"""Part `import`, which also has these two images."""
 BY_SIZE, BY_USE = "by size", "by use"
 """The curves of part `growth`; each case begins with one of them."""

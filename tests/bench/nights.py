@@ -39,7 +39,7 @@ def run(bench: Bench, _stage: object) -> None:
     nights = QUICK_NIGHTS if bench.options.quick else NIGHTS
     chosen = [name for name in names.WORKLOADS if bench.options.wants(name)]
     bench.keep(lambda row: row.case not in chosen)
-    with _installer() as rig:
+    with installer() as rig:
         apt.ensure(rig, ("postgresql", "e2fsprogs"))
         bench.versions |= {names.ZSTD: cinder_driver.install(rig), names.RESTIC: disk_tools.RESTIC.split("==")[1]}
         for workload in chosen:
@@ -53,7 +53,7 @@ def run(bench: Bench, _stage: object) -> None:
 
 
 @contextmanager
-def _installer() -> Iterator[Rig]:
+def installer() -> Iterator[Rig]:
     """A rig without parts: it installs, and starts nothing."""
     with tempfile.TemporaryDirectory(prefix="bench-") as state:
         yield Rig(Path(state), Ports(0), ())

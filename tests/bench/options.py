@@ -10,8 +10,8 @@ from pathlib import Path
 from tests.bench.names import WORKLOADS
 
 PARTS = (
-    "nights", "locks", "files", "far", "fleet", "peers", "path", "growth", "memory", "policies", "backups", "jobs",
-    "search", "page",
+    "nights", "locks", "files", "far", "fleet", "peers", "path", "import", "growth", "memory", "policies", "backups",
+    "jobs", "search", "page",
 )  # fmt: skip
 """In the order in which they run."""
 

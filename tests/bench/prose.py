@@ -134,6 +134,19 @@ a first backup takes {with_patches} s, and {without_patches} s with `patches: fa
 
 {seconds}
 """,
+    "import": """
+## Importing a disk image
+
+`cinderbank bank import` stores a file of {size_gib} GiB in a new directory on the same disk. Each tool has its default settings and syncs its
+data, and the times are those of the whole process. The file is in the page cache. borg does not encrypt here, and restic always does. Their
+repositories are created beforehand, while the import creates its bank itself. What each tool has stored is read back and compared.
+
+{seconds}
+
+{ratios}
+
+A sparse file of 1 TiB with {sparse_gib} GiB of scattered data takes {sparse_seconds} s and {sparse_mib} MiB of memory.
+""",
     "growth": """
 ## Growth
 

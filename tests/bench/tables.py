@@ -235,6 +235,31 @@ def _path(rows: Rows) -> Blanks:
     }
 
 
+def _import(rows: Rows) -> Blanks:
+    cases = names.RANDOM, names.HALF_COMPRESSIBLE
+
+    def of(tool: str, case: str, what: str = "seconds") -> float | None:
+        return _median(rows, names.IMPORT, tool, case, what)
+
+    seconds = [
+        (tool, *(_number(of(tool, case, what)) for case in cases for what in ("seconds", "mover_cpu_seconds")))
+        for tool in (names.OWN, names.OWN_ENCRYPTED, names.BORG, names.RESTIC, names.COPY)
+    ]
+    ratios = [
+        (f"`{name}`", *(_ratio(of(ratio.peer, case), of(ratio.own, case)) for case in cases))
+        for name, ratio in figures.RATIOS.items()
+        if (ratio.part, ratio.case) == ("import", names.RANDOM)
+    ]
+    return {
+        "size_gib": _number(rows[0].size_gib, 0),
+        "seconds": table(("", *(each for case in cases for each in (f"{case}, s", "CPU s"))), seconds),
+        "ratios": table(("", *cases), ratios),
+        "sparse_gib": _number(of(names.OWN, names.SPARSE_TIB, "used_gib")),
+        "sparse_seconds": _number(of(names.OWN, names.SPARSE_TIB)),
+        "sparse_mib": _number(of(names.OWN, names.SPARSE_TIB, "peak_mib"), 0),
+    }
+
+
 def _memory(rows: Rows) -> Blanks:
     return {"peaks": ", ".join(f"{row.peak_mib:.0f} MiB for {row.case}" for row in rows if row.peak_mib) or NONE}
 
@@ -303,6 +328,7 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "peers": _peers,
     "far": _far,
     "path": _path,
+    "import": _import,
     "growth": lambda _: {},
     "memory": _memory,
     "policies": _policies,

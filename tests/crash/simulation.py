@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
-from typing import Any
+from itertools import product
+from typing import Any, TypeVar
 
 from cinderbank.backup.tick import BACKUP
 from cinderbank.errors import CinderbankError
@@ -24,6 +25,7 @@ from tests.fakes.key_manager import FakeKeyManager
 from tests.fakes.records import FakeObject
 from tests.fakes.transfers import FakeTransfers
 
+T = TypeVar("T")
 TICKS_AT_MOST = 600
 OPERATOR_RESTART_SECONDS = 2.0
 
@@ -108,6 +110,17 @@ Simulation = BackupSimulation | RestoreSimulation
 def scratch_is_restored(simulation: Simulation) -> bool:
     """The scratch volume of a drill is there, and is not read back yet."""
     return simulation.steps[-1:] == ["CancelTransfer"] and "CreateVolume" in simulation.steps
+
+
+def every(stride: int, cases: Iterable[T]) -> list[T]:
+    """Every `stride`-th case, and at least one: all of them for 1. See `tests.sweeps.sample_and_all`."""
+    found = list(cases)
+    return found[min(stride, len(found)) // 2 :: stride]
+
+
+def crash_points(numbers: range, stride: int = 1) -> list[tuple[int, When]]:
+    """Before and after each of these effects. An odd stride takes both in turn."""
+    return every(stride, product(numbers, ("before", "after")))
 
 
 def again_after(effect: int) -> Iterator[set[tuple[int, When]]]:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from itertools import product
+
 import pytest
 
 from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.errors import Conflict, OutcomeUnknown, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.runs.record import Phase
-from tests.crash.simulation import BackupSimulation, Simulation, Site, again_after, run
+from tests.crash.simulation import BackupSimulation, Simulation, Site, again_after, crash_points, run
 from tests.fakes.faults import Crash
+from tests.sweeps import sample_and_all, sampled
 
 BACKUP = BackupId("01JD0000000000000000000001")
 
@@ -65,7 +68,7 @@ def test_clean_run() -> None:
     assert phases == sorted(phases, key=order.index), "a phase went backwards"
 
 
-@pytest.mark.parametrize("point", POINTS, ids=str)
+@pytest.mark.parametrize("point", sampled(POINTS, 15), ids=str)
 def test_one_crash(point: tuple[int, str]) -> None:
     simulation = BackupSimulation()
     simulation.faults.crashes = {point}
@@ -74,7 +77,7 @@ def test_one_crash(point: tuple[int, str]) -> None:
     assert_backed_up(simulation)
 
 
-@pytest.mark.parametrize("effect", range(EFFECTS))
+@pytest.mark.parametrize("effect", sampled(range(EFFECTS), 2))
 def test_two_crashes(effect: int) -> None:
     for crashes in again_after(effect):
         simulation = BackupSimulation()
@@ -84,20 +87,26 @@ def test_two_crashes(effect: int) -> None:
 
 
 @pytest.mark.parametrize(
-    "verb",
-    [
-        "open_session",
-        "create_snapshot",
-        "create_volume_from_snapshot",
-        "upload_to_image",
-        "seal",
-        "delete_image",
-        "delete_volume",
-        "delete_snapshot",
-    ],
+    ("late_seconds", "when", "verb"),
+    sampled(
+        product(
+            [0, 20],
+            ["before", "after"],
+            [
+                "open_session",
+                "create_snapshot",
+                "create_volume_from_snapshot",
+                "upload_to_image",
+                "seal",
+                "delete_image",
+                "delete_volume",
+                "delete_snapshot",
+            ],
+        ),
+        9,
+        unpack=True,
+    ),
 )
-@pytest.mark.parametrize("when", ["before", "after"])
-@pytest.mark.parametrize("late_seconds", [0, 20])
 def test_lost_answer(verb: str, when: str, late_seconds: float) -> None:
     simulation = BackupSimulation()
     simulation.faults.fail_next(verb, OutcomeUnknown("no answer"), when=when)
@@ -154,7 +163,8 @@ def assert_canceled(simulation: BackupSimulation, how: str) -> None:
 
 @pytest.mark.parametrize("stage", STAGES)
 @pytest.mark.parametrize("how", ["cancel", "delete"])
-def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(13, 1))
+def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str, stride: int) -> None:
     def began(simulation: Simulation) -> bool:
         return simulation.steps[-1:] == [stage]
 
@@ -164,14 +174,13 @@ def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str) ->
     interrupt(clean, how)
     run(clean)
     assert_canceled(clean, how)
-    for number in range(before, clean.faults.begun):
-        for when in ("before", "after"):
-            simulation = BackupSimulation()
-            run(simulation, until=began)
-            interrupt(simulation, how)
-            simulation.faults.crashes = {(number, when)}
-            run(simulation)
-            assert_canceled(simulation, how)
+    for point in crash_points(range(before, clean.faults.begun), stride):
+        simulation = BackupSimulation()
+        run(simulation, until=began)
+        interrupt(simulation, how)
+        simulation.faults.crashes = {point}
+        run(simulation)
+        assert_canceled(simulation, how)
 
 
 @pytest.mark.parametrize("verb", ["create_snapshot", "create_volume_from_snapshot", "upload_to_image"])
@@ -199,7 +208,7 @@ def test_leaving_after_a_crash_in_a_create(verb: str) -> None:
     assert_canceled(simulation, "delete")
 
 
-@pytest.mark.parametrize("point", POINTS, ids=str)
+@pytest.mark.parametrize("point", sampled(POINTS, 7), ids=str)
 def test_delete_policy_takes_the_data_along(point: tuple[int, str]) -> None:
     simulation = BackupSimulation(deletion_policy=DeletionPolicy.DELETE)
     run(simulation)

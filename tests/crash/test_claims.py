@@ -14,9 +14,10 @@ from cinderbank.runs.claim import ClaimedVolume, NewClaim, NewPersistentVolume, 
 from cinderbank.runs.intents import RESTORE_TAG, persistent_volume_name
 from cinderbank.runs.record import Phase
 from tests.builders import BACKUP_ID
-from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, Simulation, run
+from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, Simulation, crash_points, run
 from tests.crash.test_failures import conditions_of
 from tests.crash.test_restore import assert_nothing_left
+from tests.sweeps import sample_and_all, sampled
 
 VOLUME_ID = "0f6cb9ac-5f5e-4b63-8c0e-6cbd1d3c3a01"
 PERSISTENT_VOLUME = persistent_volume_name("uid-1")
@@ -100,7 +101,7 @@ def test_only_nodes_of_its_zone_where_the_driver_knows_the_zone() -> None:
     assert simulation.claims.made[0].zone == "nova"
 
 
-@pytest.mark.parametrize("point", POINTS, ids=str)
+@pytest.mark.parametrize("point", sampled(POINTS, 7), ids=str)
 def test_one_crash(point: tuple[int, str]) -> None:
     simulation = simulated()
     simulation.faults.crashes = {point}
@@ -121,7 +122,10 @@ def test_lost_answer(verb: str, when: str) -> None:
 
 @pytest.mark.parametrize("stage", ["CreateVolume", "CreatePersistentVolume", "CreateClaim"])
 @pytest.mark.parametrize(("how", "policy"), [("cancel", ReclaimPolicy.RETAIN), ("delete", ReclaimPolicy.DELETE)])
-def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str, policy: ReclaimPolicy) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(13, 1))
+def test_leaving_at_every_stage_with_a_crash_everywhere(
+    stage: str, how: str, policy: ReclaimPolicy, stride: int
+) -> None:
     def left() -> RestoreSimulation:
         simulation = simulated(ClaimRequest("data", reclaim_policy=policy))
         run(simulation, until=lambda s: s.steps[-1:] == [stage])
@@ -135,13 +139,12 @@ def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str, po
     before = clean.faults.begun
     run(clean)
     assert_gone(clean)
-    for number in range(before, clean.faults.begun):
-        for when in ("before", "after"):
-            simulation = left()
-            simulation.faults.crashes = {(number, when)}  # type: ignore[arg-type]
-            run(simulation)
-            assert_gone(simulation)
-            assert simulation.stored.gone == (how == "delete")
+    for point in crash_points(range(before, clean.faults.begun), stride):
+        simulation = left()
+        simulation.faults.crashes = {point}
+        run(simulation)
+        assert_gone(simulation)
+        assert simulation.stored.gone == (how == "delete")
 
 
 @pytest.mark.parametrize("policy", list(ReclaimPolicy))

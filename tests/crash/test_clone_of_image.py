@@ -8,8 +8,9 @@ import pytest
 
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.record import Phase
-from tests.crash.simulation import RestoreSimulation, run
+from tests.crash.simulation import RestoreSimulation, crash_points, run
 from tests.crash.test_restore import assert_nothing_left, assert_restored
+from tests.sweeps import sample_and_all
 
 
 def on_ceph(**request: Any) -> RestoreSimulation:
@@ -45,15 +46,15 @@ def test_the_status_tells_which_image_stays_and_it_goes_once_the_volume_is_flatt
     assert_restored(simulation)
 
 
-def test_one_crash() -> None:
-    for number in range(restored().faults.begun):
-        for when in ("before", "after"):
-            simulation = on_ceph()
-            simulation.faults.crashes = {(number, when)}  # type: ignore[arg-type]
-            run(simulation, until=lambda s: s.steps.count("DeleteImage") > 3)
-            flatten(simulation)
-            run(simulation)
-            assert_restored(simulation)
+@pytest.mark.parametrize("stride", sample_and_all(13, 1))
+def test_one_crash(stride: int) -> None:
+    for point in crash_points(range(restored().faults.begun), stride):
+        simulation = on_ceph()
+        simulation.faults.crashes = {point}
+        run(simulation, until=lambda s: s.steps.count("DeleteImage") > 3)
+        flatten(simulation)
+        run(simulation)
+        assert_restored(simulation)
 
 
 def test_a_deleted_object_leaves_the_image_and_tells_how_to_delete_it() -> None:

@@ -21,6 +21,7 @@ from cinderbank.runs.record import Phase, Transport
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, run
 from tests.crash.test_backup import assert_backed_up
 from tests.fakes.devices import FakeDevices
+from tests.sweeps import sampled
 
 ALWAYS = 2000
 KINDS = ("backup", "restore", "drill")
@@ -75,20 +76,22 @@ def assert_stalled_then_given_up(site, words, hours=6):
     assert told(site, "Stalled").status == "True"
 
 
-@pytest.mark.parametrize("status", REFUSALS)
+REFUSED_STEPS = [
+    ("backup", "CreateSnapshot", "create_volume_from_snapshot", set()),
+    ("backup", "CreateVolume", "upload_to_image", set()),
+    ("backup", "UploadToImage", "transfer.start", set()),
+    ("backup", "UploadToImage", "bank.observe", set()),
+    ("backup", "UploadToImage", "images_named", {"image"}),
+    ("restore", "ProveImage", "create_volume", set()),
+    ("drill", "CreateVolume", "upload_to_image", set()),
+    ("drill", "CreateVolume", "volumes_tagged", {"volume"}),
+    ("drill", "CreateVolume", "images_named", {"image"}),
+]
+
+
 @pytest.mark.parametrize(
-    ("kind", "after", "verb", "left"),
-    [
-        ("backup", "CreateSnapshot", "create_volume_from_snapshot", set()),
-        ("backup", "CreateVolume", "upload_to_image", set()),
-        ("backup", "UploadToImage", "transfer.start", set()),
-        ("backup", "UploadToImage", "bank.observe", set()),
-        ("backup", "UploadToImage", "images_named", {"image"}),
-        ("restore", "ProveImage", "create_volume", set()),
-        ("drill", "CreateVolume", "upload_to_image", set()),
-        ("drill", "CreateVolume", "volumes_tagged", {"volume"}),
-        ("drill", "CreateVolume", "images_named", {"image"}),
-    ],
+    ("status", "kind", "after", "verb", "left"),
+    sampled([(status, *each) for each in REFUSED_STEPS for status in REFUSALS], 10, unpack=True),
 )
 def test_a_refusal_under_any_status_has_an_end(kind, after, verb, left, status):
     site = begun(kind, after)

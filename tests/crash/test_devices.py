@@ -18,12 +18,13 @@ from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.intents import ENCRYPTION_TAG, UNFINISHED
 from cinderbank.runs.record import Phase, Timeouts, Transport
 from tests.builders import BACKUP_ID
-from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, run
+from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, every, run
 from tests.crash.test_backup import assert_backed_up, assert_no_leftovers
 from tests.crash.test_restore import assert_nothing_left, assert_restored
 from tests.fakes.bank import Session
 from tests.fakes.cloud import LUKS
 from tests.fakes.devices import FakeDevices
+from tests.sweeps import sample_and_all
 
 KINDS = ("backup", "restore", "drill")
 CLUSTERS: dict[str, dict[str, Any]] = {
@@ -78,7 +79,8 @@ def assert_failed(simulation: Any, reason: str) -> str:
 
 @pytest.mark.parametrize("cluster", CLUSTERS)
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_crash_or_a_cancel_at_every_effect(kind: str, cluster: str) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(17, 1))
+def test_a_crash_or_a_cancel_at_every_effect(kind: str, cluster: str, stride: int) -> None:
     clean = site(kind, cluster)
     memory = assert_done(kind, clean)
     if "no slot" in cluster:
@@ -87,7 +89,7 @@ def test_a_crash_or_a_cancel_at_every_effect(kind: str, cluster: str) -> None:
         assert (memory.transport, memory.no_device) == (Transport.DEVICE, None)
         assert not [verb for verb in clean.faults.effects if "image" in verb]
         assert clean.transfers.devices.attachments == (2 if kind == "drill" else 1)
-    for effect in range(clean.faults.begun):
+    for effect in every(stride, range(clean.faults.begun)):
         crashed, canceled = site(kind, cluster), site(kind, cluster)
         crashed.faults.crashes, canceled.faults.crashes = {(effect, "after")}, {(effect, "after")}
         assert_done(kind, crashed)

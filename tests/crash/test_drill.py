@@ -23,8 +23,17 @@ from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import DRILL_TAG, RESTORE_TAG, drill_volume_name
 from cinderbank.runs.record import Outcome, Phase, Transport
 from tests.builders import BACKUP_ID
-from tests.crash.simulation import OLD, RestoreSimulation, Simulation, again_after, run, scratch_is_restored
+from tests.crash.simulation import (
+    OLD,
+    RestoreSimulation,
+    Simulation,
+    again_after,
+    crash_points,
+    run,
+    scratch_is_restored,
+)
 from tests.fakes.cloud import Volume
+from tests.sweeps import sample_and_all, sampled
 
 
 def drill(**request: Any) -> RestoreSimulation:
@@ -126,7 +135,7 @@ def test_the_scratch_volume_says_what_it_is() -> None:
     assert "scratch" in volume.description and volume.name == drill_volume_name("uid-1")
 
 
-@pytest.mark.parametrize("point", POINTS, ids=str)
+@pytest.mark.parametrize("point", sampled(POINTS, 7), ids=str)
 def test_one_crash(point: tuple[int, str]) -> None:
     simulation = drill()
     simulation.faults.crashes = {point}
@@ -135,7 +144,7 @@ def test_one_crash(point: tuple[int, str]) -> None:
     assert_verified(simulation)
 
 
-@pytest.mark.parametrize("effect", range(EFFECTS))
+@pytest.mark.parametrize("effect", sampled(range(EFFECTS), 2))
 def test_two_crashes(effect: int) -> None:
     for crashes in again_after(effect):
         simulation = drill()
@@ -161,7 +170,8 @@ STAGES = ["PinReader", "StartTransfer", "CreateVolume", "UploadScratch", "StartC
 
 @pytest.mark.parametrize("stage", STAGES)
 @pytest.mark.parametrize("how", ["cancel", "delete"])
-def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(13, 1))
+def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str, stride: int) -> None:
     def began(simulation: Simulation) -> bool:
         return simulation.steps[-1:] == [stage]
 
@@ -177,15 +187,14 @@ def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str) ->
     leave(clean)
     run(clean)
     assert_nothing_left(clean)
-    for number in range(before, clean.faults.begun):
-        for when in ("before", "after"):
-            simulation = drill()
-            run(simulation, until=began)
-            leave(simulation)
-            simulation.faults.crashes = {(number, when)}
-            run(simulation)
-            assert_nothing_left(simulation)
-            assert simulation.stored.gone == (how == "delete")
+    for point in crash_points(range(before, clean.faults.begun), stride):
+        simulation = drill()
+        run(simulation, until=began)
+        leave(simulation)
+        simulation.faults.crashes = {point}
+        run(simulation)
+        assert_nothing_left(simulation)
+        assert simulation.stored.gone == (how == "delete")
 
 
 def drill_that_finds_a_difference() -> RestoreSimulation:
@@ -214,16 +223,16 @@ def test_a_difference_is_told_and_never_verified() -> None:
     assert simulation.steps.count("StartComparison") == 2
 
 
-def test_a_difference_with_a_crash_everywhere() -> None:
+@pytest.mark.parametrize("stride", sample_and_all(9, 1))
+def test_a_difference_with_a_crash_everywhere(stride: int) -> None:
     clean = drill_that_finds_a_difference()
     before = clean.faults.begun
     run(clean)
-    for number in range(before, clean.faults.begun):
-        for when in ("before", "after"):
-            simulation = drill_that_finds_a_difference()
-            simulation.faults.crashes = {(number, when)}
-            run(simulation)
-            assert_different(simulation)
+    for point in crash_points(range(before, clean.faults.begun), stride):
+        simulation = drill_that_finds_a_difference()
+        simulation.faults.crashes = {point}
+        run(simulation)
+        assert_different(simulation)
 
 
 def test_a_difference_of_a_converted_image_alone_is_not_believed() -> None:

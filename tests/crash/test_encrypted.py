@@ -18,6 +18,7 @@ from cinderbank.runs.record import Phase, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, TICKS_AT_MOST, BackupSimulation, RestoreSimulation, Simulation, run
 from tests.fakes.cloud import LUKS, LUKS_HEADER_BYTES, Image
+from tests.sweeps import sampled
 
 KEY = b"\x07" * 32
 SIZE = GIB + LUKS_HEADER_BYTES
@@ -109,7 +110,7 @@ def test_clean_backup(deletes_keys: bool) -> None:
     assert_backed_up(simulation)
 
 
-@pytest.mark.parametrize("point", BACKUP_POINTS, ids=str)
+@pytest.mark.parametrize("point", sampled(BACKUP_POINTS, 7), ids=str)
 def test_backup_with_one_crash(point: tuple[int, str]) -> None:
     simulation = backup()
     simulation.faults.crashes = {point}
@@ -269,7 +270,7 @@ def test_clean_restore() -> None:
     assert_restored(simulation)
 
 
-@pytest.mark.parametrize("point", RESTORE_POINTS, ids=str)
+@pytest.mark.parametrize("point", sampled(RESTORE_POINTS, 7), ids=str)
 def test_restore_with_one_crash(point: tuple[int, str]) -> None:
     simulation = restore()
     simulation.faults.crashes = {point}

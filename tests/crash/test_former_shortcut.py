@@ -1,4 +1,4 @@
-"""Runs that release 25a3c5f8 sent through Glance instead of a device finish after the upgrade, and leave nothing behind.
+"""Runs that version 0.3.0 sent through Glance instead of a device finish after the upgrade, and leave nothing behind.
 
 The states are those that the code of that release has stored after each of its effects (tests/golden/objects).
 """
@@ -17,10 +17,11 @@ from cinderbank.runs.former_shortcut import is_leaving
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.record import Phase, Transport
 from tests.builders import found_backup
-from tests.crash.simulation import run
+from tests.crash.simulation import every, run
 from tests.crash.test_stored_runs import continued, left_in_the_cloud
 from tests.fakes.devices import FakeDevices
 from tests.stage.releases import stored
+from tests.sweeps import sample_and_all
 
 STATES = {}
 for line in stored("25a3c5f8", "shortcut"):
@@ -70,8 +71,9 @@ def may_get_a_volume(state):
 
 
 @pytest.mark.parametrize(("kind", "scenario"), STATES)
-def test_it_completes_from_each_state_without_another_image_or_snapshot(kind, scenario):
-    for state in STATES[kind, scenario]:
+@pytest.mark.parametrize("stride", sample_and_all(7, 1))
+def test_it_completes_from_each_state_without_another_image_or_snapshot(kind, scenario, stride):
+    for state in every(stride, STATES[kind, scenario]):
         if may_get_a_volume(state):
             continue
         site = upgraded(state)
@@ -101,8 +103,9 @@ def test_a_restore_whose_volume_may_still_appear_stays_with_glance():
 
 
 @pytest.mark.parametrize(("kind", "scenario"), STATES)
-def test_it_can_be_deleted_in_each_state(kind, scenario):
-    for state in STATES[kind, scenario]:
+@pytest.mark.parametrize("stride", sample_and_all(7, 1))
+def test_it_can_be_deleted_in_each_state(kind, scenario, stride):
+    for state in every(stride, STATES[kind, scenario]):
         site = upgraded(state)
         site.stored.delete()
         assert run(site).stored.gone

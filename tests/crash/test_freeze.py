@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from itertools import product
+
 import pytest
 
 from cinderbank.errors import AuthRefused, Forbidden, OutcomeUnknown, OverQuota, Unavailable
 from tests.crash.test_sets import Shop, hook
 from tests.fakes.pods import add_pod
 from tests.stage.namespace import condition
+from tests.sweeps import sampled
 from tests.unit.kube.test_delays import no_bank
 
 CRASHING = [{"name": "db", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]
@@ -87,7 +90,7 @@ def test_a_pod_that_is_lost_after_the_check_is_given_up_soon(on_error, ready, lo
     shop = Shop(1, hook("db", onError=on_error), hook("fs", onError=on_error))
     add_pod(shop.kube, "db-1", "db")
     shop.work(until="Freezing").pods.unreachable.add(lost)
-    shop.work().check()
+    shop.work(late_poll_seconds=30).check()
     assert (shop.reasons("Ready"), shop.reasons("Consistent")) == ([ready], ["HookUnreachable"])
     assert longest_freeze(shop, "db-1") < 30
 
@@ -119,9 +122,10 @@ REFUSALS = {
 }
 
 
-@pytest.mark.parametrize("size", [1, 2])
-@pytest.mark.parametrize("verb", ["create_snapshot", "snapshots_tagged", "find_volume"])
-@pytest.mark.parametrize("status", REFUSALS)
+@pytest.mark.parametrize(
+    ("status", "verb", "size"),
+    sampled(product(REFUSALS, ["create_snapshot", "snapshots_tagged", "find_volume"], [1, 2]), 7, unpack=True),
+)
 def test_the_application_does_not_wait_for_a_back_off(status, verb, size):
     shop = Shop(size, hook(maxFreeze="15m")).work(until="Snapshotting")
     shop.faults.fail_next(verb, REFUSALS[status], times=1000)

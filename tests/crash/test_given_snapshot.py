@@ -9,6 +9,7 @@ from cinderbank.runs.record import Phase
 from tests.crash.simulation import BackupSimulation, run
 from tests.crash.test_backup import assert_no_leftovers
 from tests.fakes.cloud import Snapshot
+from tests.sweeps import sampled
 
 GIVEN = SnapshotId("given")
 
@@ -62,7 +63,7 @@ def test_it_is_backed_up_as_it_is() -> None:
     assert_backed_up(simulation)
 
 
-@pytest.mark.parametrize("point", POINTS, ids=str)
+@pytest.mark.parametrize("point", sampled(POINTS, 7), ids=str)
 def test_one_crash(point: tuple[int, str]) -> None:
     simulation = simulated()
     simulation.faults.crashes = {point}  # type: ignore[arg-type]

@@ -31,6 +31,7 @@ from tests.fakes.pods import FakeContainers, add_pod
 from tests.fakes.quota import CINDER_DEFAULTS
 from tests.fakes.transfers import FakeTransfers
 from tests.stage.namespace import condition
+from tests.sweeps import sampled
 from tests.unit.kube.test_left import BACKUP, House
 
 SEEDS = 500 if os.environ.get("CINDERBANK_NIGHTLY") else 10
@@ -156,7 +157,7 @@ def test_snapshots_leave_room_for_a_temporary_volume_with_cinders_defaults(as_se
     assert project.all_complete().reasons("Together") == ["SetExceedsQuota" if as_set else None] * 6
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", sampled(range(SEEDS), 2))
 def test_if_one_fits_all_complete_and_cinder_refuses_nothing(seed):
     chance = random.Random(seed)
     project = Project(slots=chance.choice([1, 2, 8]))

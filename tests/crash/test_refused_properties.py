@@ -12,10 +12,11 @@ from cinderbank.runs.intents import RESTORE_TAG, UNFINISHED, without_tags
 from cinderbank.runs.properties import LEFT_OUT_TAG, MOST_CHARACTERS, MOST_VALUE_CHARACTERS, storable
 from cinderbank.runs.record import Transport
 from tests.builders import BACKUP_ID
-from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, run
+from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, every, run
 from tests.crash.test_backup import assert_backed_up
 from tests.crash.test_swap import installed
 from tests.fakes.devices import FakeDevices
+from tests.sweeps import sample_and_all
 
 BOOTS = {"hw_firmware_type": "uefi", "hw_disk_bus": "scsi"}
 IMPORTED = {"os_glance_importing_to_stores": "", "os_glance_failed_import": ""}
@@ -54,8 +55,9 @@ def test_a_restore_puts_all_others_back_without_an_error(on_zed):
     assert [is_warning for reason, _, is_warning in site.stored.events if reason == "PropertiesNotRestored"] == [True]
 
 
-def test_also_with_a_crash_at_any_effect(on_zed):
-    for number in range(run(on_zed(RestoreSimulation, ODD, retry_limit=1)).faults.begun):
+@pytest.mark.parametrize("stride", sample_and_all(7, 1))
+def test_also_with_a_crash_at_any_effect(on_zed, stride):
+    for number in every(stride, range(run(on_zed(RestoreSimulation, ODD, retry_limit=1)).faults.begun)):
         site = on_zed(RestoreSimulation, ODD, retry_limit=1)
         site.faults.crashes = {(number, "after")}
         assert_only_the_odd_ones_are_lost(run(site))

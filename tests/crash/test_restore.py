@@ -15,7 +15,8 @@ from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.record import Phase
 from tests.builders import BACKUP_ID
-from tests.crash.simulation import OLD, RestoreSimulation, Simulation, again_after, run
+from tests.crash.simulation import OLD, RestoreSimulation, Simulation, again_after, crash_points, run
+from tests.sweeps import sample_and_all, sampled
 
 
 def effects_of_a_clean_run() -> int:
@@ -63,7 +64,7 @@ def test_clean_run() -> None:
     assert phases == sorted(phases, key=order.index), "a phase went backwards"
 
 
-@pytest.mark.parametrize("point", POINTS, ids=str)
+@pytest.mark.parametrize("point", sampled(POINTS, 15), ids=str)
 def test_one_crash(point: tuple[int, str]) -> None:
     simulation = RestoreSimulation()
     simulation.faults.crashes = {point}
@@ -72,7 +73,7 @@ def test_one_crash(point: tuple[int, str]) -> None:
     assert_restored(simulation)
 
 
-@pytest.mark.parametrize("effect", range(EFFECTS))
+@pytest.mark.parametrize("effect", sampled(range(EFFECTS), 2))
 def test_two_crashes(effect: int) -> None:
     for crashes in again_after(effect):
         simulation = RestoreSimulation()
@@ -95,7 +96,8 @@ def test_lost_answer(verb: str, when: str, late_seconds: float) -> None:
 
 @pytest.mark.parametrize("stage", ["PinReader", "CreateImage", "StartTransfer", "CreateVolume"])
 @pytest.mark.parametrize("how", ["cancel", "delete"])
-def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(13, 1))
+def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str, stride: int) -> None:
     def began(simulation: Simulation) -> bool:
         return simulation.steps[-1:] == [stage]
 
@@ -111,15 +113,14 @@ def test_leaving_at_every_stage_with_a_crash_everywhere(stage: str, how: str) ->
     leave(clean)
     run(clean)
     assert_nothing_left(clean)
-    for number in range(before, clean.faults.begun):
-        for when in ("before", "after"):
-            simulation = RestoreSimulation()
-            run(simulation, until=began)
-            leave(simulation)
-            simulation.faults.crashes = {(number, when)}
-            run(simulation)
-            assert_nothing_left(simulation)
-            assert simulation.stored.gone == (how == "delete")
+    for point in crash_points(range(before, clean.faults.begun), stride):
+        simulation = RestoreSimulation()
+        run(simulation, until=began)
+        leave(simulation)
+        simulation.faults.crashes = {point}
+        run(simulation)
+        assert_nothing_left(simulation)
+        assert simulation.stored.gone == (how == "delete")
 
 
 @pytest.mark.parametrize("on_delete", list(OnDelete))
@@ -151,19 +152,19 @@ def assert_like_the_old_one(simulation: RestoreSimulation) -> None:
     assert volume.image_metadata == BOOTABLE.image_metadata
 
 
-def test_a_bootable_volume_with_a_crash_everywhere() -> None:
+@pytest.mark.parametrize("stride", sample_and_all(9, 1))
+def test_a_bootable_volume_with_a_crash_everywhere(stride: int) -> None:
     clean = RestoreSimulation(BOOTABLE)
     run(clean)
     assert_like_the_old_one(clean)
     assert clean.steps.count("DeleteImageMetadata") == clean.steps.count("SetImageMetadata") == 1
     assert "SetBootable" not in clean.steps
-    for number in range(clean.faults.begun):
-        for when in ("before", "after"):
-            simulation = RestoreSimulation(BOOTABLE)
-            simulation.faults.crashes = {(number, when)}
-            run(simulation)
-            assert simulation.crashes == 1
-            assert_like_the_old_one(simulation)
+    for point in crash_points(range(clean.faults.begun), stride):
+        simulation = RestoreSimulation(BOOTABLE)
+        simulation.faults.crashes = {point}
+        run(simulation)
+        assert simulation.crashes == 1
+        assert_like_the_old_one(simulation)
 
 
 def test_a_data_volume_costs_no_effect_that_it_does_not_need() -> None:
@@ -209,7 +210,8 @@ def a_newer_one_comes(simulation: RestoreSimulation) -> None:
     simulation.bank.sessions[NEWER] = replace(found, content="too new")
 
 
-def test_what_was_resolved_stays_whatever_comes_later_and_wherever_it_crashes() -> None:
+@pytest.mark.parametrize("stride", sample_and_all(9, 1))
+def test_what_was_resolved_stays_whatever_comes_later_and_wherever_it_crashes(stride: int) -> None:
     def resolved(simulation: Simulation) -> bool:
         return simulation.stored.record.memory.resolved is not None
 
@@ -220,18 +222,17 @@ def test_what_was_resolved_stays_whatever_comes_later_and_wherever_it_crashes() 
     a_newer_one_comes(clean)
     run(clean)
     assert_restored(clean)
-    for number in range(before, clean.faults.begun):
-        for when in ("before", "after"):
-            simulation = by_volume()
-            run(simulation, until=resolved)
-            a_newer_one_comes(simulation)
-            simulation.faults.crashes = {(number, when)}
-            run(simulation)
-            assert simulation.crashes == 1
-            memory = simulation.stored.record.memory
-            assert memory.resolved is not None and memory.backup_id == BACKUP_ID
-            assert memory.resolved.bank_name == "main"
-            assert_restored(simulation)
+    for point in crash_points(range(before, clean.faults.begun), stride):
+        simulation = by_volume()
+        run(simulation, until=resolved)
+        a_newer_one_comes(simulation)
+        simulation.faults.crashes = {point}
+        run(simulation)
+        assert simulation.crashes == 1
+        memory = simulation.stored.record.memory
+        assert memory.resolved is not None and memory.backup_id == BACKUP_ID
+        assert memory.resolved.bank_name == "main"
+        assert_restored(simulation)
 
 
 def test_what_was_resolved_is_asked_for_at_its_site_alone() -> None:

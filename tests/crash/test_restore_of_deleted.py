@@ -9,8 +9,9 @@ import pytest
 
 from cinderbank.runs.record import Phase
 from tests.builders import BACKUP_ID
-from tests.crash.simulation import RestoreSimulation, Simulation, run
+from tests.crash.simulation import RestoreSimulation, Simulation, every, run
 from tests.crash.test_restore import assert_nothing_left, assert_restored
+from tests.sweeps import sample_and_all
 
 BEFORE = ("", "AddFinalizer", "PinBackup")
 """Nobody has told the bank yet that he reads."""
@@ -59,11 +60,12 @@ def test_deleted_at_every_stage(stage: str) -> None:
 
 @pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("stage", [*BEFORE, *PINNED, *READING])
-def test_deleted_at_every_stage_with_a_crash_everywhere(stage: str, when: str) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(9, 1))
+def test_deleted_at_every_stage_with_a_crash_everywhere(stage: str, when: str, stride: int) -> None:
     clean = deleted_after(stage)
     begun = clean.faults.begun
     run(clean)
-    for number in range(begun, clean.faults.begun):
+    for number in every(stride, range(begun, clean.faults.begun)):
         simulation = deleted_after(stage)
         simulation.faults.crashes = {(number, when)}
         run(simulation)

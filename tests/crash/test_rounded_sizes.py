@@ -8,9 +8,10 @@ from cinderbank.facts import GIB, MIB
 from cinderbank.runs.disk_size import MOST_EXTRA_BYTES
 from cinderbank.runs.record import Transport
 from tests.builders import BACKUP_ID
-from tests.crash.simulation import BackupSimulation, RestoreSimulation, run
+from tests.crash.simulation import BackupSimulation, RestoreSimulation, every, run
 from tests.crash.test_backup import assert_backed_up
 from tests.fakes.devices import FakeDevices
+from tests.sweeps import sample_and_all
 
 CYLINDERS = 547 * 15 * 128 * 1024
 """A volume of 1 GiB on Dell PowerMax."""
@@ -42,8 +43,9 @@ def test_a_backup_has_the_whole_disk(array, transport):
 
 
 @pytest.mark.parametrize("transport", [Transport.AUTO, Transport.DEVICE])
-def test_the_size_survives_a_crash_at_any_effect(transport):
-    for number in range(run(on("PowerMax", BackupSimulation(transport=transport))).faults.begun):
+@pytest.mark.parametrize("stride", sample_and_all(7, 1))
+def test_the_size_survives_a_crash_at_any_effect(transport, stride):
+    for number in every(stride, range(run(on("PowerMax", BackupSimulation(transport=transport))).faults.begun)):
         site = on("PowerMax", BackupSimulation(transport=transport))
         site.faults.crashes = {(number, "after")}
         assert stored_bytes(run(site)) == CYLINDERS

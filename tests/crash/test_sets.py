@@ -23,11 +23,13 @@ from cinderbank.kube.paths import object_path
 from cinderbank.kube.queue import Turns, WorkQueue, reconcile
 from cinderbank.lineage import OBJECT_TAG
 from cinderbank.policy.selection import RUN_LABEL
+from tests.crash.simulation import every
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.faults import Crash
 from tests.fakes.pods import FakeContainers, add_pod
 from tests.fakes.transfers import FakeTransfers
 from tests.stage.namespace import condition
+from tests.sweeps import sample_and_all
 from tests.unit.kube.test_left import BACKUP, House
 
 NIGHTLY = bool(os.environ.get("CINDERBANK_NIGHTLY"))
@@ -127,8 +129,10 @@ class Shop(House):
         self.kube.delete(object_path(key.kind, key.namespace, key.name), key.uid)
         self.see(key)
 
-    def work(self, until: str = "") -> Shop:
-        """Ticks until the first backup is in this stage, or until all have ended."""
+    def work(self, until: str = "", late_poll_seconds: float = 0.5) -> Shop:
+        """Ticks until the first backup is in this stage, or until all have ended. After two minutes the queue is looked
+        at only every `late_poll_seconds`."""
+        late_at = self.clock.now() + timedelta(minutes=2)
         end, working = self.clock.now() + timedelta(hours=6), set(self.keys)
         while working and self.raw(self.keys[0]).get("status", {}).get("set", {}).get("stage") != until:
             assert self.clock.now() < end, self.reasons("Ready")
@@ -136,7 +140,7 @@ class Shop(House):
                 _, raw = self.watch.pop(0)
                 self.context.sets.see(key_of(raw), raw)
             if (key := self.queue.take_due()) is None:
-                self.clock.advance(0.5)
+                self.clock.advance(0.5 if self.clock.now() < late_at else late_poll_seconds)
                 continue
             self._tick(key)
             if not self.raw(key) or self.raw(key)["status"]["phase"] in ("Completed", "Failed"):
@@ -202,9 +206,10 @@ def test_hooks_need_no_set() -> None:
 
 @pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("down_seconds", [2, 3600])
-def test_the_operator_is_killed_at_each_effect(when: str, down_seconds: int) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(5, 1))
+def test_the_operator_is_killed_at_each_effect(when: str, down_seconds: int, stride: int) -> None:
     found = set()
-    for effect in range(Shop(2, hook()).work(until="Done").faults.begun):
+    for effect in every(stride, range(Shop(2, hook()).work(until="Done").faults.begun)):
         shop = Shop(2, hook())
         shop.faults.crashes, shop.down_seconds = {(effect, when)}, down_seconds
         shop.work().check()
@@ -237,7 +242,7 @@ def test_nothing_runs_if_a_hook_finds_no_pod() -> None:
 def test_a_pod_that_cannot_be_reached_does_not_keep_the_others_frozen() -> None:
     shop = Shop(1, hook("db"), hook("fs")).work(until="Thawing")
     shop.pods.unreachable.add("fs-0")
-    assert shop.work().check().reasons("Ready") == ["HookUnreachable"]
+    assert shop.work(late_poll_seconds=30).check().reasons("Ready") == ["HookUnreachable"]
     assert shop.freeze_problems() == ["", "expired"]
 
 

@@ -9,11 +9,12 @@ from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, ide
 from cinderbank.facts import LostRanges
 from cinderbank.model import adapter
 from cinderbank.runs.record import Record
-from tests.crash.simulation import BackupSimulation, RestoreSimulation, run
+from tests.crash.simulation import BackupSimulation, RestoreSimulation, every, run
 from tests.fakes.bank import Session
 from tests.fakes.cloud import Image, Snapshot, Volume
 from tests.fakes.records import FakeObject
 from tests.stage.releases import RELEASES, stored
+from tests.sweeps import sample_and_all
 
 STATES = {
     (release, scenario): [each for each in lines if each["scenario"] == scenario]
@@ -58,9 +59,10 @@ def left_in_the_cloud(site):
 
 
 @pytest.mark.parametrize(("release", "scenario"), STATES)
-def test_a_run_ends_as_it_would_have_from_each_step(release, scenario):
+@pytest.mark.parametrize("stride", sample_and_all(11, 1))
+def test_a_run_ends_as_it_would_have_from_each_step(release, scenario, stride):
     expected = STATES[release, scenario][-1]["object"]["status"]["outcome"]
-    for state in STATES[release, scenario]:
+    for state in every(stride, STATES[release, scenario]):
         site = continued(state)
         run(site, until=spoiled if scenario == "drill-that-differs" else None)
         outcome = site.stored.record.memory.outcome
@@ -74,8 +76,9 @@ def test_a_run_ends_as_it_would_have_from_each_step(release, scenario):
 
 
 @pytest.mark.parametrize(("release", "scenario"), STATES)
-def test_a_run_can_be_deleted_at_each_step(release, scenario):
-    for state in STATES[release, scenario]:
+@pytest.mark.parametrize("stride", sample_and_all(11, 1))
+def test_a_run_can_be_deleted_at_each_step(release, scenario, stride):
+    for state in every(stride, STATES[release, scenario]):
         site = continued(state)
         site.stored.delete()
         assert run(site).stored.gone, state["step"]

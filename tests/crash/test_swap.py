@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pickle
 from dataclasses import replace
-from itertools import count
+from itertools import count, product
 
 import pytest
 
@@ -19,6 +19,7 @@ from cinderbank.runs.steps import Offline
 from cinderbank.runs.storage_class import ClassFacts
 from cinderbank.runs.tick import tick_blocked
 from tests.crash.swaps import Swaps, condition, outcomes
+from tests.sweeps import sample_and_all, sampled
 
 CLAIMS = ("data-0", "wal-0", "data-1")
 RESERVE = ClaimRequest("data-0", mode=ClaimMode.RESERVE)
@@ -94,14 +95,15 @@ def test_one_restart_swaps_all_volumes_and_one_more_goes_back(lag, makes_claims)
 
 
 @pytest.mark.parametrize("undoes", [False, True], ids=["replace", "undo"])
-def test_a_kill_at_any_effect_of_the_swap_changes_nothing_of_its_result(undoes):
+@pytest.mark.parametrize("stride", sample_and_all(11, 1))
+def test_a_kill_at_any_effect_of_the_swap_changes_nothing_of_its_result(undoes, stride):
     """A kill before an effect leaves what one after the effect before it leaves."""
     before = installed(lag=1)
     before.swap("back", *CLAIMS)
     before.run(until=lambda: not undoes and "keep_volume" in before.faults.effects)
     if undoes:
         before.swap("undo", *CLAIMS, undoes="back")
-    for number in count():
+    for number in count(stride // 2, stride):
         site = copy_of(before)
         restores = list(site.restores.values())[-3:]
         site.faults.crashes = {(site.faults.begun + number, "after")}
@@ -118,7 +120,8 @@ def test_a_kill_at_any_effect_of_the_swap_changes_nothing_of_its_result(undoes):
 
 
 @pytest.mark.parametrize("how", ["cancel", "delete"])
-def test_a_member_that_is_ended_at_any_moment_leaves_all_claims_swapped_or_none(how):
+@pytest.mark.parametrize("stride", sample_and_all(9, 1))
+def test_a_member_that_is_ended_at_any_moment_leaves_all_claims_swapped_or_none(how, stride):
     seen = set()
     going = installed(lag=1)
     ended = going.swap("back", *CLAIMS)[1]
@@ -126,7 +129,7 @@ def test_a_member_that_is_ended_at_any_moment_leaves_all_claims_swapped_or_none(
     while not ended.record.memory.outcome:
         site = copy_of(going)
         back = list(site.restores.values())
-        going.run(until=lambda begun=going.faults.begun: going.faults.begun > begun)
+        going.run(until=lambda begun=going.faults.begun: going.faults.begun >= begun + stride)
         if how == "delete":
             back[1].delete()
         site.edit(back[1], cancel=how == "cancel")
@@ -148,8 +151,11 @@ def test_one_damaged_backup_leaves_the_application_alone():
     assert_untouched(site)
 
 
-@pytest.mark.parametrize("verb", ["hold_claim", "delete_claim", "delete_pod", "create_claim"])
-@pytest.mark.parametrize("error", [InvalidSpec("a webhook says no"), Forbidden("no"), Unavailable("away")])
+SWAP_VERBS = ["hold_claim", "delete_claim", "delete_pod", "create_claim"]
+SWAP_ERRORS = [InvalidSpec("a webhook says no"), Forbidden("no"), Unavailable("away")]
+
+
+@pytest.mark.parametrize(("error", "verb"), sampled(product(SWAP_ERRORS, SWAP_VERBS), 2, unpack=True))
 def test_no_refusal_ends_a_swap_that_has_begun(verb, error):
     site = installed(makes_claims=False)
     back = site.swap("back", *CLAIMS)
@@ -347,8 +353,9 @@ def test_a_claim_that_gets_an_empty_volume_all_the_same_is_reported():
     assert site.run() and list(site.cloud.volumes) == list(site.claims.volumes) == site.claims.provisioned
 
 
-def test_a_cancel_at_any_moment_deletes_no_volume_that_a_claim_has():
-    for ticks in count():
+@pytest.mark.parametrize("stride", sample_and_all(5, 1))
+def test_a_cancel_at_any_moment_deletes_no_volume_that_a_claim_has(stride):
+    for ticks in count(stride // 2, stride):
         site = Swaps()
         site.claims.bind_seconds = 0
         site.claims.add_claim("data-0", wants_other_data=True)

@@ -11,9 +11,18 @@ import pytest
 from cinderbank.facts import GIB, JobFailed, VolumeFacts, VolumeId
 from cinderbank.runs.record import Memory, Phase, Transport
 from tests.builders import BACKUP_ID
-from tests.crash.simulation import BackupSimulation, RestoreSimulation, Simulation, again_after, run
+from tests.crash.simulation import (
+    BackupSimulation,
+    RestoreSimulation,
+    Simulation,
+    again_after,
+    crash_points,
+    every,
+    run,
+)
 from tests.crash.test_backup import assert_no_leftovers
 from tests.fakes.bank import Session
+from tests.sweeps import sample_and_all
 
 EARLIER = "01JC0000000000000000000001"
 VMDK = "vmdk of 512 MiB: data"
@@ -161,28 +170,30 @@ def test_a_backup_falls_back_without_a_new_snapshot(
 
 
 @pytest.mark.parametrize(("prepare", "transport", "reason"), BACKUP_FALLBACKS, ids=BACKUP_IDS)
+@pytest.mark.parametrize("stride", sample_and_all(61, 1))
 def test_a_backup_that_falls_back_with_one_crash(
-    prepare: Callable[[BackupSimulation], None], transport: str, reason: str
+    prepare: Callable[[BackupSimulation], None], transport: str, reason: str, stride: int
 ) -> None:
     clean = backup_with(prepare)
     run(clean)
-    for number, when in itertools.product(range(clean.faults.begun), ("before", "after")):
+    for point in crash_points(range(clean.faults.begun), stride):
         simulation = backup_with(prepare)
-        simulation.faults.crashes = {(number, when)}  # type: ignore[arg-type]
+        simulation.faults.crashes = {point}
         run(simulation)
         assert simulation.crashes == 1
         assert_sealed(simulation, transport, reason)
 
 
 @pytest.mark.parametrize(("prepare", "transport", "reason"), BACKUP_FALLBACKS, ids=BACKUP_IDS)
+@pytest.mark.parametrize("stride", sample_and_all(61, 1))
 def test_a_backup_that_falls_back_with_two_crashes(
-    prepare: Callable[[BackupSimulation], None], transport: str, reason: str
+    prepare: Callable[[BackupSimulation], None], transport: str, reason: str, stride: int
 ) -> None:
     """The first one between the upload that fails and the seal: the rest is as without a fall-back."""
     clean = backup_with(prepare)
     begin = begun_before(clean, "upload_to_image")
     end = begun_before(clean, "seal")
-    for crashes in itertools.chain(*map(again_after, range(begin - 1, end))):
+    for crashes in every(stride, itertools.chain(*map(again_after, range(begin - 1, end)))):
         simulation = backup_with(prepare)
         simulation.faults.crashes = crashes
         run(simulation)
@@ -342,26 +353,32 @@ def restore_with(prepare: Callable[[RestoreSimulation], None], **more: Any) -> R
 
 
 @pytest.mark.parametrize(("prepare", "reason"), RESTORE_FALLBACKS, ids=RESTORE_IDS)
-def test_a_restore_that_falls_back_with_one_crash(prepare: Callable[[RestoreSimulation], None], reason: str) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(61, 1))
+def test_a_restore_that_falls_back_with_one_crash(
+    prepare: Callable[[RestoreSimulation], None], reason: str, stride: int
+) -> None:
     clean = restore_with(prepare)
     run(clean)
     assert_volume(clean, "Raw", reason)
     assert reasons(clean).count(reason) == 1
-    for number, when in itertools.product(range(clean.faults.begun), ("before", "after")):
+    for point in crash_points(range(clean.faults.begun), stride):
         simulation = restore_with(prepare)
-        simulation.faults.crashes = {(number, when)}  # type: ignore[arg-type]
+        simulation.faults.crashes = {point}
         run(simulation)
         assert simulation.crashes == 1
         assert_volume(simulation, "Raw", reason)
 
 
 @pytest.mark.parametrize(("prepare", "reason"), RESTORE_FALLBACKS, ids=RESTORE_IDS)
-def test_a_restore_that_falls_back_with_two_crashes(prepare: Callable[[RestoreSimulation], None], reason: str) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(61, 1))
+def test_a_restore_that_falls_back_with_two_crashes(
+    prepare: Callable[[RestoreSimulation], None], reason: str, stride: int
+) -> None:
     """The first one between the image that is refused and the volume that is there."""
     clean = restore_with(prepare)
     begin = begun_before(clean, "create_image")
     end = begun_before(clean, "set_bootable")
-    for crashes in itertools.chain(*map(again_after, range(begin - 1, end))):
+    for crashes in every(stride, itertools.chain(*map(again_after, range(begin - 1, end)))):
         simulation = restore_with(prepare)
         simulation.faults.crashes = crashes
         run(simulation)

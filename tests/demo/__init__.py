@@ -1,1 +1,1 @@
-"""`make demo`: backs up and restores one volume between two real OpenStack sites."""
+"""`make demo`: backs up and restores one volume between two OpenStack sites, real or simulated (quick.py)."""

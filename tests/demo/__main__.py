@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
+from tests.demo import quick
 from tests.demo.screen import Screen, table
 from tests.demo.sizes import DemoFailed, sizes
 from tests.rig.rig import Rig
@@ -31,7 +32,11 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(130))  # so that the operators end, too
     screen = Screen(steps=6)
     screen.title("Two OpenStack sites, two Kubernetes clusters, one S3 server")
-    if subprocess.run([sys.executable, "-m", "tests.rig", "up"], cwd=ROOT).returncode:
+    code = subprocess.run([sys.executable, "-m", "tests.rig", "up"], cwd=ROOT).returncode
+    if code in (1, 2):  # for a reason that the preflight cannot see, such as a package mirror that is out of reach
+        print("\nThe real sites did not start (see above; `make demo-down` stops the rest). Running `make demo-quick`.")
+        return quick.main()
+    if code:
         return 1
     stage = Stage(Rig.open())
     a, b = stage.site("a"), stage.site("b")
@@ -79,7 +84,7 @@ def play(screen: Screen, a: Site, b: Site) -> None:
     screen.say(f"Cinder volume {restored_id} on {b.stage.rig.backend('b')}")
 
     screen.title("The same bytes? As the back ends hold them, without Cinder or Glance")
-    compare(screen, a.volume_sha256(volume_id), b.volume_sha256(restored_id))
+    screen.compare(a.volume_sha256(volume_id), b.volume_sha256(restored_id))
     left = a.cloud.temporaries() + b.cloud.temporaries()
     if left:
         raise DemoFailed(f"left behind: {left}")
@@ -129,14 +134,6 @@ def follow(screen: Screen, namespace: Namespace, kind: str) -> Object:
     if phase_of(found) != "Completed":
         raise DemoFailed(json.dumps(found["status"], indent=1))
     return found
-
-
-def compare(screen: Screen, at_a: str, at_b: str) -> None:
-    screen.say(f"A  sha256 {at_a}")
-    screen.say(f"B  sha256 {at_b}")
-    if at_a != at_b:
-        raise DemoFailed("the two volumes differ")
-    screen.say("Equal.")
 
 
 def figures(done: Object, back: Object) -> list[tuple[str, str]]:

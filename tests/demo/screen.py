@@ -6,6 +6,8 @@ import sys
 import time
 from collections.abc import Sequence
 
+from tests.demo.sizes import DemoFailed
+
 WIDTH = 78
 
 
@@ -33,6 +35,14 @@ class Screen:
 
     def command(self, text: str) -> None:
         self._print(f"        $ {text}")
+
+    def compare(self, sha256_at_a: str, sha256_at_b: str) -> None:
+        """Raises DemoFailed if they differ."""
+        self.say(f"A  sha256 {sha256_at_a}")
+        self.say(f"B  sha256 {sha256_at_b}")
+        if sha256_at_a != sha256_at_b:
+            raise DemoFailed("the two volumes differ")
+        self.say("Equal.")
 
     def live(self, text: str) -> None:
         """The moving line; where there is no terminal, a line when it says something new."""

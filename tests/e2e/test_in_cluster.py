@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from cinderbank.config import installed_version
 from cinderbank.jobs.job import TRANSFER as TRANSFER_JOB
 from cinderbank.kube.jobs import KIND_LABEL
 from tests.rig import node
@@ -27,7 +28,7 @@ pytestmark = [pytest.mark.timeout(2400), pytest.mark.alone, pytest.mark.disaster
 PUSH, WITH_HELM, WITH_KUBECTL, READY, UNINSTALL, SECRETS, BANK, BACKUP, POLICY, RESTORE = blocks(
     "docs/getting-started.md"
 )
-[README] = blocks("README.md")
+*_, README = blocks("README.md")
 OPERATOR, TRANSFER = "app.kubernetes.io/component=operator", f"{KIND_LABEL}={TRANSFER_JOB.name}"
 CONTENT = Content(size_gib=1, used_mib=64, seed=31)
 STORED_BEFORE = 20
@@ -147,7 +148,7 @@ def test_getting_started(stage: Stage, tmp_path: Path, image: str, volume_id: st
     user.own.wait("vbp", "nightly", lambda o: condition(o, "Ready").get("status") == "True", seconds=LIMIT_SECONDS)
     [pod] = user.pods(OPERATOR)
     [container] = pod["status"]["containerStatuses"]
-    assert (container["image"], container["restartCount"]) == (f"{image}:0.1.0", 0)
+    assert (container["image"], container["restartCount"]) == (f"{image}:{installed_version()}", 0)
     user.runs(UNINSTALL)
     assert user.own.get("vbk", "db") is not None
 

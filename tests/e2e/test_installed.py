@@ -1,4 +1,4 @@
-"""Installs the command with pip, as users do: outside of the checkout, and with the newest libraries that it allows."""
+"""Installs the command as the README says: outside of the checkout, and with the newest libraries that it allows."""
 
 from __future__ import annotations
 
@@ -10,15 +10,18 @@ from pathlib import Path
 import pytest
 
 from cinderbank.client.advice import advice
+from cinderbank.config import installed_version
 from tests.stage.bank_shell import BankShell
 from tests.stage.cloud import Content
 from tests.stage.docs import shell
 from tests.stage.operator_process import ROOT
+from tests.stage.readme import INSTALL, try_it
 from tests.stage.site import Stage, backup
 
 pytestmark = pytest.mark.nightly
 
 SOURCES = {
+    "clone": f"git clone --quiet {ROOT} .; source=.",
     # uv builds the wheel from the source distribution, so that one is tested too.
     "wheel": f"{Path(sys.executable).parent}/uv build --quiet --out-dir dist {ROOT}; source=$(echo dist/*.whl)",
     "git": f"source=git+file://{ROOT}@$(git -C {ROOT} rev-parse HEAD)",
@@ -29,13 +32,20 @@ SOURCES = {
 def installed(request, tmp_path_factory) -> Path:
     """The folder of the programs."""
     folder = tmp_path_factory.mktemp(request.param)
-    install = f'{sys.executable} -m venv venv; venv/bin/pip install --quiet --no-compile "$source"'
-    shell(f"unset PYTHONPATH; {SOURCES[request.param]}; {install}", folder)
-    return folder / "venv/bin"
+    assert INSTALL.endswith("pip install .")
+    install = INSTALL.removesuffix(".") + '"$source"'
+    shell(f"unset PYTHONPATH; {SOURCES[request.param]}; {install}", folder, Path(sys.executable), PIP_NO_COMPILE="1")
+    return folder / "dist/venv/bin"
 
 
 def run(installed: Path, words: str, folder: Path, **variables: str) -> str:
     return shell(f"unset PYTHONPATH; {installed}/{words}", folder, XDG_STATE_HOME=str(folder), **variables)
+
+
+def test_the_first_commands_of_the_readme_work(installed: Path, tmp_path: Path) -> None:
+    """It needs no rig."""
+    assert run(installed, "cinderbank --version", tmp_path) == f"cinderbank {installed_version()}\n"
+    try_it(installed, tmp_path)
 
 
 def test_it_backs_up_and_restores(installed: Path, stage: Stage, tmp_path: Path) -> None:

@@ -66,7 +66,7 @@ def test_lost_ranges_of_the_first_release_are_kept_and_their_object_can_be_appli
                 patch = json.dumps({"status": salvage["status"]})
                 return found.home.run("patch", "vrs", "salvage", "--subresource=status", "--type=merge", "-p", patch)
 
-        until(is_written, 60, "the status of the first release")
+        until(is_written, 60, "the status of version 0.1.0")
         found.start()
         now = found.home.wait("vrs", "salvage", lambda o: "bytes" in o["status"]["lost"], seconds=60)
         assert now["status"]["lost"] == {"count": 1, "bytes": 4096, "lostBytes": 4096, "ranges": ["8192-12287"]}

@@ -65,24 +65,26 @@ def qcow2_with(content: bytes, chunk_bytes: int) -> bytes:
     return b"".join([*made.metadata(), *data, bytes(made.padding_bytes)])
 
 
-def volume_in(qcow2: bytes) -> bytes:
-    """Decode an image by its tables alone. Optional features are not supported."""
+def clusters_in(qcow2: bytes) -> Iterator[tuple[int, bytes]]:
+    """Offset and data of each allocated cluster, by the image's tables alone. Optional features are not supported."""
     offset_bits = 0x00FF_FFFF_FFFF_FE00
     cluster_bits, size = struct.unpack_from(">IQ", qcow2, 20)
     l1_entries, l1_offset = struct.unpack_from(">IQ", qcow2, 36)
     cluster = 1 << cluster_bits
-    volume, at = bytearray(-(-size // cluster) * cluster), 0
-    for table in struct.unpack_from(f">{l1_entries}Q", qcow2, l1_offset):
-        entries = (0,) * (cluster // 8)
-        if table:
-            entries = struct.unpack_from(f">{cluster // 8}Q", qcow2, table & offset_bits)
-        for entry in entries:
+    for number, table in enumerate(struct.unpack_from(f">{l1_entries}Q", qcow2, l1_offset)):
+        entries = struct.unpack_from(f">{cluster // 8}Q", qcow2, table & offset_bits) if table else ()
+        for index, entry in enumerate(entries, number * cluster // 8):
             if entry:
-                host = entry & offset_bits
-                volume[at : at + cluster] = qcow2[host : host + cluster]
-            at += cluster
-    assert len(volume) == -(-size // cluster) * cluster, "a cluster lies behind an end"
-    return bytes(volume[:size])
+                at, host = index * cluster, entry & offset_bits
+                assert at < size and host + cluster <= len(qcow2), "a cluster lies behind an end"
+                yield at, qcow2[host : host + min(cluster, size - at)]
+
+
+def volume_in(qcow2: bytes) -> bytes:
+    volume = bytearray(*struct.unpack_from(">Q", qcow2, 24))
+    for at, data in clusters_in(qcow2):
+        volume[at : at + len(data)] = data
+    return bytes(volume)
 
 
 def cut(body: bytes | bytearray, block_bytes: int) -> Iterator[bytes]:

@@ -6,6 +6,7 @@ It has the methods of `kube.client.KubeApi` that the operator uses. tests/integr
 from __future__ import annotations
 
 import copy
+import marshal
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
@@ -15,6 +16,14 @@ from urllib.parse import unquote
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
 
 Object = dict[str, Any]
+
+
+def deep_copy(value: Any) -> Any:
+    """As `copy.deepcopy`, but much faster for JSON."""
+    try:
+        return marshal.loads(marshal.dumps(value, 2))  # version 2 shares nothing within the copy, like JSON
+    except ValueError:
+        return copy.deepcopy(value)
 
 
 class FakeKube:
@@ -32,23 +41,23 @@ class FakeKube:
 
     def put(self, path: str, body: Mapping[str, Any]) -> Object:
         """Store an object, as a user would."""
-        found = copy.deepcopy(dict(body))
+        found = deep_copy(dict(body))
         metadata = found.setdefault("metadata", {})
         self._version += 1
         metadata.setdefault("uid", f"uid-{self._version}")
         metadata["resourceVersion"] = str(self._version)
         metadata.setdefault("generation", 1)
         self.objects[path] = found
-        return copy.deepcopy(found)
+        return deep_copy(found)
 
     def get(self, path: str) -> Object | None:
-        return copy.deepcopy(self.objects.get(path))
+        return deep_copy(self.objects.get(path))
 
     def list_all(self, path: str, labels: str = "", field_selector: str = "") -> Iterator[Object]:
         self.lists.append((path, labels))
         for where, found in sorted(self.objects.items()):
             if where.rpartition("/")[0] == path and _selects(labels, found) and _has_fields(field_selector, found):
-                yield copy.deepcopy(found)
+                yield deep_copy(found)
 
     def has_any(self, path: str, labels: str) -> bool:
         return any(self.list_all(path, labels))
@@ -66,7 +75,7 @@ class FakeKube:
         where = path.removesuffix("/status")
         self._wrote("status", where)
         found = self._changeable(where, body["metadata"])
-        found["status"] = copy.deepcopy(body["status"])
+        found["status"] = deep_copy(body["status"])
         return self._changed(where, found)
 
     def json_patch(self, path: str, operations: Sequence[Mapping[str, Any]], field_manager: str) -> Object:
@@ -127,7 +136,7 @@ class FakeKube:
             self.writes.append((verb, unquote(path)))
 
     def _changeable(self, path: str, metadata: Mapping[str, Any]) -> Object:
-        return copy.deepcopy(self._current(path, metadata))
+        return deep_copy(self._current(path, metadata))
 
     def _current(self, path: str, metadata: Mapping[str, Any]) -> Object:
         if path not in self.objects:
@@ -142,7 +151,7 @@ class FakeKube:
         self._version += 1
         found["metadata"]["resourceVersion"] = str(self._version)
         self.objects[path] = found
-        return copy.deepcopy(found)
+        return deep_copy(found)
 
 
 _TERM = re.compile(r"(?P<key>[^=, ]+)(?:=(?P<value>[^,]*)| in \((?P<values>[^)]*)\))?(?:,|$)")
@@ -171,7 +180,7 @@ def _merge(into: Object, patch: Mapping[str, Any]) -> None:
                 into[name] = {}
             _merge(into[name], value)
         else:
-            into[name] = copy.deepcopy(value)
+            into[name] = deep_copy(value)
 
 
 def _has_fields(selector: str, found: Object) -> bool:

@@ -9,7 +9,7 @@ import json
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
@@ -17,6 +17,7 @@ from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError, SourceGone
 from cinderbank.kube.paths import GROUP_VERSION_PATH
 from cinderbank.model import API_VERSION, GROUP, VERSION
+from tests.fakes.http_server import LoopbackServer
 from tests.fakes.kube import FakeKube, Object
 
 PLURALS = {each.plural for each in RESOURCES} | {"configmaps", "deployments", "events", "persistentvolumeclaims"}
@@ -153,19 +154,11 @@ class _Handler(BaseHTTPRequestHandler):
         """Keep the output of tests clean."""
 
 
-class _Server(ThreadingHTTPServer):
-    daemon_threads = True
-    request_queue_size = 64
-
-    def handle_error(self, *args: Any) -> None:
-        """Ignore broken connections: an operator that ends drops its watches."""
-
-
 @contextmanager
 def serving(kube: WatchedKube) -> Iterator[Object]:
     """The kubeconfig to reach it."""
     ending = threading.Event()
-    server = _Server(("127.0.0.1", 0), type("Handler", (_Handler,), {"kube": kube, "ending": ending}))
+    server = LoopbackServer(type("Handler", (_Handler,), {"kube": kube, "ending": ending}))
     threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
     named = {"name": "here"}
     try:

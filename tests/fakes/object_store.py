@@ -34,8 +34,14 @@ class _InTurn(Executor):
         return future
 
 
+def _no_hook(count: int, verb: str, key: str) -> None:
+    pass
+
+
 def _hooked(hook: Callable[[int, str, str], object], count: int, verb: str, key: str) -> None:
     """A hook holds the lock of its store, so its own requests cannot come from other threads."""
+    if hook is _no_hook:
+        return
     context = copy_context()
     context.run(THREADS.set, lambda _: _InTurn())
     context.run(hook, count, verb, key)
@@ -56,8 +62,8 @@ class MemoryStore:
         self.classes: dict[str, str] = {}
         """The storage classes other than STANDARD, by key."""
         self.archived: set[str] = set()
-        self.after_request: Callable[[int, str, str], None] = lambda count, verb, key: None
-        self.before_request: Callable[[int, str, str], None] = lambda count, verb, key: None
+        self.after_request: Callable[[int, str, str], None] = _no_hook
+        self.before_request: Callable[[int, str, str], None] = _no_hook
         self._failures: dict[str, list[tuple[BaseException, When]]] = {}
         self._dropped: set[str] = set()
         self._hidden: dict[str, int] = {}
@@ -189,7 +195,7 @@ class MemoryStore:
 
     def _rows(self, prefix: str, delimiter: str, start_after: str) -> list[Listed]:
         rows: dict[str, Listed] = {}
-        for key, body in sorted(each for each in list(self.objects.items()) if each[0].startswith(prefix)):
+        for key, body in sorted([each for each in list(self.objects.items()) if each[0].startswith(prefix)]):
             if key <= start_after:
                 continue
             if self._hidden.get(key, 0) > 0:

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from email.message import Message
 from email.utils import format_datetime
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 from urllib.parse import parse_qsl, quote_plus, unquote, urlsplit
 from xml.etree import ElementTree
@@ -22,6 +22,7 @@ from xml.sax.saxutils import escape
 
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import Retries, S3Store
+from tests.fakes.http_server import LoopbackServer
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.signatures import fault_of
 
@@ -93,11 +94,9 @@ def no_conditions(answer: Answer) -> Rule:
     return lambda request: answer if request.method == "PUT" and "If-None-Match" in request.headers else None
 
 
-class S3Server(ThreadingHTTPServer):
-    daemon_threads = True
-
+class S3Server(LoopbackServer):
     def __init__(self, store: MemoryStore | None = None, tls: ssl.SSLContext | None = None) -> None:
-        super().__init__(("127.0.0.1", 0), _Handler)
+        super().__init__(_Handler)
         self._scheme = "http" if tls is None else "https"
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
@@ -113,9 +112,6 @@ class S3Server(ThreadingHTTPServer):
     @property
     def url(self) -> str:
         return f"{self._scheme}://127.0.0.1:{self.server_port}"
-
-    def handle_error(self, *args: Any) -> None:
-        """Ignore broken connections: some tests disconnect on purpose."""
 
     @property
     def bank_file(self) -> str:
@@ -226,6 +222,11 @@ class _Handler(BaseHTTPRequestHandler):
     def setup(self) -> None:
         super().setup()
         self.server.connections += 1
+
+    def handle_expect_100(self) -> bool:
+        super().handle_expect_100()
+        self.wfile.flush()  # or botocore waits a second before it sends the body
+        return True
 
     def _answer(self) -> None:
         url = urlsplit(self.path)

@@ -13,6 +13,7 @@ import re
 import zlib
 from collections.abc import Callable, Iterable
 from email.message import Message
+from functools import cache
 from urllib.parse import quote, unquote, urlsplit
 
 NEVER_SIGNED = frozenset(
@@ -66,10 +67,16 @@ def _signature(method: str, target: str, headers: Message, claim: re.Match[str],
         headers["x-amz-content-sha256"],
     )
     digest = hashlib.sha256("\n".join(lines).encode()).hexdigest()
+    text = f"AWS4-HMAC-SHA256\n{headers['x-amz-date']}\n{claim['scope']}\n{digest}"
+    return hmac.new(_signing_key(secret, claim["scope"]), text.encode(), "sha256").hexdigest()
+
+
+@cache
+def _signing_key(secret: str, scope: str) -> bytes:
     key = f"AWS4{secret}".encode()
-    for part in (*claim["scope"].split("/"), f"AWS4-HMAC-SHA256\n{headers['x-amz-date']}\n{claim['scope']}\n{digest}"):
+    for part in scope.split("/"):
         key = hmac.digest(key, part.encode(), "sha256")
-    return key.hex()
+    return key
 
 
 def _fault_of_body(method: str, headers: Message, body: bytes) -> tuple[int, str, str] | None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from itertools import count
 
 from cinderbank.bank.store import Peeked, joined
 from cinderbank.bank.versions import BucketLock, LockMode, Retention, Version
@@ -35,7 +34,7 @@ class VersionedMemoryStore(MemoryStore):
         self.kept: dict[str, list[Kept]] = {}
         """Newest first."""
         self.moves_times, self.lists_late, self.has_own_etags = moves_times, lists_late, has_own_etags
-        self._ids = count()
+        self._ids = iter(range(2**62))  # tests copy it, which Python 3.14 refuses for itertools.count
 
     def _add(self, key, body, retention=None):
         self.now += timedelta(milliseconds=10)

@@ -13,8 +13,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
-from lupa.lua51 import LuaRuntime, lua_type
 
 FOLDER = Path(__file__).resolve().parents[2] / "deploy" / "gitops" / "argocd"
 HEALTH = "resource.customizations.health."
@@ -29,6 +29,10 @@ dofile, loadfile = nil, nil
 """
 
 
+def _lua51() -> Any:
+    return pytest.importorskip("lupa.lua51", reason="lupa, which runs Lua, has no wheel for this Python")
+
+
 @cache
 def config_map() -> dict[str, str]:
     """The entries of argocd-cm that deploy/gitops/argocd makes: key -> text."""
@@ -38,6 +42,7 @@ def config_map() -> dict[str, str]:
     return {key: (FOLDER / file).read_text() for key, file in pairs}
 
 
+@cache
 def actions_of(kind: str) -> dict[str, Any]:
     """discovery.lua and definitions of a kind."""
     found: dict[str, Any] = yaml.safe_load(config_map()[f"{ACTIONS}cinderbank.io_{kind}"])
@@ -76,7 +81,7 @@ def _cleaned(made: Any, found: Any) -> Any:
 
 def run(script: str, found: Mapping[str, Any]) -> Any:
     """What the script returns, as JSON values. Raises LuaError."""
-    lua = LuaRuntime(register_eval=False, register_builtins=False, unpack_returned_tuples=True)
+    lua = _lua51().LuaRuntime(register_eval=False, register_builtins=False, unpack_returned_tuples=True)
     lua.execute('getmetatable("").__index = nil')
     lua.execute(SANDBOX)
     lua.globals().python = None
@@ -84,7 +89,7 @@ def run(script: str, found: Mapping[str, Any]) -> Any:
     return _from_lua(lua.execute(script))
 
 
-def _to_lua(lua: LuaRuntime, value: Any) -> Any:
+def _to_lua(lua: Any, value: Any) -> Any:
     if isinstance(value, dict):
         return lua.table_from({key: _to_lua(lua, each) for key, each in value.items()})
     if isinstance(value, list):
@@ -94,7 +99,7 @@ def _to_lua(lua: LuaRuntime, value: Any) -> Any:
 
 def _from_lua(value: Any) -> Any:
     """As gopher-json does: a table with a first element is a list, and so is an empty one."""
-    if lua_type(value) != "table":
+    if _lua51().lua_type(value) != "table":
         return value
     items = dict(value.items())
     if not items or 1 in items:

@@ -7,15 +7,19 @@ field of the object is a variable.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
-import celpy
 import yaml
 
 from tests.gitops.kstatus import CURRENT, FAILED, IN_PROGRESS
+
+sys.modules.setdefault("re2", ModuleType("re2"))  # pyproject.toml leaves it out; matches() would raise
+import celpy  # noqa: E402
 
 FILE = Path(__file__).resolve().parents[2] / "deploy/gitops/flux/health-checks/health-checks.yaml"
 ORDER = (("inProgress", IN_PROGRESS), ("failed", FAILED), ("current", CURRENT))

@@ -1,7 +1,7 @@
 """Creates a bank that later releases must be able to read: `python -m tests.golden.make KIND DIRECTORY`.
 
 It is run once for each format version, and its result is kept: a new one would not prove that old banks can be read.
-`format-1/` was created again before the first release, when the content hash became a hash over the hashes of the
+`format-1/` was created again before version 0.1.0, when the content hash became a hash over the hashes of the
 chunks.
 """
 

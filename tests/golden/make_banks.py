@@ -3,6 +3,9 @@
     git archive RELEASE | tar x -C TREE
     PYTHONPATH=TREE/operator:TREE python tests/golden/make_banks.py tests/golden/RELEASE
 
+Since version 0.3.0, `patches`, `encrypted-patches` and `locks` are beside them: what TREE's own make_patches.py and
+make_locks.py write.
+
 It is run once for each release. A bank that is written again would prove nothing about the old one.
 """
 

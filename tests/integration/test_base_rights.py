@@ -43,7 +43,7 @@ BACKUPS = f"{GROUP}/volumebackups"
 CHANGED = (BACKUPS, f"{GROUP}/volumerestores")
 """In their finalizers, and what a policy cancels or gives up."""
 PATCHED = (*CHANGED, f"{GROUP}/volumebackuppolicies")
-"""The first release leaves a finalizer on a policy."""
+"""Version 0.1.0 leaves a finalizer on a policy."""
 MADE = (*CHANGED, f"{GROUP}/bankchecks")
 """By policies and by the maintenance of a bank."""
 

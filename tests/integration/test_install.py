@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from cinderbank.config import load_settings
+from cinderbank.config import installed_version, load_settings
 from cinderbank.errors import Forbidden
 from cinderbank.kube.claims import KubeClaims
 from cinderbank.kube.jobs import IDENTITY_VOLUME
@@ -25,7 +25,7 @@ from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, PERSISTENT_VO
 
 DOCS = {path.name: path.read_text() for path in (ROOT / "docs").glob("*.md")}
 REPOSITORY = "registry.example.org/cinderbank"
-IMAGE = f"{REPOSITORY}:0.1.0"
+IMAGE = f"{REPOSITORY}:{installed_version()}"
 _, WITH_HELM, WITH_KUBECTL, _, UNINSTALL, *_ = blocks("docs/getting-started.md")
 OUR_SET = re.compile(r"cinderbank (init|backup|restore|retry) [^`\n]*|--set FIELD")
 VALUES = sorted(

@@ -1,54 +1,37 @@
-"""The commands that swap and reserve the volumes of claims, with the real operator: `python -m tests.life.claim_commands`.
+"""The commands that swap and reserve the volumes of claims, with the real operator."""
 
-Each scene runs in a fork of one prepared site. The last line has the result of each as JSON.
-"""
-
-import gc
 import io
 import json
 import random
-import sys
-import tempfile
 from functools import partial
 from itertools import count
-from pathlib import Path
 from unittest.mock import patch
 
 import urllib3
 
-from tests.life.clock import DAY, HOUR, MINUTE, ProcessClock
-
-clock = ProcessClock(1)
-
-from cinderbank.client import cluster  # noqa: E402
-from cinderbank.client.doctor import examine_objects  # noqa: E402
-from cinderbank.client.specs import merged  # noqa: E402
-from cinderbank.facts import JobFailed  # noqa: E402
-from cinderbank.kube.paths import claim_path, collection_path, object_path  # noqa: E402
-from cinderbank.ports.jobs import BackupTransfer  # noqa: E402
-from cinderbank.ui.lists import lists_of  # noqa: E402
-from cinderbank.ui.mirror import item_of  # noqa: E402
-from tests.life.control_plane import STATEFUL_SETS  # noqa: E402
-from tests.life.forks import in_fork  # noqa: E402
-from tests.life.memo import remember_results  # noqa: E402
-from tests.life.site import Site  # noqa: E402
-from tests.life.team import Team  # noqa: E402
+from cinderbank.client import cluster
+from cinderbank.client.doctor import examine_objects
+from cinderbank.client.specs import merged
+from cinderbank.facts import JobFailed
+from cinderbank.kube.paths import claim_path, collection_path, object_path
+from cinderbank.ports.jobs import BackupTransfer
+from cinderbank.ui.lists import lists_of
+from cinderbank.ui.mirror import item_of
+from tests.life.clock import DAY, HOUR, MINUTE
+from tests.life.control_plane import STATEFUL_SETS
+from tests.life.forks import in_fork
+from tests.life.site import Site
+from tests.life.team import Team
 
 REPLACE = "restore -l app=db --replace --yes"
 UNDO = "restore -l app=db --undo --yes"
 RESERVE = "restore --all --claims -A --yes --wait"
-SCENES = {}
-
-
-def scene(function):
-    SCENES[function.__name__] = function
-    return function
 
 
 class Shop:
     """Two claims under one policy. They had the data `first` and `second` in its runs, and have `live` now."""
 
-    def __init__(self, folder):
+    def __init__(self, clock, folder):
         self.site = Site(clock, random.Random(1), folder)
         self.team, self.kube = Team(self.site, random.Random(1)), self.site.kube
         self.disks = self.team.of("db")
@@ -89,7 +72,7 @@ class Shop:
     def shown(self):
         """The volumes of the restores on the page, the reasons of their problems there, and what `doctor` finds."""
         restores = json.loads(json.dumps(self.restores()))
-        rows = lists_of(map(item_of, restores), clock.now().timestamp()).rows
+        rows = lists_of(map(item_of, restores), self.site.clock.now().timestamp()).rows
         found = [each.level for each in examine_objects(restores)]
         return sorted(it["volume"] for it in rows["activity"]), [it["reason"] for it in rows["problems"]], found
 
@@ -140,7 +123,6 @@ def kill_at_every_request(shop, words, check):
             return
 
 
-@scene
 def a_rollback_shows_its_plan_asks_and_restarts_once(shop):
     old = [shop.team.volume_of(each) for each in shop.disks]
     plan = json.loads(shop.site.command(*"restore -l app=db --replace --dry-run -o json".split()).out)  # noqa: SIM905
@@ -163,7 +145,6 @@ def a_rollback_shows_its_plan_asks_and_restarts_once(shop):
     assert shop.shown() == (["data-db-0", "data-db-0", "wal", "wal"], [], [])
 
 
-@scene
 def a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     assert "NothingToUndo" in shop.runs(UNDO, 64)
     shop.runs(REPLACE)
@@ -185,7 +166,6 @@ def a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     shop.has("live")
 
 
-@scene
 def a_run_that_lacks_a_claim_is_passed_over_also_without_objects(shop):
     wal = shop.disks[1].volume.id
     shop.write("third")
@@ -203,7 +183,6 @@ def a_run_that_lacks_a_claim_is_passed_over_also_without_objects(shop):
     shop.has("first")
 
 
-@scene
 def backups_of_one_command_are_one_run(shop):
     shop.runs("backup --claim data-db-0 --tag why=alone --wait")
     shop.runs("backup --claim wal --tag why=alone --wait")
@@ -215,7 +194,6 @@ def backups_of_one_command_are_one_run(shop):
     shop.has("by hand")
 
 
-@scene
 def a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
     claim = shop.kube.get(claim_path("team", "data-db-0"))
     for name in ("data-db-1", "data-db-extra-0"):
@@ -231,7 +209,6 @@ def a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
     assert len(shop.restores()) == 1
 
 
-@scene
 def a_failed_set_changes_nothing_and_is_retried_as_a_whole(shop):
     shop.fail_jobs(lambda request: request.backup_id == shop.disks[1].backups[-1].id)
     shop.runs(REPLACE, 1)
@@ -245,7 +222,6 @@ def a_failed_set_changes_nothing_and_is_retried_as_a_whole(shop):
     shop.has("live")
 
 
-@scene
 def an_incomplete_set_blocks_others_and_gives_way_to_a_newer_run(shop):
     shop.kill_with_one_member(REPLACE)
     assert "cinderbank cancel" in shop.runs(f"{REPLACE} --as-of 1d", 64)
@@ -260,7 +236,6 @@ def an_incomplete_set_blocks_others_and_gives_way_to_a_newer_run(shop):
     assert shop.phases() == ["Canceled", "Completed", "Completed"] and shop.restarts() == 1
 
 
-@scene
 def a_result_that_nobody_saw_is_news_for_an_hour(shop):
     def after(seconds):
         shop.site.run(seconds, may_doze=True)
@@ -271,7 +246,6 @@ def a_result_that_nobody_saw_is_news_for_an_hour(shop):
     assert [in_fork(partial(after, each)) for each in (HOUR / 2, 2 * HOUR)] == [2, 4]
 
 
-@scene
 def a_missing_right_is_named(shop):
     answer = urllib3.PoolManager.urlopen
 
@@ -286,7 +260,6 @@ def a_missing_right_is_named(shop):
     assert not shop.restores()
 
 
-@scene
 def a_rollback_is_killed_at_every_request(shop):
     def check(said):
         shop.has("second")
@@ -295,7 +268,6 @@ def a_rollback_is_killed_at_every_request(shop):
     kill_at_every_request(shop, f"{REPLACE} --as-of 1h", check)
 
 
-@scene
 def an_undo_is_killed_at_every_request(shop):
     def check(said):
         shop.has("live")
@@ -306,7 +278,6 @@ def an_undo_is_killed_at_every_request(shop):
     kill_at_every_request(shop, UNDO, check)
 
 
-@scene
 def a_reservation_is_killed_at_every_request(shop):
     def check(said):
         assert [each["status"]["swap"]["stage"] for each in shop.restores()] == ["Reserved"] * 2
@@ -316,7 +287,6 @@ def a_reservation_is_killed_at_every_request(shop):
     kill_at_every_request(shop, RESERVE, check)
 
 
-@scene
 def a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
     shop.runs(f"{REPLACE} --as-of 1d")
     shop.write("third")
@@ -335,7 +305,6 @@ def a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
     assert "is skipped" in shop.runs(RESERVE) and shop.phases() == ["Completed"] * 2
 
 
-@scene
 def a_claim_that_came_too_early_is_told_the_way_out(shop):
     shop.lose_the_cluster()
     shop.runs("restore --claim wal --reserve --yes --wait")
@@ -347,7 +316,6 @@ def a_claim_that_came_too_early_is_told_the_way_out(shop):
     shop.runs(RESERVE)
 
 
-@scene
 def an_empty_volume_does_not_count_as_restored(shop):
     shop.lose_the_cluster()
     claim = {"accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem", "storageClassName": "fast"}
@@ -379,7 +347,6 @@ def an_empty_volume_does_not_count_as_restored(shop):
     assert "ClaimHasOtherVolume" in shop.runs("restore --claim wal --to-claim new --reserve --yes", 1)
 
 
-@scene
 def each_namespace_restores_with_its_own_bank(shop):
     shop.lose_the_cluster()
     assert "but of: team" in shop.runs("restore --all --claims -n spare --yes", 64)
@@ -400,17 +367,4 @@ def each_namespace_restores_with_its_own_bank(shop):
     assert [each["metadata"]["namespace"] for each in shop.restores()] == ["spare"] * 2 + ["team"] * 2
 
 
-def result_of(name, shop):
-    try:
-        in_fork(partial(SCENES[name], shop))
-    except AssertionError as error:
-        print(name, error, file=sys.stderr)
-        return str(error)
-    return "ok"
-
-
-gc.disable()  # each fork is short-lived
-remember_results()
-with tempfile.TemporaryDirectory() as folder:
-    prepared = Shop(Path(folder))
-    print(json.dumps({name: result_of(name, prepared) for name in sys.argv[1:] or SCENES}))
+prepare = Shop

@@ -1,45 +1,27 @@
-"""Banks that accept no backups and volumes that hang, with the real operator: `python -m tests.life.mishaps [SCENE ...]`.
+"""Banks that accept no backups and volumes that hang, with the real operator."""
 
-Each scene runs in a fork of one prepared site. The last line has the result of each as JSON.
-"""
-
-import gc
-import json
 import random
-import sys
-import tempfile
 from functools import partial
 from itertools import product
-from pathlib import Path
 
-from tests.life.clock import HOUR, MINUTE, ProcessClock
-
-clock = ProcessClock(1)
-
-from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy  # noqa: E402
-from cinderbank.cli.exit_codes import REFUSED  # noqa: E402
-from cinderbank.errors import AuthRefused, Forbidden, Unavailable  # noqa: E402
-from cinderbank.kube.paths import collection_path, object_path, secret_path  # noqa: E402
-from cinderbank.model import API_VERSION  # noqa: E402
-from tests.life.forks import in_fork  # noqa: E402
-from tests.life.memo import remember_results  # noqa: E402
-from tests.life.site import Site  # noqa: E402
-from tests.life.team import DISKS, Team  # noqa: E402
+from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
+from cinderbank.cli.exit_codes import REFUSED
+from cinderbank.errors import AuthRefused, Forbidden, Unavailable
+from cinderbank.kube.paths import collection_path, object_path, secret_path
+from cinderbank.model import API_VERSION
+from tests.life.clock import HOUR, MINUTE
+from tests.life.forks import in_fork
+from tests.life.site import Site
+from tests.life.team import DISKS, Team
 
 BANK, BACKUP, POLICY, RESTORE = "BackupBank", "VolumeBackup", "VolumeBackupPolicy", "VolumeRestore"
 CLOUD = {"cloudCredentialsRef": {"secretName": "openstack", "cloudName": "openstack"}}
-SCENES = {}
-
-
-def scene(function):
-    SCENES[function.__name__] = function
-    return function
 
 
 class Shop:
     """Each volume has one backup. The policies run only when they are triggered."""
 
-    def __init__(self, folder):
+    def __init__(self, clock, folder):
         self.site = Site(clock, random.Random(1), folder)
         self.team, self.kube, self.cloud = Team(self.site, random.Random(1)), self.site.kube, self.site.cloud
         self.cloud.quotas[""]["volumes"] = 100
@@ -58,7 +40,7 @@ class Shop:
 
     def trigger(self, *apps):
         for app in apps:
-            self.change(POLICY, app, trigger=str(clock.seconds))
+            self.change(POLICY, app, trigger=str(self.site.clock.seconds))
 
     def create(self, kind, name, **spec):
         body = {"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": CLOUD | spec}
@@ -103,7 +85,7 @@ class Shop:
     def has_left_nothing(self):
         self.cloud.settle()
         assert not self.cloud.snapshots and not self.cloud.images and len(self.cloud.volumes) == len(self.team.disks)
-        assert all(each.until <= clock.now() for each in self.site.containers.freezes.values())
+        assert all(each.until <= self.site.clock.now() for each in self.site.containers.freezes.values())
 
     def begun(self):
         """The numbers of snapshots and of freezes. A thaw without a freeze is "lost"."""
@@ -122,7 +104,6 @@ class Shop:
 # Banks that accept no backups.
 
 
-@scene
 def backups_wait_for_a_read_only_bank_without_snapshot_or_hook(shop):
     shop.make_read_only()
     shop.back_up_in_every_way()
@@ -137,7 +118,6 @@ def backups_wait_for_a_read_only_bank_without_snapshot_or_hook(shop):
     assert [each.status.phase for each in shop.new_backups()] == ["Completed"] * 4
 
 
-@scene
 def credentials_that_cannot_write_cost_no_snapshot_or_hook(shop):
     shop.refuse_writes()  # the BackupBank is still Ready
     shop.back_up_in_every_way()
@@ -153,8 +133,7 @@ def credentials_that_cannot_write_cost_no_snapshot_or_hook(shop):
     shop.deletes_new_backups()
 
 
-@scene
-def a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop):
+def a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride=1):
     def after(ticks):
         def count(key):
             nonlocal ticks
@@ -175,13 +154,16 @@ def a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop):
         shop.deletes_new_backups()
         return True
 
-    ticks = 1
+    ticks = stride
     while in_fork(partial(after, ticks)):
-        ticks += 2 + ticks // 8
+        ticks += (2 + ticks // 8) * stride
     assert ticks > 50
 
 
-@scene
+def a_bank_that_becomes_read_only_at_some_steps_ends_its_backups(shop):
+    a_bank_that_becomes_read_only_at_any_step_ends_its_backups(shop, stride=9)
+
+
 def a_policy_on_a_read_only_bank_says_why_it_makes_and_deletes_nothing(shop):
     shop.trigger("nightly")
     shop.site.run(5 * MINUTE)
@@ -206,7 +188,6 @@ def a_policy_on_a_read_only_bank_says_why_it_makes_and_deletes_nothing(shop):
     assert all(shop.policy(app).holds("Ready") for app in DISKS) and shop.cloud.snapshots_made >= len(shop.team.disks)
 
 
-@scene
 def a_policy_on_a_read_only_bank_populates_claims(shop):
     contents = [each.volume.content for each in shop.team.of("db")]
     shop.make_read_only()
@@ -218,7 +199,6 @@ def a_policy_on_a_read_only_bank_populates_claims(shop):
     shop.has_begun_nothing()
 
 
-@scene
 def commands_refuse_a_read_only_bank(shop):
     shop.back_up("canceled", cancel=True)
     shop.site.run(MINUTE)
@@ -244,8 +224,7 @@ def commands_refuse_a_read_only_bank(shop):
     shop.runs("backup --claim wal --bank offsite")
 
 
-@scene
-def what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop):
+def what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop, stride=1):
     def fail(verb, error):
         shop.site.faults.lasting[verb] = error
 
@@ -290,14 +269,17 @@ def what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop):
     for kind, name in runs:
         begun = shop.kube.get(object_path(kind, "team", name))["status"]["intents"]
         assert any(each["step"] in ("session", "pin") and each.get("seen") for each in begun), begun
-    for trouble, deletes in product(troubles, (False, True)):
+    for trouble, deletes in [*product(troubles, (False, True))][::stride]:
         in_fork(partial(ends, trouble, deletes))
+
+
+def what_has_created_nothing_is_canceled_and_deleted_in_some_troubles(shop):
+    what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop, stride=7)
 
 
 # Volumes that hang.
 
 
-@scene
 def snapshots_that_hang_cost_healthy_volumes_no_backup(shop):
     """The project has a quota of ten snapshots, and Cinder deletes none that is still being created."""
     sick = [shop.cloud.add_volume(shop.cloud.new_id("volume"), metadata={"backup": "nightly"}).id for _ in range(4)]
@@ -322,17 +304,4 @@ def snapshots_that_hang_cost_healthy_volumes_no_backup(shop):
     assert shop.policy("nightly").holds("BackupsSucceeded")
 
 
-def result_of(name, shop):
-    try:
-        in_fork(partial(SCENES[name], shop))
-    except AssertionError as error:
-        print(name, error, file=sys.stderr)
-        return str(error)
-    return "ok"
-
-
-gc.disable()  # each fork is short-lived
-remember_results()
-with tempfile.TemporaryDirectory() as folder:
-    prepared = Shop(Path(folder))
-    print(json.dumps({name: result_of(name, prepared) for name in sys.argv[1:] or SCENES}))
+prepare = Shop

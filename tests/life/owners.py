@@ -1,19 +1,17 @@
-"""Two clusters use one bank and site name, with the real operator: `python -m tests.life.owners SCENE`."""
+"""Two clusters use one bank and site name, with the real operator."""
 
 import json
 import os
 import random
-import sys
-import tempfile
 from pathlib import Path
-
-from tests.life.rebuilt import DAY, HOUR, MINUTE, PLACES, Scene  # isort: skip  (it sets the clock, so it comes first)
 
 from cinderbank import lineage
 from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path
+from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.cluster import serve
+from tests.life.rebuilt import PLACES, Scene
 from tests.life.second_cluster import SecondCluster
 
 KEEP_ONE = dict.fromkeys(("keepDaily", "keepWeekly", "keepMonthly")) | {"keepLast": 1}
@@ -27,7 +25,7 @@ def begin(scene, *, records_owner=True):
     scene.change("VolumeBackupPolicy", "nightly", retention=KEEP_ONE, drill=None, jitter=None)
     scene.change("BackupBank", "main", copyTo=None)
     jobs = scene.site.jobs["transfer"]
-    if not records_owner:  # as the releases 40f5e9e and 1ea27619
+    if not records_owner:  # as versions 0.1.0 and 0.2.0
         jobs.failure_of = lambda job: [job.tags.pop(each, None) for each in lineage.MAKER_TAGS] and None
     scene.run(DAY)
     scene.new("VolumeBackup", "manual", **FILES)
@@ -35,7 +33,7 @@ def begin(scene, *, records_owner=True):
     return scene.stored()
 
 
-def copy_of(scene):
+def _copy_of(scene):
     """It backs up the clones of the volumes, which have the same ids."""
     scene.site.beside.append(copy := SecondCluster(scene.site, random.Random(2)))
     scene.run(20 * MINUTE)
@@ -65,15 +63,15 @@ def apply_the_bank_again(scene, site, /, **changes):
     site.kube.put(path, manifest | {"metadata": metadata, "spec": manifest["spec"] | changes})
 
 
-def hold_all(scene):
+def _hold_all(scene):
     for raw in scene.site.all("VolumeBackup"):
         scene.change("VolumeBackup", raw["metadata"]["name"], hold=True)
 
 
 def a_copy_deletes_only_its_own(scene, **options):
     before = begin(scene, **options)
-    copy = copy_of(scene)
-    hold_all(scene)
+    copy = _copy_of(scene)
+    _hold_all(scene)
     copy.change("VolumeBackupPolicy", "nightly", retention={"adopt": "Prune"})
     copy.delete_with_data("manual")
     scene.run(2 * DAY)
@@ -103,7 +101,7 @@ def a_copy_deletes_none_of_an_earlier_release(scene):
 
 def backups_without_an_owner_expire_once_the_copy_is_gone(scene):
     before = begin(scene, records_owner=False)
-    copy_of(scene)
+    _copy_of(scene)
     scene.run(DAY)
     assert before <= scene.stored() and retention_of(scene.site).reason == "NotOwner"
     scene.site.beside.clear()
@@ -114,7 +112,7 @@ def backups_without_an_owner_expire_once_the_copy_is_gone(scene):
 
 def a_cluster_restored_with_status_takes_over(scene):
     before = begin(scene)
-    hold_all(scene)
+    _hold_all(scene)
     scene.change("VolumeBackup", "manual", hold=False)
     held, other = (raw for raw in scene.site.all("VolumeBackup") if raw["metadata"]["name"] != "manual")
     scene.change("VolumeBackup", other["metadata"]["name"], hold=False)
@@ -197,5 +195,4 @@ def a_copy_in_another_namespace_deletes_none_of_an_earlier_release(scene):
     a_copy_in_another_namespace_deletes_nothing(scene, records_owner=False)
 
 
-with tempfile.TemporaryDirectory() as folder:
-    globals()[sys.argv[1]](Scene(Path(folder)))
+prepare = Scene

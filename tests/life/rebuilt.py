@@ -1,25 +1,19 @@
-"""A team loses its cluster and applies everything again, with the real operator: `python -m tests.life.rebuilt SCENE`."""
+"""A team loses its cluster and applies everything again, with the real operator."""
 
 import json
-import sys
-import tempfile
-from pathlib import Path
 
-from tests.life.clock import DAY, HOUR, MINUTE, ProcessClock
-
-clock = ProcessClock(1)
-
-from cinderbank.api.kinds import RESOURCES  # noqa: E402
-from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy  # noqa: E402
-from cinderbank.kube.paths import collection_path, namespace_path, object_path  # noqa: E402
-from cinderbank.model import API_VERSION  # noqa: E402
-from tests.life.life import Life  # noqa: E402
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
+from cinderbank.kube.paths import collection_path, namespace_path, object_path
+from cinderbank.model import API_VERSION
+from tests.life.clock import DAY, HOUR, MINUTE
+from tests.life.life import Life
 
 PLACES = {"cloudCredentialsRef": {"secretName": "openstack", "cloudName": "openstack"}, "bankRef": {"name": "main"}}
 
 
 class Scene:
-    def __init__(self, folder):
+    def __init__(self, clock, folder):
         self.life = Life(clock, 1, folder)
         self.site, self.team, self.kube = self.life.site, self.life.team, self.life.kube
 
@@ -221,6 +215,4 @@ def commands_schedule_and_delete(scene):
     assert scene.team.stored(disk) == [made]
 
 
-if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as folder:
-        globals()[sys.argv[1]](Scene(Path(folder)))
+prepare = Scene

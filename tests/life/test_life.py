@@ -2,17 +2,15 @@
 
 import ast
 import json
-import os
 import shutil
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
 from datetime import date
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+from tests.life.processes import ROOT, environment
+
 APPLIED = {
     "green",
     "not green",
@@ -30,21 +28,25 @@ APPLIED = {
 
 
 def live(seed, days, source=ROOT / "operator"):
-    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(source), "PYTHONHASHSEED": "0"}
     command = [sys.executable, "-m", "tests.life", str(seed), str(days)]
-    return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
+    return subprocess.run(command, cwd=ROOT, env=environment(source), capture_output=True, text=True)
 
 
-def keeps_promises(seed, days):
+def keeps_promises(seed, days, applied=APPLIED):
     done = live(seed, days)
     assert done.returncode == 0, f"PYTHONHASHSEED=0 python -m tests.life {seed} {days}\n{done.stdout}{done.stderr}"
-    assert not APPLIED - json.loads(done.stdout.splitlines()[-1]).keys(), done.stdout
+    assert not applied - json.loads(done.stdout.splitlines()[-1]).keys(), done.stdout
 
 
-def test_three_weeks_keep_every_promise():
-    """Side by side: xdist would give two neighbouring tests to one worker. A life ends some days after its last day."""
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(keeps_promises, (3, 4), (17, 17)))
+def test_a_few_days_keep_every_promise():
+    keeps_promises(3, 1, applied={"green", "well", "copied", "cluster copied"})
+
+
+@pytest.mark.sweep
+@pytest.mark.parametrize("seed", [3, 4])
+def test_three_weeks_keep_every_promise(seed):
+    """A life ends some days after its last day."""
+    keeps_promises(seed, 17)
 
 
 @pytest.mark.nightly

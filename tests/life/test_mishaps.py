@@ -1,19 +1,10 @@
-"""Runs the scenes of mishaps.py. They need a process of their own, whose time is simulated."""
+"""Runs the scenes of mishaps.py."""
 
-import json
-import os
-import subprocess
-import sys
-from pathlib import Path
+import pytest
 
-ROOT = Path(__file__).parents[2]
+from tests.life.processes import scenes_of
 
 
-def test_banks_that_accept_no_backups_and_volumes_that_hang():
-    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "operator"), "PYTHONHASHSEED": "0"}
-    command = [sys.executable, "-m", "tests.life.mishaps"]
-    done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
-    results = json.loads(done.stdout.splitlines()[-1])
-    failures = "\n".join(f"{name}: {result}" for name, result in results.items() if result != "ok")
-    assert results and not failures, failures
+@pytest.mark.parametrize("scene", scenes_of("mishaps", sweep="_any_(step|trouble)"))
+def test_banks_that_accept_no_backups_and_volumes_that_hang(play, scene):
+    play(scene)

@@ -78,7 +78,7 @@ def commands(words=()):
 
 def bank_file():
     model = import_module("cinderbank.cli.bank_file").BankFile
-    if dataclasses.is_dataclass(model):  # the first release
+    if dataclasses.is_dataclass(model):  # version 0.1.0
         names = [re.sub("Id", "ID", to_camel(each.name)) for each in dataclasses.fields(model) if each.name != "folder"]
     else:
         names = [each.alias for each in model.model_fields.values()]

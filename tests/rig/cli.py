@@ -55,7 +55,7 @@ def _parser() -> argparse.ArgumentParser:
         commands.add_parser(name, help=text).add_argument("name")
     commands.add_parser("env", help="write .rig/env again and print where it is")
     check = commands.add_parser("preflight", help="say what a command would do to this machine")
-    check.add_argument("purpose", nargs="?", default="up", choices=("bench", "demo", "nightly", "test", "up"))
+    check.add_argument("purpose", nargs="?", default="up", choices=("bench", "demo", "nightly", "test-real", "up"))
     return parser
 
 

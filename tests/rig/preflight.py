@@ -17,13 +17,14 @@ from tests.rig.paths import CLONE, LONGEST_CLONE_PATH_CHARS, STATE, cache
 
 NEEDED_DISK_GIB = 15
 NEEDED_MEMORY_GIB = 6
+MEMORY_LIMIT = Path("/sys/fs/cgroup/memory.max")
 MINIMUM_PYTHON = (3, 11)
 CANNOT = 2
 # Optional parts that a command brings up by itself.
 OPTIONAL = {
     "bench": ("cinder-backup", "nova", "csi", "devices"),
     "nightly": ("barbican", "csi", "helm", "promtool", "nova", "devices", "zed"),
-    "test": ("barbican", "csi", "helm", "promtool"),
+    "test-real": ("barbican", "csi", "helm", "promtool"),
 }
 
 # Problem, way out.
@@ -31,8 +32,15 @@ Problem = tuple[str, str]
 
 
 def main(purpose: str) -> int:
-    """Prints the plan; 0 when it can be carried out, 2 when not (with the way out of each)."""
+    """Prints the plan; 0 when it can be carried out, 2 when not (with the way out of each).
+
+    For the demo, which then goes on without the rig, it prints only the reasons, in one line.
+    """
     found = problems()
+    if found and purpose == "demo":
+        why = " ".join("; ".join(problem for problem, _ in found).split())
+        print(f"Real OpenStack cannot run here ({why}), so this runs `make demo-quick`, with simulated clouds.")
+        return CANNOT
     if found:
         return refuse(found)
     announce(purpose)
@@ -48,10 +56,14 @@ def refuse(found: list[Problem]) -> int:
 
 def problems() -> list[Problem]:
     """What is in the way, all at once, so that nobody mends one thing after the other."""
-    found = [*_machine(), *_room()]
-    found = found or _python()
-    # The rest is asked of modules that only a new enough Python can read.
-    return found or _backends() or _names()
+    try:
+        found = _machine()
+        found += _room() if sys.platform == "linux" else []
+        found = found or _python()
+        # The rest is asked of modules that only a new enough Python can read.
+        return found or _backends() or _names()
+    except OSError as error:  # no `unshare`, no /proc, or a rig of another user
+        return [(f"the machine cannot be examined: {error}", "use a virtual machine or container with Debian 12")]
 
 
 def announce(purpose: str) -> None:
@@ -141,9 +153,11 @@ def _room() -> list[Problem]:
 
 
 def _available_memory_gib() -> float:
+    """A container sees the memory of its host in /proc/meminfo, and its own limit only in its cgroup."""
+    limit = MEMORY_LIMIT.read_text().strip() if MEMORY_LIMIT.exists() else "max"
     for line in Path("/proc/meminfo").read_text().splitlines():
         if line.startswith("MemAvailable:"):
-            return int(line.split()[1]) / 1024**2
+            return min(int(line.split()[1]) * 1024, float("inf") if limit == "max" else int(limit)) / 1024**3
     return 0.0
 
 

@@ -34,19 +34,26 @@ def back_up_image(bank, image, **about):
 
     with open(image, "rb", buffering=0) as file:
 
+        def chunks_with_data():
+            index = 0
+            while index < geometry.chunk_count:
+                try:
+                    found = os.lseek(file.fileno(), index * geometry.chunk_bytes, os.SEEK_DATA) // geometry.chunk_bytes
+                except OSError:  # only a hole follows
+                    found = geometry.chunk_count
+                writer.put_holes(index, found - index)
+                if found < geometry.chunk_count:
+                    yield found
+                index = found + 1
+
         def store(index):
-            offset, length = index * geometry.chunk_bytes, geometry.chunk_length(index)
-            try:
-                has_data = os.lseek(file.fileno(), offset, os.SEEK_DATA) < offset + length
-            except OSError:  # only a hole follows
-                has_data = False
-            plain = os.pread(file.fileno(), length, offset) if has_data else b""
-            if plain and (allocation := allocation_map(plain.ljust(geometry.chunk_bytes, b"\0"))):
+            plain = os.pread(file.fileno(), geometry.chunk_length(index), index * geometry.chunk_bytes)
+            if allocation := allocation_map(plain.ljust(geometry.chunk_bytes, b"\0")):
                 return writer.put_chunk(encode_chunk(Envelope(keys), index, plain, allocation, writer.chunk_key(index)))
             writer.put_holes(index)
             return 0
 
-        stored_bytes = sum(for_each(store, range(geometry.chunk_count), 3))
+        stored_bytes = sum(for_each(store, chunks_with_data(), 3))
     writer.finish(replace(describe(b"", stored_bytes, backup_id), **about), bank.open().bank_id, 0, SourceHash())
     bank.seal(bank.site, backup_id, about["volume_id"])
     return backup_id

@@ -164,8 +164,8 @@ def is_ours(name: str | None) -> bool:
 
 def until(awaited: Callable[[], object], seconds: float, what: str) -> None:
     """Poll until the condition is true. Raises TimeoutError."""
-    deadline = time.monotonic() + seconds
+    deadline, pause_seconds = time.monotonic() + seconds, 0.01
     while not awaited():
         if time.monotonic() > deadline:
             raise TimeoutError(f"{what}: not after {seconds:.0f} s")
-        time.sleep(0.2)
+        time.sleep(pause_seconds := min(2 * pause_seconds, 0.2))

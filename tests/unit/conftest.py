@@ -1,11 +1,15 @@
-"""Gives each test a kubeconfig of its own, and none of the person who runs the tests."""
+"""Gives each test a kubeconfig of its own, and none of the person who runs the tests. Offers a fork server."""
 
 from __future__ import annotations
 
 import json
+import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+
+from tests.unit import fork_server
 
 
 @pytest.fixture(scope="session")
@@ -27,3 +31,15 @@ def kubeconfig_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def kubeconfig(kubeconfig_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """An operator outside of a cluster reads its own namespace from KUBECONFIG."""
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig_path))
+
+
+@pytest.fixture(scope="session")
+def forking_python(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    with fork_server.serving(tmp_path_factory.mktemp("fork-server")) as program:
+        yield program
+
+
+@pytest.fixture
+def preloaded(forking_python: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Jobs and other processes that run `sys.executable -m cinderbank` need no time for imports."""
+    monkeypatch.setattr(sys, "executable", str(forking_python))

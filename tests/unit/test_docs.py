@@ -66,7 +66,7 @@ def test_the_source_files_that_the_manual_names_exist() -> None:
 
 def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
     readme, peers = (ROOT / "README.md").read_text(), report.read(ROOT / "docs")["peers"]
-    assert f"`{peers.commit}`" in readme
+    assert f"`make bench` on {peers.began[:10]}" in readme
     rows = re.findall(r"^\| (\d+) GiB, (\d+) % used \| (.*) \|$", readme, re.MULTILINE)
     assert rows
     for gib, percent, rest in rows:

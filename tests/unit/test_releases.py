@@ -7,10 +7,16 @@ import inspect
 import re
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
 from pkgutil import resolve_name
 
 import pytest
+
+from cinderbank.cli import table
+from cinderbank.cli.command import flattened
+from cinderbank.cli.words import words_of
+from tests.stage.releases import RELEASES
 
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT / "tests/releases"
@@ -39,6 +45,22 @@ def test_every_field_command_setting_metric_value_path_and_route_is_offered(offe
 def test_only_released_names_that_are_not_offered_count_as_gone(offered):
     assert set(GONE).isdisjoint(offered)
     assert [each for each in GONE if not any(name.startswith(each) for name in RELEASED)] == []
+
+
+def abbreviations(meanings):
+    """Map each word that argparse accepts to the meaning of its option."""
+    starts = [(flag[:end], flag) for flag in meanings for end in range(3, len(flag))]
+    counts = Counter(start for start, _ in starts)
+    return {start: meanings[flag] for start, flag in starts if counts[start] == 1} | meanings
+
+
+def test_every_abbreviation_of_the_last_release_means_the_same_option():
+    """If a new option takes one away, add the abbreviation as a hidden option."""
+    released = re.findall(r"^option cinderbank (.+) (--[\w-]+)$", (FOLDER / f"{RELEASES[-1]}.txt").read_text(), re.M)
+    for command in {command for command, _ in released} - set(table.GROUPS):
+        meanings = {flag: each.attribute for each in flattened(words_of(command).options) for flag in each.names}
+        was = abbreviations({flag: meanings[flag] for of, flag in released if of == command} | {"--help": "help"})
+        assert was.items() - abbreviations(meanings | {"--help": "help"}).items() == set(), command
 
 
 def by_place(signature):

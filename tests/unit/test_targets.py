@@ -1,28 +1,61 @@
-"""Every test belongs to `make test` or to `make nightly`, which name what failed."""
+"""Every test belongs to `make test`, `make test-real` or `make nightly`, which name what failed."""
 
+import shutil
+import subprocess
 import sys
 from pathlib import Path
 
-from tests.nightly import PARTS
+import pytest
+
+from tests.conftest import tier_problem
 from tests.rings import RINGS, report, run
+from tests.tiers import SELECTIONS, TIERS, rings_of
 
 ROOT = Path(__file__).parents[2]
-FILES = [path.relative_to(ROOT) for path in (ROOT / "tests").rglob("test_*.py")]
-
-
-def left_out(files, commands):
-    places = [word for command in commands for word in command if word.startswith("tests/")]
-    return [str(path) for path in files if not any(map(path.is_relative_to, places))]
 
 
 def test_a_ring_collects_every_file():
-    assert left_out(FILES, [command for ring in RINGS.values() for command in ring.commands]) == []
+    """conftest.py then checks each test that is collected, with its marks."""
+    files = [path.relative_to(ROOT) for path in (ROOT / "tests").rglob("test_*.py")]
+    assert files
+    assert [path for path in files if not rings_of(path, set())] == []
 
 
-def test_a_part_runs_every_file_with_nightly_tests():
-    nightly = [path for path in FILES if f"mark.{'nightly'}" in (ROOT / path).read_text()]
-    assert nightly
-    assert left_out(nightly, PARTS.values()) == []
+def test_each_ring_is_in_one_tier_and_runs_its_selection():
+    assert sorted(name for names in TIERS.values() for name in names) == sorted(RINGS)
+    for name, selection in SELECTIONS.items():
+        [command] = RINGS[name].commands
+        assert " ".join(selection.arguments()) in " ".join(command)
+
+
+def test_the_quick_tier_needs_no_rig():
+    assert [name for name in TIERS["quick"] if RINGS[name].after] == []
+
+
+@pytest.mark.parametrize(
+    ("path", "marks", "said"),
+    [
+        ("unit/test_new.py", [], ""),
+        ("unit/test_new.py", ["sweep"], ""),
+        ("life/test_new.py", ["nightly"], ""),
+        ("unit/test_new.py", ["nightly"], "no part"),
+        ("e2e/test_new.py", ["pods"], "belongs to ['e2e', 'pods']"),
+        ("fakes/test_new.py", [], "belongs to []"),
+    ],
+)
+def test_a_test_needs_exactly_one_tier(path, marks, said):
+    problem = tier_problem(ROOT / "tests" / path, frozenset(marks))
+    assert said in problem if said else not problem
+
+
+def test_pytest_refuses_a_test_without_a_tier(tmp_path):
+    (tmp_path / "tests/elsewhere").mkdir(parents=True)
+    shutil.copy(ROOT / "tests/conftest.py", tmp_path / "tests")
+    (tmp_path / "tests/elsewhere/test_new.py").write_text("def test_new(): pass\n")
+    variables = {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    done = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, env=variables, capture_output=True, text=True)
+    assert done.returncode == pytest.ExitCode.USAGE_ERROR
+    assert "test_new.py::test_new must belong to one ring" in done.stderr
 
 
 def test_the_end_of_the_output_names_what_failed(tmp_path, capsys):

@@ -358,7 +358,7 @@ class BackupBankSpec(ApiModel):
     is found; large ones need fewer requests. Applies to new backups."""
     patches: bool | None = None
     """Stores only the changed blocks of a chunk. Unset: on in a bank that was created with patches, as all new ones are.
-    Upgrade every site of an older bank before you set it: earlier releases cannot read such backups. Applies to new
+    Upgrade every site of an older bank before you set it: versions before 0.3.0 cannot read such backups. Applies to new
     backups."""
     limits: Limits = Limits()
     """Limits for the transfers of this bank. A change applies to new transfers."""

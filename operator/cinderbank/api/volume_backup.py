@@ -329,7 +329,7 @@ class VolumeBackupSpec(ApiModel):
                 "hooks",
             )
         ),
-        # Objects of the first release have Refuse as their default, and `kubectl replace` brings today's.
+        # Objects of version 0.1.0 have Refuse as their default, and `kubectl replace` brings today's.
         rule(
             "self.encryptedVolumes == oldSelf.encryptedVolumes"
             " || oldSelf.encryptedVolumes == 'Refuse' && self.encryptedVolumes == 'Reencrypt'",

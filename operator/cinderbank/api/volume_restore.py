@@ -246,7 +246,7 @@ ByteRange = Annotated[
 ]
 """First and last byte."""
 StoredByteRange = Annotated[ByteRange, WithJsonSchema({**_RANGE_SCHEMA, "x-kubernetes-preserve-unknown-fields": True})]
-"""The first release stored it as an object, which the API server would return empty without this extension."""
+"""Version 0.1.0 stored it as an object, which the API server would return empty without this extension."""
 
 
 class Ranges(ApiModel):

@@ -23,7 +23,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | session | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | transport | no transport is chosen yet | ChooseTransport |
 | sealing | the manifest exists and no transfer runs | Seal, or Conclude(Failed) if the manifest is not ours |
-| leaving_glance | release 25a3c5f8 chose Glance although a device was possible | see former_shortcut.py |
+| leaving_glance | version 0.3.0 chose Glance although a device was possible | see former_shortcut.py |
 | transfer | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, GiveUpDevice, Conclude(Failed) |
 | image_stage | otherwise | the stages image or device, volume and snapshot, from the last one back |
 

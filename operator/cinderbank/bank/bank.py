@@ -101,9 +101,12 @@ def _read_header(store: ObjectStore, *, mends: bool) -> BankHeader | None:
     return whole[0] if whole else None
 
 
+CORRECT_THE_PLACE = "correct its location (endpoint, bucket and prefix, or directory)"
+
+
 def no_bank(store: ObjectStore) -> InvalidSpec:
     """The error for a place at which `find_header` has found none."""
-    why = f"correct endpoint, bucket and prefix. {SEE_THE_PAST}"
+    why = f"{CORRECT_THE_PLACE}. {SEE_THE_PAST}"
     if isinstance(store, AsOf) and twice.is_there(store.originals, layout.BANK):
         why = "it was created later, or emptied before. `cinderbank bank history` gives a time for `at`"
     return InvalidSpec(f"{store.where()} holds no bank; {why}", reason="BankNotFound")
@@ -112,7 +115,7 @@ def no_bank(store: ObjectStore) -> InvalidSpec:
 def _not_ours(store: ObjectStore, error: CinderbankError) -> InvalidSpec:
     return InvalidSpec(
         f"{store.where()} is not a bank that this cinderbank can use: {error.message}; "
-        f"use an empty prefix, or a newer cinderbank. {SEE_THE_PAST}",
+        f"use an empty prefix or directory, or a newer cinderbank. {SEE_THE_PAST}",
         reason="BankFormatUnknown",
     )
 
@@ -166,8 +169,7 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
         )
     elif ids and bank_id not in ids:
         raise InvalidSpec(
-            f"{where} holds objects of bank {listed_ids}, and none of {bank_id}; correct endpoint, bucket"
-            " and prefix, or the given bankID",
+            f"{where} holds objects of bank {listed_ids}, and none of {bank_id}; {CORRECT_THE_PLACE}, or the given bankID",
             reason="BankIdMismatch",
         )
     header = BankHeader(bank_id, now.astimezone(UTC).isoformat(timespec="seconds"))
@@ -246,8 +248,7 @@ class StoredBank:
         where, expected = self.store.where(), self.expected_bank_id
         if found is None and expected is None and self.read_only:
             raise InvalidSpec(
-                f"{where} holds no bank, and none is created with ReadOnly; correct endpoint, bucket and prefix."
-                f" {SEE_THE_PAST}",
+                f"{where} holds no bank, and none is created with ReadOnly; {CORRECT_THE_PLACE}. {SEE_THE_PAST}",
                 reason="BankFormatUnknown",
             )
         if found is None and expected is None:
@@ -256,7 +257,7 @@ class StoredBank:
             there = "no bank" if found is None else f"bank {found.bank_id}"
             way_out = "restore the bank there" if found is None else "create a new BackupBank for this bank"
             raise InvalidSpec(
-                f"{where} holds {there}, but {expected} was there before; correct endpoint, bucket and prefix,"
+                f"{where} holds {there}, but {expected} was there before; {CORRECT_THE_PLACE},"
                 f" or {way_out}. {SEE_THE_PAST}",
                 reason="BankIdMismatch",
             )
@@ -308,7 +309,7 @@ class StoredBank:
         if site != self.site:
             raise Forbidden(
                 f"the bank at {self.store.where()}: site {self.site} never changes objects of site {site};"
-                f" use a BackupBank, or a bank file, with site: {site}",
+                f" use a BackupBank, or a bank file, with site: {site}, or add ?site={site} to its s3:// or file:// URL",
                 reason="BankReadOnly",
             )
 
@@ -320,7 +321,9 @@ class StoredBank:
         """Raise Forbidden (BankReadOnly) when the bank may not be written. Also raises what `open` raises."""
         self.open()
         if self.read_only:
-            way_out = "use its ReadWrite BackupBank" if self.at is None else "with `at` nothing can be changed"
+            way_out = "use its ReadWrite BackupBank, or remove readOnly from its bank file or URL"
+            if self.at is not None:
+                way_out = "with `at` nothing can be changed"
             raise Forbidden(f"the bank at {self.store.where()} is ReadOnly here; {way_out}", reason="BankReadOnly")
 
     def _require_backups(self) -> None:

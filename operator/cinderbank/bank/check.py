@@ -465,7 +465,7 @@ class Checker:
             self.ledger.is_blind = self.ledger.is_blind or flaw.kind is not Kind.COPY
             self._tell_flaw(flaw)
         if single:
-            log.warning("%d objects of the first release have no second copy yet; maintenance writes them", single)
+            log.warning("%d objects of cinderbank 0.1.0 have no second copy yet; maintenance writes them", single)
 
     def _volume(
         self, keys: Sequence[layout.SealKey], readers: Iterator[Future[BackupReader]], newest: Container[layout.SealKey]

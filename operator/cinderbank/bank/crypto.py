@@ -411,6 +411,6 @@ def key_missing(store: ObjectStore, what: str) -> InvalidSpec:
     return InvalidSpec(
         f"{what} is encrypted, but no key is configured; the bank at {store.where()} is opened by "
         f"key(s) {named(list_keys(store).kek_ids)}: name a Secret with one of them in the BackupBank's "
-        "spec.encryption.keySecretRef, or its file in keyFiles of the bank file",
+        "spec.encryption.keySecretRef, or its file in keyFiles of the bank file or URL (file:///PATH?keyFiles=FILE)",
         reason="BankKeyMissing",
     )

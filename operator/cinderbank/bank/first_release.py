@@ -1,4 +1,4 @@
-"""Deals with what the first release left in a bank, or still writes at a site that is not upgraded.
+"""Deals with what version 0.1.0 left in a bank, or still writes at a site that is not upgraded.
 
     objects without a second copy   no loss; maintenance writes the copy            `SingleCopies`, bank.repair
     tombstones without a cause      deletions without a roll                        `second_copies`, bank.needs
@@ -38,7 +38,7 @@ class SingleCopies:
         self._backups: dict[SealKey, bool] = {}
 
     def of_backup(self, key: SealKey) -> bool:
-        """Return True when the first release sealed this backup, and none of its objects has a second copy."""
+        """Return True when version 0.1.0 sealed this backup, and none of its objects has a second copy."""
         if key not in self._backups:
             prefixes = layout.seal_prefix(*key.session), layout.backup_prefix(*key)
             self._backups[key] = self._has_old_seal(key) and is_empty(self._store, *map(layout.second, prefixes))
@@ -46,7 +46,7 @@ class SingleCopies:
 
     def of_object(self, first_copy: bytes) -> bool:
         """The same for bank.json, a key or a damage report. These have no objects that belong to them, so the backups
-        show whether maintenance has been here since the first release wrote."""
+        show whether maintenance has been here since version 0.1.0 wrote."""
         return not has_sum(first_copy) and not self._is_bank_upgraded
 
     def _has_old_seal(self, key: SealKey) -> bool:
@@ -72,7 +72,7 @@ class SingleCopies:
 
 
 def has_its_tomb(store: ObjectStore, known: Inventory, session: SessionRef) -> bool:
-    """Return True when the first release wrote the tombstone of this session. Sends a GET only if one was listed."""
+    """Return True when version 0.1.0 wrote the tombstone of this session. Sends a GET only if one was listed."""
     with suppress(DataCorrupt):
         tomb = state.read_tomb(store, *session) if session in known.tombs else None
         return tomb is not None and tomb.cause is None
@@ -80,7 +80,7 @@ def has_its_tomb(store: ObjectStore, known: Inventory, session: SessionRef) -> b
 
 
 def second_copies(store: ObjectStore, known: Inventory) -> Iterator[str]:
-    """Yield the second copies of the backups that the first release has deleted; they need not wait for a roll.
+    """Yield the second copies of the backups that version 0.1.0 has deleted; they need not wait for a roll.
 
     It does not know them. So it deletes the tombstone after 30 days, and they would be a backup again.
     """

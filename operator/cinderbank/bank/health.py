@@ -172,7 +172,7 @@ def naming_missing_rights(bank: StoredBank) -> Iterator[None]:
     try:
         yield
     except Forbidden as error:
-        if bank.read_only:
+        if bank.read_only or error.reason in ("BankNotWritable", "BankInUse"):  # a directory has named the cause
             raise
         raise Forbidden(
             f"these S3 keys may read but not write: {error.message}. To back up they need s3:PutObject"

@@ -156,7 +156,7 @@ class Inventory:
     intents: dict[tuple[str, str], Intent | None] = field(default_factory=dict)
     """By site and session or reader; None for an intent that cannot be read."""
     voided: set[SealKey] = field(default_factory=set)
-    """Sessions with a manifest that the first release has ended, with a tombstone, because it found no seal. Nobody has
+    """Sessions with a manifest that version 0.1.0 has ended, with a tombstone, because it found no seal. Nobody has
     deleted them, and they may be backups whose seals were lost."""
     journals: set[SessionRef] | None = None
     """Sessions with a journal; None when journals were not listed."""
@@ -252,6 +252,19 @@ def _voided(store: ObjectStore, known: Inventory) -> Iterator[SealKey]:
 
 def _intents_of(store: ObjectStore, sites: Iterable[str]) -> dict[tuple[str, str], Intent | None]:
     return {(site, each): intent for site in sites for each, intent in _intents(store, site)}
+
+
+def holders(store: ObjectStore) -> tuple[list[SessionRef], int]:
+    """Return the unfinished backups, and the number of readers that pin a deleted backup."""
+    unfinished, pins = list[SessionRef](), 0
+    for (site, session), intent in _intents_of(store, state.sites(store)).items():
+        if intent is None:
+            continue
+        if intent.volume_id is None:
+            pins += any(state.has_tomb(store, base.site, base.backup_id) for base in intent.bases)
+        elif not state.has_manifest(store, key := SealKey(site, BackupId(session), intent.volume_id)):
+            unfinished.append(key.session)
+    return unfinished, pins
 
 
 def of_volume(store: ObjectStore, volume: Volume) -> Inventory:

@@ -298,7 +298,7 @@ parse_scrub: Callable[[str], tuple[str, str] | None] = _groups(rf"scrub/({_SITE}
 parse_proof: Callable[[str], tuple[str, BackupId, str] | None] = _groups(
     rf"sites/{_SITE}/proofs/({_SITE})/({_ULID})/(drill|full|sample|different)-[0-9]{{14}}"
 )
-"""Returns site and id of a backup, and what the first release found out about it."""
+"""Returns site and id of a backup, and what version 0.1.0 found out about it."""
 parse_wrapped_key: Callable[[str], tuple[str, str] | None] = _groups(rf"keys/({_DATA_KEY})/({_KEK})")
 """Returns the ids of data key and KEK."""
 parse_retired_key: Callable[[str], str | None] = _only(rf"keys/retired/({_KEK})")

@@ -69,7 +69,7 @@ def with_sum(document: Mapping[str, Any]) -> bytes:
 
 
 def has_sum(body: bytes) -> bool:
-    """Return True when a JSON object ends with a checksum, as all do but those of the first release."""
+    """Return True when a JSON object ends with a checksum, as all do but those of version 0.1.0."""
     return _SUM_END.fullmatch(body.rpartition(_SUM)[2]) is not None
 
 
@@ -295,7 +295,7 @@ class Intent:
         volume_id = document.optional("volume_id", document.volume_id)
         if has_sum(body):
             return cls(volume_id, bases, document.uuid("intent_id"))
-        # The first release wrote no id. No intent that replaces this one can have the nil UUID.
+        # Version 0.1.0 wrote no id. No intent that replaces this one can have the nil UUID.
         return cls(volume_id, bases, document.optional("intent_id", document.uuid) or str(uuid.UUID(int=0)))
 
 
@@ -403,7 +403,7 @@ class Tomb:
 
     volume_id: VolumeId | None
     cause: Cause | None = Cause.DISCARDED
-    """None in a tombstone of the first release: the session may have been a backup, and no roll was written."""
+    """None in a tombstone of version 0.1.0: the session may have been a backup, and no roll was written."""
     NAME = "cinderbank-tomb"
 
     def dump(self) -> bytes:

@@ -12,7 +12,7 @@ with a manifest that lists what it needs, or still open with bases that do. Besi
 When a backup is missing or cannot be read, all chunks that it might need are kept. These are in its own volume only.
 A backup that exists (`state.exists`) keeps what it needs, whatever a roll says: its deletion may have been undone.
 
-The first release wrote no rolls. Its deletions count as interrupted ones, and get their rolls after the same time.
+Version 0.1.0 wrote no rolls. Its deletions count as interrupted ones, and get their rolls after the same time.
 Its tombstone beside a VOID seal and a manifest is no deletion: that session counts as pinned (`Inventory.voided`).
 
 A bitmap marks the chunks that live backups name. A chunk has the same number (its place in the volume) in every backup
@@ -161,7 +161,7 @@ ENDED_KEPT = timedelta(days=30)
 that is being copied may lack a seal, and `repair` may have sealed the manifest of another attempt."""
 
 ROLL_NOT_DUE = (
-    "the first release of cinderbank has deleted backups of this volume. Their chunks are freed 30 days after its last"
+    "cinderbank 0.1.0 has deleted backups of this volume. Their chunks are freed 30 days after its last"
     " deletion at this site, or by `cinderbank bank delete` for each of them"
 )
 """The only reason to keep chunks that is no fault, and needs nobody."""
@@ -184,7 +184,7 @@ class Needs:
     undeleted: set[BackupId] = field(default_factory=set)
     """Backups that a roll calls over, but that exist: their objects were brought back, without the tombstone."""
     unrolled: set[BackupId] = field(default_factory=set)
-    """Sessions that the first release has deleted or discarded, and that no roll calls over."""
+    """Sessions that version 0.1.0 has deleted or discarded, and that no roll calls over."""
 
     @property
     def freeable(self) -> set[BackupId]:
@@ -352,7 +352,7 @@ class Judge:
         return first_release.has_its_tomb(self._store, self._inventory, session)
 
     def _first_roll(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> Roll | None:
-        """Return the roll for deletions of the first release; None, with the reason in `reasons`, while it might lack
+        """Return the roll for deletions of version 0.1.0; None, with the reason in `reasons`, while it might lack
         a backup."""
         site = volume[0]
         is_young = not all(self._is_old(self._inventory.tombs[SessionRef(site, each)]) for each in deleted)
@@ -368,7 +368,7 @@ class Judge:
         return None
 
     def _site_waits(self, site: str) -> bool:
-        """Return True when the first release may still run at this site. It frees its own chunks, and would make a roll
+        """Return True when version 0.1.0 may still run at this site. It frees its own chunks, and would make a roll
         wrong: it deletes members of `live`, and later their tombstones."""
         if site not in self._waiting_sites:
             young = (each for each, at in self._inventory.tombs.items() if each.site == site and not self._is_old(at))

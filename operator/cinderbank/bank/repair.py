@@ -88,7 +88,7 @@ class Flaw:
     mendable: bool = True
     """True when `cinderbank bank repair --run` repairs it."""
     is_loss: bool = True
-    """False for a second copy that the first release did not write. A check does not count it."""
+    """False for a second copy that version 0.1.0 did not write. A check does not count it."""
 
 
 VOID_BYTES = len(VOID.dump())
@@ -121,10 +121,13 @@ class CopiesCompared:
     def __post_init__(self) -> None:
         self._single = SingleCopies(self._store)
 
+    def of_header(self) -> Iterator[Flaw]:
+        return self._each(layout.BANK, self._of_bank)
+
     def of_bank(self) -> Iterator[Flaw]:
         """Compare bank.json and the objects below `keys/`. The wrapped keys of a removed key-encryption key are never
         restored."""
-        yield from self._each(layout.BANK, self._of_bank)
+        yield from self.of_header()
         yield from self._each(layout.KEYS, self._of_bank)
 
     def of_site(self, site: str) -> Iterator[Flaw]:
@@ -305,7 +308,7 @@ class CopiesCompared:
                 yield Flaw(Kind.UNCHECKED, name, problem, backup, mendable=False)
             return
         if whole is None and layout.parse_wrapped_key(name) and (damage := next(filter(None, bad.values()), None)):
-            problem = f"no copy of {name} can be read; bring one back from a copy of the bucket: {damage.message}"
+            problem = f"no copy of {name} can be read; bring one back from a copy of the bank: {damage.message}"
             yield Flaw(Kind.UNCHECKED, name, problem, mendable=False)
         if whole is None or not bad:
             return
@@ -336,10 +339,10 @@ def _require_digest(name: str, digests: set[str], body: bytes) -> bytes:
 
 
 def _voided(key: SealKey) -> Flaw:
-    """It is not sealed again: a collection of the first release may be deleting it, whatever is written now."""
+    """It is not sealed again: a collection of version 0.1.0 may be deleting it, whatever is written now."""
     which = f"{key.backup_id} FILE --site {key.site}"
     problem = (
-        f"{key.backup_id} of site {key.site} has a manifest, but the first release of cinderbank found no seal and ended"
+        f"{key.backup_id} of site {key.site} has a manifest, but cinderbank 0.1.0 found no seal and ended"
         f" it; it may be a backup whose seal was lost. `cinderbank bank export {which} --salvage` writes what is left of"
         f" it. Its chunks are kept until `cinderbank bank delete {key.backup_id} --site {key.site} --yes` deletes it"
     )
@@ -602,8 +605,8 @@ class Repair:
         return True
 
     def _roll(self, volume: Volume, uncovered: set[BackupId], silent: list[BackupId]) -> Iterator[Flaw]:
-        """Find deleted backups whose roll is lost. A roll that was never written is left to a collection, unless the
-        first release owes it and one of the `silent` sessions cannot be sealed without it."""
+        """Find deleted backups whose roll is lost. A roll that was never written is left to a collection, unless
+        version 0.1.0 owes it and one of the `silent` sessions cannot be sealed without it."""
         site, volume_id = volume
         tombs = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
         lost = {each for each, tomb in tombs.items() if tomb and tomb.cause is Cause.DELETED}

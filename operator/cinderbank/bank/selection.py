@@ -458,8 +458,8 @@ class Search:
             return self._too_wide(f"none of them matches; {self._closest()}")
         return NoneChosen(
             "NoBackupFits",
-            f"no backup matches spec.source.bank.selector: {self._looked()}; {self._closest()}. Check the bank's bucket"
-            " and prefix and the selector, and make a new VolumeRestore",
+            f"no backup matches spec.source.bank.selector: {self._looked()}; {self._closest()}. Check the bank's"
+            " location and the selector, and make a new VolumeRestore",
         )
 
     def _closest(self) -> str:

@@ -150,7 +150,8 @@ def delete_or_raise(store: ObjectStore, keys: Sequence[str]) -> None:
     if failures:
         raise Forbidden(
             f"the bank at {store.where()} refused to delete {len(failures)} of {len(keys)} objects "
-            f"({failures[0].code}: {failures[0].key}); look for an object lock or a bucket policy",
+            f"({failures[0].code}: {failures[0].key}); look for an object lock or a bucket policy, or check the permissions"
+            " of a directory",
             reason="BankAccessDenied",
         )
 

@@ -25,8 +25,8 @@ NO_IDS = ("null", "")
 SKEW = timedelta(minutes=15)
 """S3 refuses the requests of a site whose clock is further from its own."""
 SEE_THE_PAST = (
-    "If somebody has deleted or overwritten objects in a bucket with versions, `cinderbank bank history` shows when, and"
-    " --at (spec.at of a new BackupBank) opens the bank as it was before"
+    "If somebody has deleted or overwritten objects, open the bank as it was before: from a snapshot of its directory, or,"
+    " in a bucket with versions, with --at (spec.at of a new BackupBank) and a time from `cinderbank bank history`"
 )
 """For the messages about a bank that is gone or damaged."""
 
@@ -112,7 +112,11 @@ class VersionedStore(ObjectStore, Protocol):
 def versioned(store: ObjectStore) -> VersionedStore:
     """Raises Unsupported for a store that has no such requests."""
     if not isinstance(store, VersionedStore):
-        raise Unsupported(f"the store at {store.where()} has no versions of objects", reason="BankFeatureMissing")
+        raise Unsupported(
+            f"the store at {store.where()} has no versions of objects. Locks, --at and the history of a bank need an S3"
+            " bucket; for a directory, open a snapshot of its file system instead",
+            reason="BankFeatureMissing",
+        )
     return store
 
 

@@ -1,4 +1,4 @@
-"""Reads the fields of a bank file or an s3:// URL as they were meant. No message quotes a value: it may be a secret."""
+"""Reads the fields of a bank file or a URL as they were meant. No message quotes a value: it may be a secret."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import re
 import sys
 from pathlib import Path
 from typing import Any
+from urllib.parse import parse_qsl, unquote
 
 from cinderbank import user_yaml
 from cinderbank.cli.answers import clean
@@ -25,7 +26,12 @@ def fields_of_file(path: Path) -> Any:
     try:
         text = read_text(path, MAX_FILE_BYTES)
     except OSError as error:
-        raise InvalidSpec(f"bank file {path}: {error.strerror}") from error
+        hint = ""
+        if isinstance(error, FileNotFoundError) and "?" in path.name:
+            hint = "; a directory takes parameters only as a URL: file:///PATH?NAME=VALUE"
+        elif isinstance(error, FileNotFoundError) and path.suffix not in (".yaml", ".yml", ".json"):
+            hint = "; for a new bank in a directory of this name, create the directory first"
+        raise InvalidSpec(f"bank file {path}: {error.strerror}{hint}") from error
 
     def warn(name: str, count: int) -> None:
         print(clean(f"Warning: bank file {path} has {name[:80]} {count} times; the last counts."), file=sys.stderr)
@@ -51,13 +57,39 @@ def _without_unset(value: Any) -> Any:
 
 
 def fields_of_url(url: str) -> dict[str, Any]:
-    """The store is the usual one of the user's S3 clients. The query has any other field. Raises InvalidSpec, OSError."""
+    """Of an s3:// or file:// URL, whose query has any other field, or of a directory. Raises InvalidSpec, OSError."""
+    if url.lower().startswith("file:/"):
+        place, _, text = url.partition("?")
+        query = parse_qsl(text.replace("+", "%2B"), keep_blank_values=True)  # only in web forms is it a space
+        if any(name == "directory" for name, _ in query):
+            raise InvalidSpec("the file:// URL: directory: its path names the directory; remove the parameter")
+        return _with_query({"directory": _path_of(place)}, query)
+    if not url.lower().startswith("s3://"):
+        return {"directory": url}
     bucket, prefix, query = split_url(url)
     found: dict[str, Any] = {"bucket": bucket, "prefix": prefix}
-    if not any(name == "endpoint" for name, _ in query):  # else they are of another store
+    if not any(name == "endpoint" for name, _ in query):  # else they are of another store than the user's usual one
         store = usual_store()
         found["endpoint"] = store.endpoint or aws_endpoint(dict(query).get("region", store.region))
         found |= {name: value for name, value in (("region", store.region), ("caFile", store.ca_file)) if value}
+    return _with_query(found, query)
+
+
+def _path_of(url: str) -> str:
+    """As RFC 8089. Beyond it, file://./PATH and file://~/PATH are accepted: they can mean nothing else."""
+    path = url[len("file:") :]
+    if path.startswith("//"):
+        host, slash, rest = path[2:].partition("/")
+        if host.lower() not in ("", "localhost", ".", "..", "~") or not slash:
+            raise InvalidSpec(
+                "the file:// URL names a host, or no path; write file:///ABSOLUTE/PATH with three slashes, or"
+                " file://./RELATIVE/PATH. A directory of another host must be mounted"
+            )
+        path = f"{'' if host.lower() == 'localhost' else host}/{rest}"
+    return unquote(path, errors="surrogateescape")
+
+
+def _with_query(found: dict[str, Any], query: list[tuple[str, str]]) -> dict[str, Any]:
     for name, text in query:
         if name == _LIST:
             found.setdefault(name, []).append(text)

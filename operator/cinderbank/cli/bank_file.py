@@ -14,12 +14,20 @@ from datetime import datetime
 from pathlib import Path
 from typing import Annotated
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PrivateAttr, ValidationError, field_validator
+from pydantic import (
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    PrivateAttr,
+    ValidationError,
+    field_validator,
+    model_validator,
+)
 
 from cinderbank.bank import layout, state
 from cinderbank.bank.bank import StoredBank, find_header, no_bank
 from cinderbank.bank.crypto import KeyEncryptionKey, kek_of_file
-from cinderbank.bank.flight import Line
 from cinderbank.bank.locks import MOST_DAYS, Lock, require_locking
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.state import Sealed, site_of, with_ways_out
@@ -31,13 +39,15 @@ from cinderbank.cli.consequences import of_new_bank
 from cinderbank.client.times import exact_time
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
-from cinderbank.jobs.job import JobBank
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.renewal import Renewal
-from cinderbank.s3.store import S3Store
 from cinderbank.s3.user_keys import PLACES, key_in_file, own_identity, unusable_keys, usual_identity, usual_keys
 from cinderbank.s3.web_identity import WebIdentity
 from cinderbank.s3.writing import Writing
+from cinderbank.stores import directories, opening
+from cinderbank.stores.config import BankConfig, Directory
+from cinderbank.stores.filesystem import FilesystemStore
+from cinderbank.stores.opening import Store
 
 
 class _Lock(BaseModel, extra="forbid"):
@@ -63,6 +73,12 @@ _PARTS: dict[object, type[BaseModel]] = {
 }
 
 
+_OF_S3 = (
+    "endpoint", "bucket", "prefix", "region", "addressing", "accessKeyIDFile", "secretAccessKeyFile", "sessionTokenFile",
+    "webIdentity", "caFile", "insecureSkipVerify", "lock", "at", "serverSideEncryption", "storageClass",
+)  # fmt: skip
+
+
 class BankFile(BaseModel):
     """The fields of a bank file, which is YAML with names in camel case. Paths are relative to the file's folder."""
 
@@ -70,6 +86,7 @@ class BankFile(BaseModel):
 
     endpoint: str
     bucket: str
+    directory: str | None = None
     prefix: str = ""
     region: str = ""
     addressing: str = "auto"
@@ -96,6 +113,22 @@ class BankFile(BaseModel):
     _origin: str = PrivateAttr(default="bank file")
     _reread: Callable[[], S3Credentials] | None = PrivateAttr(default=None)
 
+    @model_validator(mode="before")
+    @classmethod
+    def _is_one_kind(cls, fields: object) -> object:
+        if not isinstance(fields, dict) or fields.get("directory") is None:
+            return fields
+        if name := next((name for name in _OF_S3 if name in fields), None):
+            raise ValueError(f"{name}: needs an S3 bucket, and this bank is a directory; remove the field")
+        return {**fields, "endpoint": "", "bucket": ""}
+
+    @field_validator("directory")
+    @classmethod
+    def _is_path(cls, value: str | None) -> str | None:
+        if value is not None and (not value.strip() or "\0" in value or "://" in value):
+            raise ValueError("not a path, such as /mnt/backups")
+        return value
+
     @field_validator("site")
     @classmethod
     def _is_site(cls, value: str) -> str:
@@ -120,10 +153,10 @@ class BankFile(BaseModel):
 
     @classmethod
     def read(cls, path: Path | str) -> BankFile:
-        """Read a bank file, or an s3:// URL. Raises InvalidSpec, which names the file and the field, but no value: it
-        may be a secret."""
-        place = file_or_url(path) if isinstance(path, str) else path
-        origin = f"bank file {place}" if isinstance(place, Path) else "the s3:// URL"
+        """Read a bank file, a URL, or the path of a directory. Raises InvalidSpec, which names the file and the field,
+        but no value: it may be a secret."""
+        place = file_or_url(str(path)) if isinstance(path, str) or os.path.isdir(path) else path
+        origin = f"bank file {place}" if isinstance(place, Path) else f"the {place.partition(':')[0].lower()}:// URL"
         try:
             found = cls.model_validate(fields_of_file(place) if isinstance(place, Path) else fields_of_url(place))
         except ValidationError as error:
@@ -135,6 +168,8 @@ class BankFile(BaseModel):
                 "extra_forbidden": f"unknown; the known fields are {', '.join(map(camel, part.model_fields))}",
             }
             why = known.get(problem["type"], problem["msg"].removeprefix("Value error, "))
+            if problem["loc"] == ("endpoint",) and why == "missing":
+                why += "; a bank file needs endpoint and bucket, or directory"
             where = [str(part)[:80] for part in problem["loc"]]
             raise InvalidSpec(": ".join((origin, *where, why))) from None
         found._folder = place.parent if isinstance(place, Path) else Path()
@@ -211,31 +246,11 @@ class BankFile(BaseModel):
             )
         return S3Credentials(access, secret, token or None, source)
 
-    def store(self) -> S3Store:
-        """Return the store of the bank. It reads its S3 keys again when they are refused. Raises InvalidSpec
-        (CredentialsMissing)."""
-        renewal = Renewal(self._reread or self._credentials)
-        return S3Store(*self._access(), line=Line(self.concurrent_requests), renewal=renewal)
-
-    def for_job(self, bank: StoredBank) -> JobBank:
-        """Return what a job needs to open `bank`, which is the bank of this file."""
-        return JobBank(
-            *self._access(),
-            site=bank.site,
-            read_only=bank.read_only,
-            bank_id=bank.open().bank_id,
-            keks=tuple(bank.keks),
-            newest_data_key=self.newest_data_key_id,
-            accepts_plain=self.plain_backups,
-            patches=self.patches,
-            concurrent_requests=self.concurrent_requests,
-            lock=bank.lock,
-            at=bank.at,
-        )
-
-    def _access(self) -> tuple[S3Location, S3Credentials | WebIdentity]:
+    def _location(self) -> S3Location | Directory:
+        if self.directory is not None:
+            return Directory(directories.absolute(self._path(self.directory)))
         sse = self.server_side_encryption
-        location = S3Location(
+        return S3Location(
             self.endpoint.rstrip("/"),
             self.bucket,
             self.prefix.strip("/"),
@@ -245,7 +260,39 @@ class BankFile(BaseModel):
             self.insecure_skip_verify,
             Writing(*((sse.algorithm, sse.key_id) if sse else ("", "")), self.storage_class),
         )
-        return location, self._credentials()
+
+    def _config(self, *, with_credentials: bool) -> BankConfig:
+        """Without the bank's keys. Reading the S3 keys may run a program, so it is done only when they are needed."""
+        return BankConfig(
+            self._location(),
+            self._credentials() if with_credentials and self.directory is None else None,
+            self.site,
+            read_only=self.read_only,
+            bank_id=self.bank_id,
+            newest_data_key=self.newest_data_key_id,
+            accepts_plain=self.plain_backups,
+            patches=self.patches,
+            concurrent_requests=self.concurrent_requests,
+            lock=Lock(self.lock.mode, self.lock.days) if self.lock else None,
+            at=self.at,
+        )
+
+    def store(self) -> Store:
+        """Return the store of the bank. It reads its S3 keys again when they are refused. Raises InvalidSpec
+        (CredentialsMissing)."""
+        return opening.open_store(self._config(with_credentials=True), Renewal(self._reread or self._credentials))
+
+    def for_job(self, bank: StoredBank) -> BankConfig:
+        """Return what a job needs to open `bank`, which is the bank of this file."""
+        return replace(
+            self._config(with_credentials=True),
+            site=bank.site,
+            read_only=bank.read_only,
+            bank_id=bank.open().bank_id,
+            keks=tuple(bank.keks),
+            lock=bank.lock,
+            at=bank.at,
+        )
 
     def keks(self) -> tuple[KeyEncryptionKey, ...]:
         """Raises InvalidSpec (BankKeyInvalid)."""
@@ -253,20 +300,10 @@ class BankFile(BaseModel):
             kek_of_file(self._bytes(name, "keyFiles"), f"{self._origin}: keyFiles: {name}") for name in self.key_files
         )
 
-    def bank(self, store: S3Store, *, writes: bool, at: datetime | None = None) -> StoredBank:
+    def bank(self, store: Store, *, writes: bool, at: datetime | None = None) -> StoredBank:
         """Return the bank, not yet opened. `at` goes before that of the file. Raises InvalidSpec (BankKeyInvalid)."""
-        return StoredBank(
-            store,
-            self.site,
-            read_only=self.read_only or not writes,
-            expected_bank_id=self.bank_id,
-            keks=self.keks(),
-            accepts_plain=self.plain_backups,
-            newest_data_key=self.newest_data_key_id,
-            patches=self.patches,
-            lock=Lock(self.lock.mode, self.lock.days) if self.lock else None,
-            at=at or self.at,
-        )
+        config, read_only = self._config(with_credentials=False), self.read_only or not writes
+        return opening.open_bank(replace(config, read_only=read_only, keks=self.keks(), at=at or self.at), store)
 
 
 def _variable(name: str) -> str:
@@ -274,7 +311,7 @@ def _variable(name: str) -> str:
 
 
 @contextmanager
-def open_store(path: BankPlace) -> Iterator[tuple[BankFile, S3Store]]:
+def open_store(path: BankPlace) -> Iterator[tuple[BankFile, Store]]:
     """Open the store of a bank file, whether or not it contains a bank. Raises InvalidSpec."""
     with ExitStack() as stack:
         if isinstance(path, ClusterBank):
@@ -300,17 +337,26 @@ def open_bank(
         yield opened_bank(file, store, writes=writes, creates=creates, at=at)
 
 
-def opened_bank(
-    file: BankFile, store: S3Store, *, writes: bool, creates: bool, at: datetime | None = None
-) -> StoredBank:
+def opened_bank(file: BankFile, store: Store, *, writes: bool, creates: bool, at: datetime | None = None) -> StoredBank:
     """As `open_bank`, in a store that is open."""
     bank = file.bank(store, writes=writes, at=at)
-    is_new = find_header(bank.store) is None
+    if isinstance(store, FilesystemStore):
+        directories.prepare(store, creates=creates and not bank.read_only and file.bank_id is None)
+    header = find_header(bank.store)
+    if isinstance(store, FilesystemStore) and header is not None and file.bank_id not in (None, header.bank_id):
+        raise InvalidSpec(
+            f"{store.path} holds bank {header.bank_id}, but bankID is {file.bank_id}; mount the disk of that bank, or"
+            " correct the path or bankID",
+            reason="BankIdMismatch",
+        )
+    is_new = header is None
     if is_new and (not creates or bank.at is not None):
         raise no_bank(bank.store)
     if is_new and bank.lock is not None and not bank.read_only:
         require_locking(store, bank.site, bank.lock, bank.now())
     bank.open()
+    if isinstance(store, FilesystemStore):
+        directories.remember(store.path)
     if is_new:
         print(clean(of_new_bank(store.where(), file.site, is_encrypted=bool(file.key_files))), file=sys.stderr)
     return bank

@@ -43,8 +43,8 @@ def _cluster(place: ClusterBank) -> Cluster:
     except InvalidSpec as error:
         asked = f"there is no bank file {place.name}." if place.name else "which bank?"
         raise InvalidSpec(
-            f"{asked} Give --bank FILE or --bank s3://BUCKET/PREFIX, or set {FILE_VARIABLE}. For a BackupBank:"
-            f" {error.message}"
+            f"{asked} Give --bank FILE or --bank s3://BUCKET/PREFIX, or set {FILE_VARIABLE}. For a directory, give"
+            f" --bank ./{place.name or 'DIRECTORY'}. For a BackupBank: {error.message}"
         ) from None
     return Cluster(api, place.namespace or namespace)
 

@@ -211,8 +211,8 @@ BANK = Option(
     "--bank",
     resolve=place_of,
     metavar="BANK",
-    help=f"a bank file (docs/bank-cli.md), s3://BUCKET/PREFIX, or a BackupBank; by default {FILE_VARIABLE}, else the"
-    " BackupBank of the namespace",
+    help=f"a bank file (docs/bank-cli.md), a directory such as ./backups, s3://BUCKET/PREFIX, or a BackupBank; by"
+    f" default {FILE_VARIABLE}, else the BackupBank of the namespace",
 )
 
 BANK_AND_OUTPUT = (BANK, *CLUSTER, OUTPUT)

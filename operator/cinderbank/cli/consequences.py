@@ -12,9 +12,12 @@ KEEP_THE_KEY = "Keep a copy of the key in another place: without it nobody can r
 
 
 def of_new_bank(where: str, site: str, *, is_encrypted: bool) -> str:
-    how = f"encrypted. {KEEP_THE_KEY}" if is_encrypted else "not encrypted: whoever can read the bucket can read them."
+    store, place = ("directory", "the path") if where.startswith("/") else ("bucket", "bucket and prefix")
+    how = (
+        f"encrypted. {KEEP_THE_KEY}" if is_encrypted else f"not encrypted: whoever can read the {store} can read them."
+    )
     return (
-        f"This creates a new bank at {where}. If you expected backups there, correct bucket and prefix. New backups"
+        f"This creates a new bank at {where}. If you expected backups there, correct {place}. New backups"
         f" belong to site {site}, and are {how}"
     )
 

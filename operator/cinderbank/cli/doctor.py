@@ -11,7 +11,7 @@ from cinderbank import moved
 from cinderbank.api.view import BackupBank
 from cinderbank.cli.answers import print_json
 from cinderbank.cli.bank_file import open_store
-from cinderbank.cli.bank_place import ClusterBank
+from cinderbank.cli.bank_place import ClusterBank, is_without_cluster
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, cluster_of, print_labeled
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import FAILED, OK
@@ -20,13 +20,17 @@ from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.doctor import Finding, examine
 from cinderbank.client.findings import tried
+from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK
+from cinderbank.s3.store import S3Store
 
 
 @options(BANK_NAME, CREDENTIALS, *CLUSTER, OUTPUT)
 def doctor(arguments: argparse.Namespace) -> int:
     """Check the installation, the objects of the namespace, the cloud, and whether the S3 keys could destroy a backup.
     Changes nothing. The exit code is 1 if it finds a problem."""
+    if is_without_cluster(arguments.bank or ""):
+        raise InvalidSpec("doctor checks a cluster. Without one, `cinderbank bank verify-store` tests the bank's store")
     cluster = cluster_of(arguments)
     found = chain(examine(cluster, arguments.bank, arguments.credentials), _of_banks(cluster, arguments))
     return print_findings(found, arguments.output)
@@ -44,6 +48,7 @@ def _of_banks(cluster: Cluster, arguments: argparse.Namespace) -> Iterator[Findi
 
 def _of_keys(place: ClusterBank) -> Iterator[Finding]:
     with open_store(place) as (file, store):
+        assert isinstance(store, S3Store)  # a BackupBank names no directory
         found = exposure.exposure_of(file.bank(store, writes=True), store)
     yield from exposure.findings(found, str(place))
 

@@ -36,6 +36,7 @@ _RULES: tuple[tuple[type[CinderbankError], frozenset[str] | None, int], ...] = (
     (BrokenInvariant, None, BUG),
     (CinderbankError, frozenset({"BankNotConsistent"}), UNFIT),
     (CinderbankError, frozenset({"BucketNotFound"}), REFUSED),
+    (CinderbankError, frozenset({"BankInUse"}), TRY_AGAIN),
     (AuthRefused, None, REFUSED),
     (Forbidden, None, REFUSED),
     (InvalidSpec, REFUSALS_OF_A_BANK, REFUSED),

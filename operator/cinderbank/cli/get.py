@@ -31,7 +31,7 @@ _KINDS = (*WORDS.values(), "volume")
     Option(
         "--bank",
         metavar="BANK",
-        help="for volumes: the BackupBank, or a bank file or s3:// URL to work without Kubernetes",
+        help="for volumes: the BackupBank, or a bank file, directory or URL to work without Kubernetes",
     ),
     *CLOUD,
     CREDENTIALS,

@@ -65,6 +65,7 @@ from cinderbank.s3.user_keys import (
 )
 from cinderbank.saved_text import read_text
 
+_S3_ONLY = "The operator needs S3; a bank in a directory needs no init (docs/directory-banks.md)"
 VALIDATION_SECONDS = 180.0
 S3_KEYS = {ACCESS_KEY_ID: "AWS_ACCESS_KEY_ID", SECRET_ACCESS_KEY: "AWS_SECRET_ACCESS_KEY"}
 
@@ -125,7 +126,13 @@ def init(arguments: argparse.Namespace) -> int:
       cinderbank init --clouds clouds.yaml
     """
     if is_without_cluster(arguments.bank or ""):
-        raise InvalidSpec("--bank is the name of the BackupBank; give the place with --bucket s3://BUCKET/PREFIX")
+        raise InvalidSpec(
+            f"--bank is the name of the BackupBank; give the place with --bucket s3://BUCKET/PREFIX. {_S3_ONLY}"
+        )
+    if any(
+        (each or "").lower().startswith(("file:/", "/", "./", "../")) for each in (arguments.bucket, arguments.endpoint)
+    ):
+        raise InvalidSpec(f"--bucket and --endpoint cannot name a directory. {_S3_ONLY}")
     cluster = cluster_of(arguments)
     has_banks = any(cluster.all(BACKUP_BANK))
     name = arguments.bank or (BackupBank(cluster.bank()).metadata.name if has_banks else "main")

@@ -16,21 +16,20 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.flight import Line
 from cinderbank.bank.index import Geometry
 from cinderbank.cli.command import Option, options, parse
 from cinderbank.cli.table import importing
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, naming
 from cinderbank.facts import JobFailed, TransferSucceeded
 from cinderbank.jobs import heap
-from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, JobBank, Result, load, tell, termination_message
+from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, Result, load, tell, termination_message
 from cinderbank.jobs.renewal import keys_in
 from cinderbank.network import deny
 from cinderbank.ports.cloud import ImageData, KeyManager
@@ -44,9 +43,10 @@ from cinderbank.ports.jobs import (
     device_in,
 )
 from cinderbank.process import secret_files
-from cinderbank.s3.http import Bandwidth
+from cinderbank.s3.http import S3Location
 from cinderbank.s3.renewal import Renewal
-from cinderbank.s3.store import S3Store
+from cinderbank.stores import opening
+from cinderbank.stores.config import BankConfig
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
@@ -235,29 +235,11 @@ def _incomplete(field: str) -> InvalidSpec:
     return InvalidSpec(f"job file: access.{field}: missing", reason="InvalidJob")
 
 
-def _open_bank(bank: JobBank, opened: ExitStack, renewal: Renewal | None, *, limited: bool) -> StoredBank:
+def _open_bank(config: BankConfig, opened: ExitStack, renewal: Renewal | None, *, limited: bool) -> StoredBank:
     """Open a bank; it is closed with `opened`. Only transfers are `limited` by the bandwidth of the bank."""
-    location, limit = bank.location, bank.bandwidth_bytes_per_second if limited else None
-    if bank.authorities is not None:
-        folder = opened.enter_context(secret_files({"ca.pem": bank.authorities}))
-        location = replace(location, ca_file=str(folder / "ca.pem"))
-    store = S3Store(
-        location,
-        bank.credentials,
-        bandwidth=Bandwidth(limit) if limit is not None else None,
-        line=Line(bank.concurrent_requests, limit),
-        renewal=renewal,
-    )
-    opened.callback(store.close)
-    return StoredBank(
-        store,
-        bank.site,
-        bank.read_only,
-        bank.bank_id,
-        keks=bank.keks,
-        accepts_plain=bank.accepts_plain,
-        newest_data_key=bank.newest_data_key,
-        patches=bank.patches,
-        lock=bank.lock,
-        at=bank.at,
-    )
+    if not limited:
+        config = replace(config, bandwidth_bytes_per_second=None)
+    if config.authorities is not None and isinstance(config.location, S3Location):
+        folder = opened.enter_context(secret_files({"ca.pem": config.authorities}))
+        config = replace(config, location=replace(config.location, ca_file=str(folder / "ca.pem")))
+    return opening.open_bank(config, opened.enter_context(closing(opening.open_store(config, renewal))))

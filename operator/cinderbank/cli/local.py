@@ -16,6 +16,7 @@ import sys
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property
 from itertools import islice
@@ -40,17 +41,19 @@ from cinderbank.client.cluster import new, title
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS
 from cinderbank.client.plan import Planned
 from cinderbank.client.servers import MOST_MANIFESTS
-from cinderbank.errors import BrokenInvariant, InvalidSpec, SourceGone, StoreFull, Unsupported
+from cinderbank.errors import BrokenInvariant, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import VolumeFacts, Warned
 from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.local.leftovers import crowding
-from cinderbank.local.loop import RENEWAL_SECONDS, Site, work
+from cinderbank.local.loop import BANK_FULL, RENEWAL_SECONDS, Site, work
 from cinderbank.local.records import Begun, FileRecords, RunFolder
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.session import Connection, whereabouts
-from cinderbank.process import private_folder
-from cinderbank.s3.store import S3Store
+from cinderbank.process import private_folder, state_folder
+from cinderbank.runs.record import Phase
+from cinderbank.stores.filesystem import FilesystemStore
+from cinderbank.stores.opening import Store
 
 # A spec must name a BackupBank and a Secret. Nothing looks these up.
 BANK = "file"
@@ -94,7 +97,7 @@ class Local:
         return read_cloud(self._arguments.clouds, self._arguments.cloud, lambda text: say(f"Warning: {text}"))
 
     @cached_property
-    def _store(self) -> S3Store:
+    def _store(self) -> Store:
         return self._stack.enter_context(closing(self._file.store()))
 
     @cached_property
@@ -120,9 +123,23 @@ class Local:
             # Runs of the bank as it is cannot continue in the bank as it was.
             which = (project, bank.open().bank_id, bank.site, *(["past"] if bank.at else []))
             name = hashlib.sha256(repr(which).encode()).hexdigest()[:16]
-            state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state")
-            self._opened = site, self._stack.enter_context(closing(RunFolder(state / "cinderbank" / name)))
+            self._opened = site, self._stack.enter_context(closing(RunFolder(state_folder() / name)))
         return self._opened
+
+    def _claim(self, *, backs_up: bool) -> tuple[Site, RunFolder]:
+        """Takes the right to write to a directory before a run needs it. Restores go on without it, and without pins."""
+        site, folder = self._open()
+        if isinstance(self._store, FilesystemStore) and not site.bank.read_only:
+            try:
+                self._store.claim()
+            except (Forbidden, StoreFull) as error:
+                if backs_up:
+                    raise
+                say(f"Warning: the bank is only read, so delete no backup meanwhile: {error.message}.")
+                site.bank.read_only = True
+                site = replace(site, access=replace(site.access, bank=self._file.for_job(site.bank)))
+                self._opened = site, folder
+        return site, folder
 
     @property
     def _bank(self) -> StoredBank:
@@ -179,7 +196,8 @@ class Local:
 
     def prepare(self, kind: str) -> None:
         """Tests the store, and cleans up after earlier commands. The first backup creates the bank."""
-        site, folder = self._open(creates=kind == VOLUME_BACKUP)
+        self._open(creates=kind == VOLUME_BACKUP)
+        site, folder = self._claim(backs_up=kind == VOLUME_BACKUP)
         if kind == VOLUME_RESTORE:
             with suppress(StoreFull):  # a full store can be read
                 _require_fit(site.bank)
@@ -206,15 +224,16 @@ class Local:
         return code or (finish([run.raw for run in begun.own]) if finish else OK)
 
     def wait(self, names: Sequence[str]) -> int:
-        site, folder = self._open()
-        return _finish(site, folder, Begun(_named(folder, names)), self._arguments)
+        runs = _named(self._open()[1], names)
+        site, folder = self._claim(backs_up=any(run.is_backup for run in runs))
+        return _finish(site, folder, Begun(runs), self._arguments)
 
     def cancel(self, names: Sequence[str]) -> int:
-        site, folder = self._open()
-        runs = _named(folder, names)
+        runs = _named(self._open()[1], names)
         if vars(self._arguments).get("dry_run"):
             say(f"These would be canceled: {' '.join(title(run.raw) for run in runs)}")
             return OK
+        site, folder = self._claim(backs_up=any(run.is_backup for run in runs))
         for run in runs:
             run.cancel()
         _show_work(site, runs, math.inf)
@@ -253,8 +272,8 @@ def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Nam
     try:
         is_interrupted = _show_work(site, runs, arguments.timeout or math.inf)
         # An outdated backup is no result of this command. It is reported only if it keeps its successor from beginning.
-        results = [run.raw for run in runs if run not in begun.outdated or run.memory.outcome is None]
-        code = report(results, arguments.output, skipped)
+        results = [run for run in runs if run not in begun.outdated or run.memory.outcome is None]
+        code = report([run.raw for run in results], arguments.output, skipped)
         # Until all are decided, a repeated command must find the volumes that are restored already.
         is_decided = all(run.memory.outcome for run in runs)
         folder.retire([run for run in runs if is_decided or run.is_over])
@@ -265,6 +284,9 @@ def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Nam
         return INTERRUPTED
     if any(map(_has_met_a_bug, runs)):
         return BUG
+    outcomes = [outcome for run in results if (outcome := run.memory.outcome)]
+    if {each.reason for each in outcomes if each.phase is not Phase.COMPLETED} == {BANK_FULL}:
+        return TRY_AGAIN  # as if the bank had been full from the start
     return (code or (TRY_AGAIN if skipped else OK)) if is_decided else TRY_AGAIN
 
 
@@ -329,7 +351,10 @@ def _show_work(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
 
 def _say_what_is_left(runs: Sequence[FileRecords], arguments: argparse.Namespace) -> None:
     if runs:
-        options = [f"--{name}={value}" for name in ("bank", "clouds", "cloud") if (value := vars(arguments)[name])]
+        given = dict(vars(arguments))
+        if given["bank"] and os.path.isdir(given["bank"]):  # the commands may be run in another directory
+            given["bank"] = Path(given["bank"]).absolute()
+        options = [f"--{name}={value}" for name in ("bank", "clouds", "cloud") if (value := given[name])]
         options += [f"--at={shown(at)}"] if (at := vars(arguments).get("at")) else []
         words = shlex.join([*(title(run.raw) for run in runs), *options])
         say("Some work is not finished, and may have temporary resources in the cloud.")

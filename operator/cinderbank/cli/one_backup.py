@@ -43,10 +43,14 @@ CHOICE = (
 )
 CLAIM, OBJECTS = ("claim/", "pvc/"), ("backup/", "point/")
 _WORDS = (
+    (r"^spec\.source\.bank\.selector", "the search"),
     (r" spec\.source\.bank\.selector", ""),
     (r"(?: and the selector)?,? and make a new VolumeRestore| in a new VolumeRestore", ""),
     (r"\basOf\b", "--as-of"),
+    (r"(?<=volumeID or )site\b|(?<=Select one with )site\b", "--site"),
+    (r"\bAdd volumeID\b", "Give volumeID"),
     (r"\bvolumeID\b", "the volume's id"),
+    (r"\bbackupID\b", "its id"),
 )
 """A search speaks of the fields of a VolumeRestore."""
 
@@ -71,15 +75,22 @@ def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[Stor
         if may_be_copy:
             given = newest_copy(bank.store, site, BackupId(given))
         elif not layout.is_backup_id(given):
-            chosen = _newest(bank, given, namespace, site, arguments.as_of)
-            site, given = chosen.site, chosen.backup_id
-            for each in chosen.warnings:
-                print(clean(f"Warning: {each.message}"), file=sys.stderr)
+            site, given = newest_backup(bank, given, namespace, site, arguments.as_of)
         reader = open_backup(bank, BackupId(given), site)
         about = reader.manifest.description
         volume, moment = about.volume_name or about.volume_id, f"{about.snapshot_at:%Y-%m-%d %H:%M:%S}Z"
         print(clean(f"Backup {about.backup_id} of {volume} at {about.site}, from {moment}."), file=sys.stderr)
         yield bank, reader
+
+
+def newest_backup(
+    bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None = None
+) -> tuple[str, BackupId]:
+    """Site and id of the newest backup of a volume or claim. Prints the warnings of the search. Raises SourceGone."""
+    chosen = _newest(bank, given, namespace, site, as_of)
+    for each in chosen.warnings:
+        print(clean(f"Warning: {each.message}"), file=sys.stderr)
+    return chosen.site, chosen.backup_id
 
 
 def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None) -> Chosen:

@@ -46,6 +46,7 @@ COMMANDS = {
     "bank check": Command("bank.check", "check whether backups are complete and undamaged"),
     "bank repair": Command("bank.repair", "repair lost or damaged metadata (a dry run unless --run)"),
     "bank history": Command("bank.history", "show when backups were deleted or damaged, from the bucket's versions"),
+    "bank import": Command("bank.import_image", "store a disk image, a block device or stdin as a backup"),
     "bank export": Command("bank.export", "write the bytes of a backup to a file or to stdout"),
     "bank serve": Command("bank.serve", "serve a backup as a read-only NBD disk"),
     "bank copy": Command("bank.copy", "copy backups into another bank"),
@@ -95,7 +96,7 @@ class Group(NamedTuple):
 GROUPS = {
     "": Group(
         "COMMAND [OPTIONS]",
-        "Back up OpenStack Cinder volumes into an S3 bank, and restore them at any\nsite that can read it.",
+        "Back up OpenStack Cinder volumes into a bank (an S3 bucket or a directory),\nand restore them at any site that can read it.",
         CLUSTER,  # as in kubectl
     ),
     "files": Group("VERB VOLUME [PATH ...] [OPTIONS]", "Read single files of a backup. docs/files.md has examples."),

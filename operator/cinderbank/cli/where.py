@@ -30,8 +30,8 @@ TIMEOUT = Option("--timeout", type=_seconds, metavar="DURATION", help="stop wait
 BANK = Option(
     "--bank",
     metavar="BANK",
-    help="the BackupBank; by default the only one, or main. With a bank file, such as bank.yaml, or with"
-    " s3://BUCKET/PREFIX, the command works without Kubernetes (docs/bank-cli.md)",
+    help="the BackupBank; by default the only one, or main. With a bank file such as bank.yaml, a directory such as"
+    " ./backups, or s3://BUCKET/PREFIX, the command works without Kubernetes (docs/bank-cli.md)",
 )
 CLOUD = (
     Option("--clouds", type=Path, metavar="FILE", help="with a bank file: clouds.yaml, if it is not in a usual place"),
@@ -42,7 +42,7 @@ CLOUD = (
     ),
 )
 LOCAL = (
-    Option("--bank", metavar="FILE", help="the bank file or s3:// URL, for work that began without Kubernetes"),
+    Option("--bank", metavar="FILE", help="the bank file, directory or URL, for work that began without Kubernetes"),
     AT,
     *CLOUD,
 )
@@ -50,8 +50,10 @@ SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, CREDENTIALS, *CLUSTER, OUTPUT)
 
 
 def is_local(arguments: argparse.Namespace) -> bool:
-    """A bank file, an s3:// URL or a cloud among the arguments selects the work without Kubernetes. The variable with
-    the bank file does, unless there is a BackupBank that would do the work."""
+    """A bank file, a path, a URL or a cloud among the arguments selects the work without Kubernetes. The variable with
+    the bank file does, unless there is a BackupBank that would do the work. So does the bare name of a directory."""
+    if _means_directory(arguments):
+        arguments.bank = f"./{arguments.bank}"  # as suggested commands need it
     if arguments.clouds or arguments.cloud or is_without_cluster(arguments.bank or ""):
         return True
     if not os.environ.get(FILE_VARIABLE) or any(vars(arguments).get(each) for each in _CHOOSE_CLUSTER):
@@ -59,6 +61,26 @@ def is_local(arguments: argparse.Namespace) -> bool:
     if "has_backup_bank" not in arguments:
         arguments.has_backup_bank = _has_backup_bank(arguments)
     return not arguments.has_backup_bank
+
+
+def _means_directory(arguments: argparse.Namespace) -> bool:
+    """A BackupBank goes before a directory of its name, which may be a copy of it."""
+    name = arguments.bank
+    if not name or is_without_cluster(name) or not os.path.isdir(name):
+        return False
+    if arguments.clouds or arguments.cloud:
+        return True
+    from cinderbank.stores.directories import is_bank_or_empty
+
+    if any(vars(arguments).get(each) for each in _CHOOSE_CLUSTER if each != "bank") or not is_bank_or_empty(name):
+        return False
+    try:
+        return all(raw["metadata"]["name"] != name for raw in cluster_of(arguments).all(BACKUP_BANK))
+    except InvalidSpec:  # there is no kubeconfig, or cinderbank is not installed
+        return True
+    except CinderbankError as error:
+        error.message += f". For the directory of this name, give --bank ./{name}"
+        raise
 
 
 def refuse_at_in_cluster(arguments: argparse.Namespace) -> None:

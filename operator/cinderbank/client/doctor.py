@@ -110,7 +110,7 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
             if bank.status.patches is False and bank.spec.patches is None and not is_read_only(bank.spec):
                 text = (
                     f"{title(raw)} stores whole chunks, which for a database is most of a full backup each night. Once every"
-                    " site that uses this bank runs this release, set spec.patches: true (docs/banks.md#patches)."
+                    " site that uses this bank runs version 0.3.0 or later, set spec.patches: true (docs/banks.md#patches)."
                 )
                 yield Finding("note", "bank", text)
     if reserved := [title(raw) for raw in objects if is_reserved(raw)]:

@@ -21,7 +21,7 @@ _PHRASES = (
         "keyFiles in the bank file",
     ),
     (r"\b(?:in|of) a new (?:VolumeBackup|VolumeRestore|object)\b", "with --set"),
-    (r"\bcreate a new (?:VolumeBackup|VolumeRestore|object)\b", "run the command again"),
+    (r"\b(?:create|make) a new (?:VolumeBackup|VolumeRestore|object)\b", "run the command again"),
     (r"\bCreate a new (?:VolumeBackup|VolumeRestore|object)\b", "Run the command again"),
     (r"\bthe BackupBank\b", "the bank file"),
     (r"\bThe operator\b", "The command"),

@@ -4,6 +4,8 @@
 |---|---|
 | without Kubernetes, in this project | always |
 | without Kubernetes, in another project | with --adopt, once that project has made no backup for SILENT_AFTER |
+| by `bank import` on this host | always |
+| by `bank import` on another host | never: most hosts import only now and then, so silence proves nothing |
 | by an operator | with --adopt, once no other cluster is active and no other namespace of this one owns it |
 | by a release that recorded no maker | while neither an operator nor another project is active |
 """
@@ -18,7 +20,7 @@ from cinderbank.bank.catalog import begun_at
 from cinderbank.client.bank_points import Listed
 from cinderbank.client.pruning import is_of_an_operator
 from cinderbank.errors import InvalidSpec
-from cinderbank.lineage import maker_of
+from cinderbank.lineage import IMPORTER_TAG, maker_of
 
 SILENT_AFTER = timedelta(days=8)
 """A command leaves no marker, so only its backups show that a project is active. This covers a weekly schedule."""
@@ -40,6 +42,8 @@ class Pruner:
     """The same, without the cluster of the BackupBank through which the bank is opened."""
     other_namespaces: Collection[str] = ()
     """Those that have made backups and still exist in the cluster of the BackupBank."""
+    importer: str = ""
+    """The owner of the imports that may be pruned."""
 
 
 def projects_of(backups: Iterable[Listed]) -> set[str]:
@@ -48,7 +52,8 @@ def projects_of(backups: Iterable[Listed]) -> set[str]:
 
 def recent_without_maker(backups: Iterable[Listed], now: datetime) -> list[Listed]:
     recent = (each for each in backups if _is_recent(each, now) and not each.point.unreadable)
-    return [each for each in recent if not is_of_an_operator(each) and not maker_of(each.point.tags).project]
+    of_clouds = (each for each in recent if IMPORTER_TAG not in each.point.tags)
+    return [each for each in of_clouds if not is_of_an_operator(each) and not maker_of(each.point.tags).project]
 
 
 def refusals(backups: Sequence[Listed], pruner: Pruner) -> dict[str, str]:
@@ -66,6 +71,9 @@ def refusals(backups: Sequence[Listed], pruner: Pruner) -> dict[str, str]:
 
     def refusal(backup: Listed) -> str:
         maker = maker_of(backup.point.tags)
+        if (importer := backup.point.tags.get(IMPORTER_TAG)) is not None:
+            other = f"were imported by another owner; to prune them, give --imported-by {importer[:64]}"
+            return "" if importer == pruner.importer else other
         if is_of_an_operator(backup):
             return _of_operator(maker.namespace, pruner)
         if not maker.project:

@@ -144,7 +144,7 @@ def delete_copy(source: StoredBank, target: StoredBank, copy: Unwanted) -> bool:
         tomb = state.read_tomb(source.store, source.site, copy.backup_id)
         if tomb is None or tomb.volume_id is None or tomb.cause not in (Cause.DELETING, Cause.DELETED):
             return True
-        # The first release also wrote a tombstone for a lost seal. Maintenance may have given that a cause since.
+        # Version 0.1.0 also wrote a tombstone for a lost seal. Maintenance may have given that a cause since.
         if state.was_voided(source.store, SealKey(source.site, copy.backup_id, tomb.volume_id)):
             return True
     except DataCorrupt:

@@ -41,7 +41,7 @@ from cinderbank.controllers.sets import SetIndex
 from cinderbank.controllers.surveys import Surveys
 from cinderbank.errors import Forbidden, InvalidSpec, StoreFull, naming
 from cinderbank.facts import MIB, StoreCapabilities
-from cinderbank.jobs.job import JobAccess, JobBank, JobCloud
+from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.jobs.renewal import PATIENCE_SECONDS
 from cinderbank.kube.client import KubeApi, KubeSecrets, Secret
 from cinderbank.kube.inventory import Inventory
@@ -68,6 +68,8 @@ from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
 from cinderbank.s3.web_identity import WebIdentity
 from cinderbank.s3.writing import Writing
+from cinderbank.stores.config import BankConfig
+from cinderbank.stores.opening import open_bank
 from cinderbank.transfer.pipeline import limits_for
 
 log = logging.getLogger(__name__)
@@ -298,27 +300,14 @@ class OpenBank:
     bank_id: str | None
     """The bankID in the status. Every later connection must find the same id."""
 
-    def for_job(self, slots: int) -> JobBank:
+    def for_job(self, slots: int) -> BankConfig:
         """What a job needs to connect to this bank. `slots` is the number of transfers that this operator runs at once."""
-        access, limits = self.access, self.spec.limits
-        ca_file = access.location.ca_file
-        return JobBank(
-            location=access.location,
-            credentials=access.credentials,
-            site=self.spec.site,
+        ca_file = self.access.location.ca_file
+        return replace(
+            _config_of(self.spec, self.access, self.bank_id),
             read_only=self.bank.read_only,
-            bank_id=self.bank_id,
             authorities=Path(ca_file).read_bytes() if ca_file else None,
-            chunk_bytes=self.spec.chunk_size_mib << 20,
-            keks=access.keks,
-            newest_data_key=access.newest_data_key,
-            accepts_plain=self.bank.accepts_plain,
-            bandwidth_bytes_per_second=bandwidth_share(limits, slots),
-            concurrent_transfers=limits.concurrent_transfers,
-            concurrent_requests=limits.concurrent_requests,
-            patches=self.spec.patches,
-            lock=self.bank.lock,
-            at=self.bank.at,
+            bandwidth_bytes_per_second=bandwidth_share(self.spec.limits, slots),
         )
 
 
@@ -508,20 +497,27 @@ def location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
     )
 
 
-def _bank_in(store: S3Store, spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> OpenBank:
-    bank = StoredBank(
-        store,
+def _config_of(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> BankConfig:
+    return BankConfig(
+        access.location,
+        access.credentials,
         spec.site,
         read_only=is_read_only(spec),
-        expected_bank_id=bank_id,
+        bank_id=bank_id,
+        chunk_bytes=spec.chunk_size_mib << 20,
         keks=access.keks,
-        accepts_plain=spec.encryption is not None and spec.encryption.plain_backups is PlainBackups.READABLE,
         newest_data_key=access.newest_data_key,
+        accepts_plain=spec.encryption is not None and spec.encryption.plain_backups is PlainBackups.READABLE,
+        concurrent_transfers=spec.limits.concurrent_transfers,
         patches=spec.patches,
+        concurrent_requests=spec.limits.concurrent_requests,
         lock=Lock(spec.lock.mode, spec.lock.days) if spec.lock else None,
         at=spec.at,
     )
-    return OpenBank(bank, store, spec, access, bank_id)
+
+
+def _bank_in(store: S3Store, spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> OpenBank:
+    return OpenBank(open_bank(_config_of(spec, access, bank_id), store), store, spec, access, bank_id)
 
 
 # spec.limits of a BackupBank: the bandwidth of each transfer, and whether it is enough.

@@ -23,7 +23,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any, Generic, TypeVar
@@ -31,9 +31,6 @@ from typing import Annotated, Any, Generic, TypeVar
 from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 from pydantic_core import from_json
 
-from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.locks import Lock
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobFailed, JobRunning, TransferProgress, TransferSucceeded
 from cinderbank.ports.jobs import (
@@ -47,8 +44,8 @@ from cinderbank.ports.jobs import (
     CopyTransfer,
     RestoreTransfer,
 )
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.web_identity import WebIdentity
+from cinderbank.s3.http import S3Credentials
+from cinderbank.stores.config import BankConfig
 
 log = logging.getLogger(__name__)
 
@@ -61,37 +58,7 @@ CLAIM_SECONDS = 30.0
 
 Request = BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer | CheckRequest | CollectionRequest
 
-
-@dataclass(frozen=True, slots=True)
-class JobBank:
-    """A bank, with everything that a job needs to open it."""
-
-    location: S3Location
-    credentials: S3Credentials | WebIdentity
-    site: str
-    read_only: bool = False
-    bank_id: str | None = None
-    """The expected id of the bank."""
-    authorities: bytes | None = field(default=None, repr=False)
-    """CA certificates (PEM). They replace `location.ca_file`, because a file of the operator does not exist in a
-    Pod."""
-    chunk_bytes: int = DEFAULT_CHUNK_BYTES
-    keks: tuple[KeyEncryptionKey, ...] = ()
-    """The bank's key-encryption keys; empty in a bank without encryption."""
-    newest_data_key: str | None = None
-    """The newest data key that has encrypted; no older one is used to encrypt."""
-    accepts_plain: bool = False
-    bandwidth_bytes_per_second: Annotated[int, Field(ge=1)] | None = None
-    """The bandwidth limit of each transfer to and from the bank; None for no limit."""
-    concurrent_transfers: int | None = None
-    """The maximum number of concurrent transfers with this bank, in addition to the slots of the runner; None for no
-    limit."""
-    patches: bool | None = None
-    """Whether new backups store patches. None: as bank.json says."""
-    concurrent_requests: Annotated[int, Field(ge=1)] | None = None
-    """The maximum number of requests that a job has in flight to the bank; None for as many as its memory allows."""
-    lock: Lock | None = None
-    at: datetime | None = None
+JobBank = BankConfig
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,10 +77,10 @@ class JobCloud:
 class JobAccess:
     """The access of a job."""
 
-    bank: JobBank
+    bank: BankConfig
     cloud: JobCloud | None = None
     """The cloud, for a backup, a restore or a comparison."""
-    target: JobBank | None = None
+    target: BankConfig | None = None
     """The bank that a copy is written to."""
     denied_networks: tuple[str, ...] = ()
     """The networks that the job must not connect to, as `network.deny` takes them."""
@@ -121,14 +88,13 @@ class JobAccess:
     """How long the job waits for new S3 keys in its job file when the store no longer accepts its keys."""
 
     @property
-    def banks(self) -> tuple[JobBank, ...]:
+    def banks(self) -> tuple[BankConfig, ...]:
         return (self.bank,) if self.target is None else (self.bank, self.target)
 
     @property
     def places(self) -> tuple[str, ...]:
         """A hash of the location of each bank. It is the same in every operator: it leaves out names of local files."""
-        bare = (repr(replace(bank.location, ca_file=None)) for bank in self.banks)
-        return tuple(hashlib.sha256(each.encode()).hexdigest()[:16] for each in bare)
+        return tuple(hashlib.sha256(bank.place.encode()).hexdigest()[:16] for bank in self.banks)
 
     def secrets(self) -> Iterator[str]:
         """Yield every secret, in each encoding, so that it can be removed from messages."""
@@ -254,7 +220,8 @@ def load(path: Path) -> Job:
         why = f"not readable: {error.strerror}"
     except ValidationError as error:
         fault = error.errors(include_url=False, include_context=False, include_input=False)[0]
-        why = f"{'.'.join(map(str, fault['loc']))}: {fault['msg']}"
+        fields = (str(each) for each in fault["loc"] if each != "S3Location")  # a member of a union is no field
+        why = f"{'.'.join(fields)}: {fault['msg']}"
     raise InvalidSpec(f"job file: {why}", reason="InvalidJob")
 
 

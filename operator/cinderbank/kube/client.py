@@ -64,6 +64,7 @@ class KubeApi:
         # the client has no timeout of its own: a lost answer would block the thread forever
         self._timeout = (connect_timeout_seconds, read_timeout_seconds)
         self.before_write: Callable[[], None] = lambda: None
+        """Called before each request. Reads count too: their answers lead to writes in the cloud and the bank."""
         self.identity = ""
         """Which credentials were found. It ends the message if the server does not accept them."""
 
@@ -240,8 +241,7 @@ class KubeApi:
             request = self._client.param_serialize(
                 method, path, query_params=query or [], header_params=headers, body=body, auth_settings=["BearerToken"]
             )
-            if method != "GET":
-                self.before_write()
+            self.before_write()
             response = self._client.call_api(*request, _request_timeout=timeout or self._timeout).response
             if response.status >= 400:
                 refusal = error_of(response.status, response.data, method, path)

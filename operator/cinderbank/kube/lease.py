@@ -129,8 +129,8 @@ class Lease:
         self._end_after(self._ends_at - self._clock())
 
     def check(self) -> None:
-        """Ends this process if its time is over. Call it before each write: when a stopped process continues, its threads
-        may run for a moment before the signal of `end_process_after` is handled."""
+        """Ends this process if its time is over. Call it before each request: when a stopped process continues, its
+        threads may run for a moment before the signal of `end_process_after` is handled."""
         if self._clock() >= self._ends_at:
             os._exit(signal.SIGALRM)
 

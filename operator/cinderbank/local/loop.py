@@ -9,6 +9,8 @@ a person has one of two results:
 | later, or during the clean-up | the run stops as it is, and a later command continues it |
 
 Other errors have the same results after PATIENT_TRIES, except in the middle of a run: there runs/delay.py limits them.
+A backup whose bank stays full is cleaned up and Failed at any stage: its own chunks may be what fills the disk.
+
 The runs of one command reserve quota among themselves. Another command may hold some for a while, so a backup for which
 it is too small is tried PATIENT_TRIES times, too.
 
@@ -31,7 +33,7 @@ from cinderbank.backup.room import backup_standings
 from cinderbank.backup.steps import BackupRequest
 from cinderbank.backup.tick import BACKUP
 from cinderbank.bank.bank import StoredBank
-from cinderbank.errors import BrokenInvariant, CinderbankError, needs_human
+from cinderbank.errors import BrokenInvariant, CinderbankError, StoreFull, needs_human
 from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.lineage import PROJECT_TAG
@@ -56,7 +58,9 @@ from cinderbank.runs.steps import TickContext
 from cinderbank.runs.tick import Kind, TickResult, tick
 
 PATIENT_TRIES = 5
+BANK_FULL = StoreFull.default_reason
 PAUSE_SECONDS = 0.1
+"""The longest pause between two rounds, and so the delay with which the end of a job or a cancel is noticed."""
 REREAD_SECONDS = 2.0
 """The interval at which running jobs get the S3 keys that their source has now."""
 RENEWAL_SECONDS = 15.0
@@ -166,7 +170,9 @@ def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[Non
                         seconds = max(seconds, SLOW_POLL_SECONDS)
                     due_at[run] = time.monotonic() + seconds
             yield
-            time.sleep(PAUSE_SECONDS)
+            next_at = min(0.0 if run in woken else due_at.get(run, 0.0) for run in active)
+            if (idle_seconds := next_at - time.monotonic()) > 0:
+                time.sleep(min(idle_seconds, PAUSE_SECONDS))
 
 
 def _reserve(quota: Reservations[FileRecords], run: FileRecords, context: TickContext) -> None:
@@ -219,6 +225,11 @@ def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> 
         return _give_up(run, result, Outcome(Phase.FAILED, cause.reason, cause.message, now))
     if error is None or not memory.failures:
         return result.requeue_after_seconds
+    # A long attempt resets the count of failures, so the time without progress counts too.
+    has_waited = memory.failures >= PATIENT_TRIES or is_lasting(memory)
+    if is_under_way and run.is_backup and error.reason == BANK_FULL and has_waited:
+        run.remember(concluded(memory, Outcome(Phase.FAILED, error.reason, error.message, now)), result.report)
+        return 0.0
     may_pass = not needs_human(error.reason, retryable=error.retryable)
     may_pass |= run.is_backup and error.reason == QUOTA_TOO_SMALL
     if may_pass and (is_under_way or memory.failures < PATIENT_TRIES):

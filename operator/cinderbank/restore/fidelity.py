@@ -21,7 +21,8 @@ from cinderbank.restore.placement import MOST_WARNINGS
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.intents import without_tags
-from cinderbank.runs.properties import NOT_RESTORED, named
+from cinderbank.runs.properties import NOT_PUT_BACK as NOT_PUT_BACK
+from cinderbank.runs.properties import NOT_RESTORED, is_put_back, named
 from cinderbank.runs.record import known
 from cinderbank.runs.steps import Effect, Step, TickContext
 
@@ -165,13 +166,6 @@ OF_A_DRIVER = (
 """Metadata in which storage drivers note where a volume is. Cinder does not tell it from that of users. Each row has the
 keys that show the driver, and those that are the driver's only beside them, since a user may choose such a name, too."""
 
-NOT_PUT_BACK = re.compile("cinder_encryption_key|os_encrypt|os_decrypt|os_glance|img_signature|signature_verified")
-"""These refer to keys and signatures of another site. With some of them Glance would delete a key together with an
-image."""
-
-_SETTABLE = re.compile(r"[a-zA-Z0-9_:. /-]{1,255}")
-"""Keys that os-set_image_metadata accepts."""
-
 _VERIFIED = "signature_verified"
 """Not a property: Cinder notes it on every volume from an image."""
 
@@ -208,7 +202,7 @@ def differences(
     if bootable is not None and volume.bootable != bootable:
         yield SetBootable(volume.id, bootable), f"bootable could not be set to {str(bootable).lower()}"
     had, has = {} if source is None else source.image_metadata, volume.image_metadata
-    kept = {key: value for key, value in had.items() if _is_put_back(key)}
+    kept = {key: value for key, value in had.items() if is_put_back(key)}
     if foreign := tuple(sorted(key for key in has if key not in kept and has[key] != had.get(key))):
         yield DeleteImageMetadata(volume.id, foreign), f"image metadata could not be deleted ({named(foreign)})"
     if missing := {key: value for key, value in kept.items() if has.get(key) != value}:
@@ -219,11 +213,7 @@ def differences(
         yield SetMetadata(volume.id, volume, absent), f"metadata could not be put back ({named(absent)})"
 
 
-def _is_put_back(key: str) -> bool:
-    return bool(_SETTABLE.fullmatch(key)) and not NOT_PUT_BACK.match(key)
-
-
 def _left_out(o: RestoreObserved, volume: VolumeFacts) -> Iterator[str]:
     had = known(o.memory.source).image_metadata.keys() - {_VERIFIED}
-    if keys := [key for key in had if not _is_put_back(key) and key not in volume.image_metadata]:
+    if keys := [key for key in had if not is_put_back(key) and key not in volume.image_metadata]:
         yield f"image metadata that belongs to the old site, or has an invalid key, is left out ({named(keys)})"

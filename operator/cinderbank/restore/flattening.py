@@ -1,4 +1,4 @@
-"""Deletes what the first release has created to flatten a restored volume, if it was replaced at that moment.
+"""Deletes what version 0.1.0 has created to flatten a restored volume, if it was replaced at that moment.
 
 It took a snapshot of the volume, made a copy from that, deleted the snapshot, and handed over the copy. Both volumes
 have the restored data. The one that is handed over stays; until then that is the first one.

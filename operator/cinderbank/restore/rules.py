@@ -11,7 +11,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | ended | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
 | untouched | the object was deleted before it got our finalizer | Idle |
 | unseen_undo | an undo has begun, and its cloud cannot be opened | BackOff |
-| flattening | the first release has begun to flatten the volume | see restore.flattening |
+| flattening | version 0.1.0 has begun to flatten the volume | see restore.flattening |
 | restored | the volume is ready and its claim bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
 | ending | the restore has failed or was canceled | clean-up: transfer, device, claim, volume, image, secret; UnpinReader, Finish |
 | swapping | the volume is reserved for a claim, and may not be canceled now | see restore.swap |
@@ -25,7 +25,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | guarded | someone removed our finalizer | AddFinalizer |
 | pinned | the backup is not protected in the bank yet | PinReader |
 | queued | nothing is created yet, and other restores come first | BackOff |
-| leaving_glance | release 25a3c5f8 chose Glance although a device was possible | see restore.former_shortcut |
+| leaving_glance | version 0.3.0 chose Glance although a device was possible | see restore.former_shortcut |
 | without_quota | the quota has no room for the new volume | Wait, BackOff; see runs.room |
 | transport | a device was given up | ChooseTransport, Conclude(Failed) |
 | given_up | something of that device is left | see restore.device |
@@ -65,7 +65,7 @@ from cinderbank.facts import (
     Warned,
     size_gib,
 )
-from cinderbank.lineage import run_of
+from cinderbank.lineage import IMPORTER_TAG, run_of
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.claim import (
     claim_cleanup,
@@ -422,7 +422,8 @@ def backup(o: RestoreObserved) -> Step | None:
 
 def _warnings_of(found: BackupDescription, gib: int) -> Iterator[Warned]:
     """How any volume from this backup differs from the backed-up one."""
-    if found.encryption is None and intents.ENCRYPTION_TAG not in found.tags:  # `placed` says it for the others
+    # `placed` says it for an encrypted volume, and an imported disk has had no size in Cinder.
+    if found.encryption is None and not found.tags.keys() & {intents.ENCRYPTION_TAG, IMPORTER_TAG}:
         yield from size_warnings(found.size_bytes, gib)
     if lacks := not_backed_up(found.tags):
         yield Warned(NOT_BACKED_UP, lacks)
@@ -455,7 +456,7 @@ def _found(o: RestoreObserved) -> BackupDescription:
     if o.found is None:
         raise SourceGone(
             f"the bank has no backup {o.backup_id}{_of(o)}: it was never committed, or it was "
-            "deleted. Check the id, and the bucket and prefix of the BackupBank",
+            "deleted. Check the id, and the location of the bank",
             reason="BackupNotFound",
         )
     return o.found

@@ -167,7 +167,7 @@ class RestoreObserved(Observed):
     drill_images: Sequence[ImageFacts] = ()
     """For a drill: the images through which its scratch volume is read back."""
     snapshots: Sequence[SnapshotFacts] = field(default=(), kw_only=True)
-    """Only for a restore that the first release has begun to flatten."""
+    """Only for a restore that version 0.1.0 has begun to flatten."""
     secrets: Sequence[str] = ()
     """Ids of our secrets in the key manager. Like the next two fields, observed only if the backup is of an encrypted
     volume."""

@@ -1,4 +1,4 @@
-"""Takes over the runs that release 25a3c5f8 sent through Glance although it could have attached their volume.
+"""Takes over the runs that version 0.3.0 sent through Glance although it could have attached their volume.
 
 Such a run has the reason GLANCE_IS_FASTER in `Memory.no_device`. It deletes what it has created for Glance and continues
 with a device, unless its data has arrived already. No new run gets into this state.

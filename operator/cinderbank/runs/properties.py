@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
@@ -16,6 +17,18 @@ MOST_VALUE_CHARACTERS = 4096
 MOST_CHARACTERS = 128 << 10
 """Of all metadata, and likewise of all image properties. The status of each backup and restore has them."""
 MOST_TAG_CHARACTERS = 255
+
+NOT_PUT_BACK = re.compile("cinder_encryption_key|os_encrypt|os_decrypt|os_glance|img_signature|signature_verified")
+"""These refer to keys and signatures of another site. With some of them Glance would delete a key together with an
+image."""
+
+_SETTABLE = re.compile(r"[a-zA-Z0-9_:. /-]{1,255}")
+"""Keys that os-set_image_metadata accepts."""
+
+
+def is_put_back(key: str) -> bool:
+    """True if a restore sets the image property with this key."""
+    return bool(_SETTABLE.fullmatch(key)) and not NOT_PUT_BACK.match(key)
 
 
 def storable(volume: VolumeFacts) -> tuple[VolumeFacts, dict[str, str]]:

@@ -1,4 +1,4 @@
-"""The Python names with which release 25a3c5f8 chose between Glance and a device. Nothing in this package calls them.
+"""The Python names with which version 0.3.0 chose between Glance and a device. Nothing in this package calls them.
 
 They exist for scripts that import them (moved.py). Those that say what transport Auto prefers give today's answer.
 """

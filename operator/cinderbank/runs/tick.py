@@ -69,7 +69,7 @@ class Kind(Generic[L]):
     longest_wait_seconds: Callable[[Any, datetime], float] = lambda memory, now: math.inf
     """Limits the wait for the next tick, also during a back-off."""
     may_leave_glance: Callable[[L, Any], bool] = lambda o, memory: False
-    """Not used. Callers of release 25a3c5f8 may pass it."""
+    """Not used. Callers of version 0.3.0 may pass it."""
 
 
 AFTER_EFFECT_SECONDS = 0.05

@@ -13,8 +13,8 @@ For a backup the newest usable backup of the same volume at this site decides:
 | Auto | less | Vdi: MostlyEmpty |
 
 A restore uses Qcow2, unless the backup has so much data that its qcow2 image would be larger than the new volume, which
-Cinder refuses. Then it uses Raw. A content that looks like a disk image (REFUSED_AS_RAW, which excludes LUKS) is
-restored only if Qcow2 was requested.
+Cinder refuses, or its size is no multiple of 512 bytes. Then it uses Raw. A content that looks like a disk image
+(REFUSED_AS_RAW, which excludes LUKS) is restored only if Qcow2 was requested.
 
 All this applies if no device is used (runs/device.py); Glance chooses like Auto. Auto falls back to Raw if
 the cloud does not support the other format.
@@ -91,6 +91,9 @@ def for_restore(
         )
     if asked is Transport.RAW or (asked is Transport.QCOW2 and fits):
         return _requested(asked)
+    if size_bytes % SECTOR_BYTES and asked is not Transport.QCOW2:
+        message = f"the backup has {size_bytes} bytes, and the size of a qcow2 image is a multiple of {SECTOR_BYTES}"
+        return TransportChoice(Transport.RAW, "SizeNotInSectors", message)
     if fits:
         return TransportChoice(Transport.QCOW2, "OnlyUsedData", "only used data is transferred")
     large = (
@@ -126,7 +129,7 @@ def with_choice(memory: M, choice: TransportChoice) -> M:
 
 
 def is_shortcut(memory: Memory) -> bool:
-    """True if release 25a3c5f8 sent the run through Glance although it could have a device (runs/former_shortcut.py)."""
+    """True if version 0.3.0 sent the run through Glance although it could have a device (runs/former_shortcut.py)."""
     return memory.no_device is not None and memory.no_device.reason == GLANCE_IS_FASTER
 
 

@@ -63,18 +63,8 @@ def run_copy(
         if size != transfer.size_bytes:
             raise DataCorrupt(f"backup {transfer.backup_id} has {size} bytes, {transfer.size_bytes} were asked for")
         keys = target.writing_keys()
-        if reader.manifest.hash_key is not None and keys is None and not transfer.allow_plain:
-            raise InvalidSpec(
-                f"backup {transfer.backup_id} is encrypted, but the bank at {target.store.where()} is"
-                " not: give that bank a key, or allow it (plainCopy: Allowed; --allow-plain)",
-                reason="CopyWouldBePlain",
-            )
-        if keys is None and (reader.manifest.escrow or ENCRYPTION_TAG in reader.manifest.description.tags):
-            raise InvalidSpec(
-                f"backup {transfer.backup_id} contains the plain text or the key of an encrypted volume, but the bank at "
-                f"{target.store.where()} is not encrypted: give that bank a key; there is no option that allows it",
-                reason="CopyWouldBePlain",
-            )
+        if keys is None:
+            refuse_plain(reader.manifest, target, allow_plain=transfer.allow_plain)
         copy = _Copy(transfer, source.open().bank_id, target, reader, keys, meter, limits, uploads)
         with beating(source, target, transfer, reader_uid):
             return copy.make()
@@ -234,17 +224,40 @@ def refuse_wrong_pair(site: str, source: StoredBank, target: StoredBank) -> None
     bank_id = target.open().bank_id
     if source.open().bank_id == bank_id:
         raise InvalidSpec(
-            f"{source.store.where()} and {target.store.where()} are the same bank ({bank_id}): a copy in"
-            " the same bank would be lost with it; choose another one",
+            f"{source.store.where()} and {target.store.where()} have the same bank id ({bank_id}): they are one bank,"
+            " or one is a file copy of the other. Choose a bank with an id of its own; `cinderbank bank copy --create`"
+            " creates one in an empty directory or prefix",
             reason="CopyToItself",
         )
     target.require_writable()
+    refuse_other_site(site, target)
+
+
+def refuse_other_site(site: str, target: StoredBank) -> None:
+    """Raise unless `target` is written as `site`. Does not open it."""
     if target.site != site:
         raise InvalidSpec(
             f"the backup belongs to site {site}, but the bank at {target.store.where()} is written as site"
             f" {target.site}: a copy belongs to the same site as its original; use a BackupBank (or a bank file)"
-            f" with site: {site}",
+            f" with site: {site}, or add ?site={site} to its s3:// or file:// URL",
             reason="CopySiteMismatch",
+        )
+
+
+def refuse_plain(original: Manifest, target: StoredBank, *, allow_plain: bool) -> None:
+    """Raise unless this backup may be copied into `target`, which has no key. Does not open it."""
+    about, give_key = original.description, "give that bank a key (in a URL: ?keyFiles=FILE)"
+    if original.hash_key is not None and not allow_plain:
+        raise InvalidSpec(
+            f"backup {about.backup_id} is encrypted, but the bank at {target.store.where()} is"
+            f" not: {give_key}, or allow it (plainCopy: Allowed; --allow-plain)",
+            reason="CopyWouldBePlain",
+        )
+    if original.escrow or ENCRYPTION_TAG in about.tags:
+        raise InvalidSpec(
+            f"backup {about.backup_id} contains the plain text or the key of an encrypted volume, but the bank at "
+            f"{target.store.where()} is not encrypted: {give_key}; there is no option that allows it",
+            reason="CopyWouldBePlain",
         )
 
 

@@ -1,23 +1,30 @@
-"""The object stores that these tests run against: one in memory, and three real S3 servers."""
+"""The object stores that these tests run against: one in memory, a directory, and three real S3 servers."""
 
 from __future__ import annotations
 
+import tempfile
 import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
 import pytest
 
+from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.store import ObjectStore
 from cinderbank.s3.http import S3Credentials, S3Location
 from cinderbank.s3.store import S3Store
+from cinderbank.stores.config import BankConfig, Directory
+from cinderbank.stores.filesystem import FilesystemStore
+from tests.fakes.backups import SITE
 from tests.fakes.object_store import MemoryStore
 from tests.rig import s3 as rig_s3
 from tests.rig.rig import Rig, RigIsDown
 from tests.stage.required import missing
 
+DIRECTORY = "directory"
 RIG_ENV = Path(__file__).parents[3] / ".rig" / "env"
 
 
@@ -91,11 +98,33 @@ def s3_store(s3_location: S3Location, s3_credentials: S3Credentials) -> Iterator
         yield store
 
 
-@pytest.fixture(params=["memory", *rig_s3.CHOICES])
-def store(request: pytest.FixtureRequest) -> Iterator[ObjectStore]:
+@dataclass
+class Place:
+    """One bank on a real server or in a directory, for the test and for its jobs."""
+
+    store: ObjectStore
+    location: S3Location | Directory
+    credentials: S3Credentials | None
+
+    def access(self, *keks: KeyEncryptionKey) -> BankConfig:
+        return BankConfig(self.location, self.credentials, SITE, keks=keks)
+
+
+def place(server: str, folder: Path) -> Iterator[Place]:
+    if server == DIRECTORY:
+        with closing(FilesystemStore(tempfile.mkdtemp(dir=folder))) as directory:
+            yield Place(directory, Directory(directory.path), None)
+        return
+    found = ready(server)
+    location, credentials = location_of(found), credentials_of(found)
+    with emptied(location, credentials) as store:
+        yield Place(store, location, credentials)
+
+
+@pytest.fixture(params=["memory", DIRECTORY, *rig_s3.CHOICES])
+def store(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ObjectStore]:
     if request.param == "memory":
         yield MemoryStore()
         return
-    server = ready(request.param)
-    with emptied(location_of(server), credentials_of(server)) as found:
-        yield found
+    with contextmanager(place)(request.param, tmp_path) as found:
+        yield found.store

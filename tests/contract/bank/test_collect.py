@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+
+import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.collect import CollectRules, collect
@@ -14,12 +17,12 @@ from cinderbank.bank.marks import Tomb
 from cinderbank.bank.reader import BackupReader
 from cinderbank.bank.store import ObjectStore, ask_clock
 from cinderbank.facts import JobFailed
-from cinderbank.jobs.job import COLLECTION, JobAccess, JobBank
+from cinderbank.jobs.job import COLLECTION, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import CollectionEnded, CollectionFacts, CollectionRequest
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from tests.contract.bank.conftest import DIRECTORY, Place, place
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
+from tests.rig.s3 import CHOICES
 
 CONTENT = sample("trtz", tail=100)
 NOW_OR_NEVER = timedelta(seconds=-60)
@@ -63,17 +66,20 @@ def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
     assert not [row for row in store.list_keys("") if "/chunks/" in row.key]
 
 
-def test_the_operators_child_collects(
-    tmp_path: Path, s3_store: S3Store, s3_location: S3Location, s3_credentials: S3Credentials
-) -> None:
-    bank = back_up(s3_store, CONTENT)
-    s3_store.put(layout.tomb(SITE, BACKUP), Tomb(VOLUME).dump())
+@pytest.fixture(params=[*CHOICES, DIRECTORY])
+def there(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
+    yield from place(request.param, tmp_path)
+
+
+def test_the_operators_child_collects(tmp_path: Path, there: Place) -> None:
+    bank = back_up(there.store, CONTENT)
+    there.store.put(layout.tomb(SITE, BACKUP), Tomb(VOLUME).dump())
     ended = threading.Event()
     processes: JobProcesses[str] = JobProcesses(COLLECTION, tmp_path, 1, lambda key: None, lambda key: ended.set())
 
     def run(max_delete_percent: int) -> CollectionFacts:
         ended.clear()
-        access = JobAccess(JobBank(s3_location, s3_credentials, SITE, bank_id=bank.open().bank_id))
+        access = JobAccess(replace(there.access(), bank_id=bank.open().bank_id))
         one = processes.of("one", access)
         one.start(CollectionRequest(max_delete_percent))
         assert ended.wait(240)
@@ -86,5 +92,5 @@ def test_the_operators_child_collects(
     assert isinstance(done, CollectionEnded)
     assert done.complete
     assert done.freed_bytes > 0
-    assert not [row for row in s3_store.list_keys("") if "/chunks/" in row.key]
+    assert not [row for row in there.store.list_keys("") if "/chunks/" in row.key]
     processes.close()

@@ -1,11 +1,10 @@
-"""Tests copies between banks on real S3 servers, also after the copying process was killed."""
+"""Tests copies between banks on real S3 servers and in directories, also after the copying process was killed."""
 
 from __future__ import annotations
 
 import os
 import queue
 from collections.abc import Iterator
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -13,12 +12,10 @@ import pytest
 from cinderbank.bank.collect import CollectRules, collect
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.facts import BackupId, JobFailed, JobRunning, TransferFacts, TransferSucceeded
-from cinderbank.jobs.job import TRANSFER, JobAccess, JobBank
+from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import CopyTransfer
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
-from tests.contract.bank.conftest import credentials_of, emptied, location_of, ready
+from tests.contract.bank.conftest import DIRECTORY, Place, place
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, bank_on, sample
 from tests.fakes.copies import read_all
 from tests.rig.s3_servers import MINIO, SEAWEEDFS
@@ -28,34 +25,20 @@ CHANGED = CONTENT[:CHUNK] + b"changed".ljust(CHUNK, b"!") + CONTENT[2 * CHUNK :]
 KEK = KeyEncryptionKey(os.urandom(32))
 
 
-@dataclass
-class Place:
-    """One bank on a real server."""
-
-    store: S3Store
-    location: S3Location
-    credentials: S3Credentials
-
-    def access(self, *keks: KeyEncryptionKey) -> JobBank:
-        return JobBank(self.location, self.credentials, SITE, keks=keks)
-
-
-def place(server: str) -> Iterator[Place]:
-    found = ready(server)
-    location, credentials = location_of(found), credentials_of(found)
-    with emptied(location, credentials) as store:
-        yield Place(store, location, credentials)
+@pytest.fixture(params=[(MINIO, MINIO), (MINIO, SEAWEEDFS), (MINIO, DIRECTORY), (DIRECTORY, MINIO)], ids="-".join)
+def ends(request: pytest.FixtureRequest) -> tuple[str, str]:
+    """On the same server, on another kind of server, into a directory, and out of one."""
+    return request.param
 
 
 @pytest.fixture
-def near() -> Iterator[Place]:
-    yield from place(MINIO)
+def near(ends: tuple[str, str], tmp_path: Path) -> Iterator[Place]:
+    yield from place(ends[0], tmp_path)
 
 
-@pytest.fixture(params=[MINIO, SEAWEEDFS])
-def far(request: pytest.FixtureRequest) -> Iterator[Place]:
-    """On the same server, and on another kind of server."""
-    yield from place(request.param)
+@pytest.fixture
+def far(ends: tuple[str, str], tmp_path: Path) -> Iterator[Place]:
+    yield from place(ends[1], tmp_path)
 
 
 class Runner:

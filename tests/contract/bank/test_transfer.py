@@ -1,4 +1,4 @@
-"""Runs `cinderbank job` between a real Glance and a real S3 server: backup and restore."""
+"""Runs `cinderbank job` between a real Glance and a real S3 server or a directory: backup and restore."""
 
 from __future__ import annotations
 
@@ -14,16 +14,13 @@ import pytest
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.facts import ImageId, JobFailed, JobRunning, TransferFacts, TransferSucceeded
-from cinderbank.jobs.job import TRANSFER, JobAccess, JobBank, JobCloud
+from cinderbank.jobs.job import TRANSFER, JobAccess, JobCloud
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.ports.jobs import RestoreTransfer, Transfer
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
-from tests.contract.bank.conftest import RIG_ENV, ready, rig_environment
+from tests.contract.bank.conftest import DIRECTORY, RIG_ENV, Place, place, rig_environment
 from tests.contract.openstack.site import connected
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer, content_hash_of
 from tests.fakes.disk_images import qcow2_with, vdi_with
-from tests.rig.s3 import Store
 from tests.rig.s3_servers import MINIO
 
 MIB = 1 << 20
@@ -31,10 +28,10 @@ CONTENT = bytes(5 * MIB) + os.urandom(6 * MIB) + b"text " * MIB + bytes(9 * MIB)
 CLOUD = "a"
 
 
-@pytest.fixture
-def s3_server() -> Store:
-    """One is enough here: what differs between them is below the bank."""
-    return ready(MINIO)
+@pytest.fixture(params=[MINIO, DIRECTORY])
+def there(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
+    """One S3 server is enough here: what differs between them is below the bank."""
+    yield from place(request.param, tmp_path)
 
 
 @pytest.fixture(scope="module")
@@ -62,14 +59,14 @@ class Runner:
 
 @pytest.fixture
 def runner(
-    connection: Any, s3_store: S3Store, s3_location: S3Location, s3_credentials: S3Credentials,
+    connection: Any, there: Place,
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch,
 ) -> Iterator[Runner]:  # fmt: skip
     import cinderbank
 
     monkeypatch.setenv("PYTHONPATH", str(Path(cinderbank.__file__).parents[1]))
     clouds = Path(rig_environment()["OS_CLIENT_CONFIG_FILE"]).read_bytes()
-    access = JobAccess(JobBank(s3_location, s3_credentials, SITE), JobCloud(CLOUD, clouds))
+    access = JobAccess(there.access(), JobCloud(CLOUD, clouds))
     runner = Runner(tmp_path / "transfers", access)
     yield runner
     runner.processes.close()
@@ -110,10 +107,10 @@ def of_image(image_id: ImageId) -> Transfer:
     ids=["raw", "converted"],
 )
 def test_there_and_back(
-    connection: Any, runner: Runner, image: Any, s3_store: S3Store,
+    connection: Any, runner: Runner, image: Any, there: Place,
     source: str, sent: bytes, restored_as: str, expected: bytes,
 ) -> None:  # fmt: skip
-    bank = StoredBank(s3_store, SITE)
+    bank = StoredBank(there.store, SITE)
     bank.open_session(SITE, BACKUP, VOLUME)
     facts = runner.run(of_image(image(sent, source)))
     assert isinstance(facts, TransferSucceeded), facts
@@ -131,24 +128,22 @@ def test_there_and_back(
     assert isinstance(again, TransferSucceeded), again
 
 
-def test_a_volume_that_was_another_size(runner: Runner, image: Any, s3_store: S3Store) -> None:
-    StoredBank(s3_store, SITE).open_session(SITE, BACKUP, VOLUME)
+def test_a_volume_that_was_another_size(runner: Runner, image: Any, there: Place) -> None:
+    StoredBank(there.store, SITE).open_session(SITE, BACKUP, VOLUME)
     facts = runner.run(of_image(image(CONTENT[:-MIB])))
     assert isinstance(facts, JobFailed)
     assert (facts.reason, facts.retryable) == ("ImageSizeMismatch", False)
 
 
-def test_a_corrupt_chunk_leaves_the_image_queued(
-    connection: Any, runner: Runner, image: Any, s3_store: S3Store
-) -> None:
-    bank = StoredBank(s3_store, SITE)
+def test_a_corrupt_chunk_leaves_the_image_queued(connection: Any, runner: Runner, image: Any, there: Place) -> None:
+    bank = StoredBank(there.store, SITE)
     bank.open_session(SITE, BACKUP, VOLUME)
     assert isinstance(runner.run(of_image(image(CONTENT))), TransferSucceeded)
     bank.seal(SITE, BACKUP, VOLUME)
-    key = next(row.key for row in s3_store.list_keys(f"sites/{SITE}/chunks/"))
-    body = bytearray(s3_store.get(key, 8 * MIB) or b"")
+    key = next(row.key for row in there.store.list_keys(f"sites/{SITE}/chunks/"))
+    body = bytearray(there.store.get(key, 8 * MIB) or b"")
     body[1000] ^= 1
-    s3_store.put(key, body)
+    there.store.put(key, body)
     target = image(None)
     facts = runner.run(RestoreTransfer(SITE, BACKUP, 1, target, len(CONTENT)))
     assert isinstance(facts, JobFailed)

@@ -316,6 +316,12 @@ def user(tree):
         )
 
 
+def test_a_file_of_an_imported_image_in_a_directory_bank(user):
+    _, run = user
+    run("cinderbank bank import image --name web --bank ./backups")
+    assert run("cinderbank files get web /etc/hostname --to - --bank ./backups") == "new"
+
+
 def test_the_commands_of_the_manual_without_root(user):
     home, run = user
     assert "caf\\xe9" in run(blocks("docs/files.md")[0].replace("1 minute ago", "30 minutes ago"))

@@ -15,8 +15,10 @@ from cinderbank.errors import SourceGone
 from cinderbank.facts import BackupId
 from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
 from tests.crash.bank.scheduler import Scheduler, SteppedStore
+from tests.crash.bank.whole_bank import copy_of
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, VOLUME, bank_on
 from tests.fakes.object_store import MemoryStore
+from tests.sweeps import sample_and_all, sampled
 
 OLD, NEW = BACKUP, OTHER_BACKUP
 FIRST = BackupId("01KAPZ5J3VQ6Z0C4M8T2R7W9AA")
@@ -63,7 +65,8 @@ def collected_a_month_later(store: MemoryStore, site: str = SITE) -> CollectRepo
 
 
 @pytest.mark.parametrize("with_base", [False, True])
-def test_a_kill_at_every_request_leaves_no_orphans_once_collected(with_base: bool) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(5, 1))
+def test_a_kill_at_every_request_leaves_no_orphans_once_collected(with_base: bool, stride: int) -> None:
     def write_new(store: SteppedStore) -> None:
         write(store, SITE, NEW, CHANGED, base_of() if with_base else ())
 
@@ -90,12 +93,13 @@ def test_a_kill_at_every_request_leaves_no_orphans_once_collected(with_base: boo
             bank_on(store).seal(SITE, NEW, VOLUME)
             whole += 1
         assert orphans(store) == set()
-        killed += 1
-    assert whole
+        killed += stride
+    assert whole or stride > 1
     assert killed > 20
 
 
-def test_a_collection_that_is_killed_at_every_request_is_finished_by_the_next() -> None:
+@pytest.mark.parametrize("stride", sample_and_all(7, 1))
+def test_a_collection_that_is_killed_at_every_request_is_finished_by_the_next(stride: int) -> None:
     killed = 0
     while True:
         store = MemoryStore()
@@ -119,7 +123,7 @@ def test_a_collection_that_is_killed_at_every_request_is_finished_by_the_next() 
         Invariant(store).check()
         collected_a_month_later(store, "site-b")
         assert orphans(store) == set()
-        killed += 1
+        killed += stride
     assert killed > 20
 
 
@@ -195,7 +199,7 @@ def test_a_frozen_collection_does_not_end_what_was_sealed_meanwhile() -> None:
     Invariant(store).check()
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", sampled(range(5), 1))
 def test_two_collections_at_once_lose_nothing(seed: int) -> None:
     store = MemoryStore()
     bank_on(store).open()
@@ -240,15 +244,17 @@ def test_a_beat_keeps_a_session_that_takes_longer_than_a_day() -> None:
 
 @pytest.mark.parametrize("deleted", [OLD, NEW])
 @pytest.mark.parametrize("head_start", [0, 8, 16, 24, 32])
-def test_a_collection_beside_a_deletion_reports_no_loss(deleted: BackupId, head_start: int) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(17, 1))
+def test_a_collection_beside_a_deletion_reports_no_loss(deleted: BackupId, head_start: int, stride: int) -> None:
     """The deletion makes `head_start` requests before the collection, and the rest between any two of its requests."""
-    for before in count():
-        store = MemoryStore()
-        bank_on(store).open()
-        write(store, SITE, FIRST, CONTENT)
-        write(store, SITE, OLD, CONTENT, base_of(SealKey(SITE, FIRST, VOLUME)))
-        write(store, SITE, NEW, CHANGED, base_of())
-        deletion.delete(store, SITE, FIRST)
+    prepared = MemoryStore()
+    bank_on(prepared).open()
+    write(prepared, SITE, FIRST, CONTENT)
+    write(prepared, SITE, OLD, CONTENT, base_of(SealKey(SITE, FIRST, VOLUME)))
+    write(prepared, SITE, NEW, CHANGED, base_of())
+    deletion.delete(prepared, SITE, FIRST)
+    for before in count(stride // 2, stride):
+        store = copy_of(prepared)
         reports = []
         scheduler = Scheduler(store)
         deleter = scheduler.start("d", lambda stepped: deletion.delete(stepped, SITE, deleted))

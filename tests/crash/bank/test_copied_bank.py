@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterable
+from itertools import product
 
 import pytest
 
@@ -16,6 +17,7 @@ from tests.fakes.backups import BACKUP as OLD
 from tests.fakes.backups import CHUNK, SITE, VOLUME, bank_on
 from tests.fakes.backups import OTHER_BACKUP as NEW
 from tests.fakes.object_store import MemoryStore
+from tests.sweeps import sampled
 
 ORDERS: dict[str, Callable[[Iterable[str]], list[str]]] = {
     "by key": sorted,
@@ -40,8 +42,7 @@ def _has_keys(store: MemoryStore) -> bool:
     return any(key.startswith("keys/") for key in store.objects)
 
 
-@pytest.mark.parametrize("overwrites", [False, True], ids=["keeps", "overwrites"])
-@pytest.mark.parametrize("order", ORDERS)
+@pytest.mark.parametrize(("order", "overwrites"), sampled(product(ORDERS, (False, True)), 1, unpack=True))
 def test_a_copy_in_any_order_loses_nothing(order: str, overwrites: bool) -> None:
     whole = make(has_patches=(list(ORDERS).index(order) + overwrites) % 2 == 1)
     source, target = copy_of(whole.store), MemoryStore()
@@ -55,7 +56,7 @@ def test_a_copy_in_any_order_loses_nothing(order: str, overwrites: bool) -> None
         assert whole.restore(site, backup_id, target) == content
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", sampled(range(6), 1))
 def test_a_bank_that_is_brought_back_while_its_operators_work_loses_nothing(seed: int) -> None:
     """The bucket was emptied, and comes back from a copy into the same place, in two passes."""
     whole, chance = make(has_patches=seed % 2 == 1), random.Random(seed)

@@ -15,6 +15,7 @@ from cinderbank.bank.reader import BackupReader
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, back_up, sample
 from tests.fakes.copies import Pair, chunk_puts, read_all
 from tests.fakes.object_store import Crash, MemoryStore
+from tests.sweeps import sample_and_all
 from tests.unit.bank.test_incremental import chunks_of
 
 CONTENT = chunks_of(0, 1) + sample("zz") + chunks_of(5) + b"tail"
@@ -76,8 +77,9 @@ def named_chunks(pair: Pair) -> set[str]:
 @pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("incremental", [False, True], ids=["full", "incremental"])
 @pytest.mark.parametrize("encrypted", [False, True], ids=["plain", "encrypted"])
-def test_killed_at_every_request_of_both_banks(when: str, incremental: bool, encrypted: bool) -> None:
-    request, died, first = 0, True, begun(encrypted, incremental)
+@pytest.mark.parametrize("stride", sample_and_all(19, 1))
+def test_killed_at_every_request_of_both_banks(when: str, incremental: bool, encrypted: bool, stride: int) -> None:
+    request, died, first = stride // 2, True, begun(encrypted, incremental)
     while died:
         pair = again(first)
         with dying(pair, request, when) as has_died:
@@ -97,7 +99,7 @@ def test_killed_at_every_request_of_both_banks(when: str, incremental: bool, enc
         assert len(durable - named_chunks(pair)) <= 1
         assert set(chunk_puts(pair.target)) == {key for key in named_chunks(pair) - durable if key.startswith(own)}
         assert nothing_is_left(pair, incremental)
-        request += 1
+        request += stride
     assert request > 25
 
 

@@ -24,12 +24,13 @@ from tests.crash.bank.scheduler import Scheduler, Shuffled
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, bank_on, sample
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import read_backup
+from tests.sweeps import sample_and_all, sampled
 
 SEEDS = int(os.environ.get("CINDERBANK_INTERLEAVINGS", "12"))
 """More of them by night. Odd ones have patches."""
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", sampled(range(SEEDS), 1))
 def test_two_sites_at_once_lose_no_backup(seed: int) -> None:
     schedule = Interleaving(seed, has_patches=seed % 2 == 1)
     schedule.run(backups=3)
@@ -37,7 +38,7 @@ def test_two_sites_at_once_lose_no_backup(seed: int) -> None:
     assert len(schedule.invariant.completed) >= 3
 
 
-@pytest.mark.parametrize("seed", range(min(SEEDS, 100) // 3))
+@pytest.mark.parametrize("seed", sampled(range(min(SEEDS, 100) // 3), 1))
 def test_two_operators_under_one_site_name_lose_nothing(seed: int) -> None:
     """Which is a mistake that is told (bank.health); ids of sessions are unique all the same."""
     schedule = Interleaving(seed, sites=(SITE,), has_patches=seed % 2 == 1)
@@ -45,7 +46,7 @@ def test_two_operators_under_one_site_name_lose_nothing(seed: int) -> None:
     assert len(schedule.invariant.completed) >= 3
 
 
-@pytest.mark.parametrize("seed", range(min(SEEDS, 400) // 2))
+@pytest.mark.parametrize("seed", sampled(range(min(SEEDS, 400) // 2), 1))
 def test_without_faults_no_collection_reports_a_loss(seed: int) -> None:
     schedule = Interleaving(seed, has_faults=False, has_patches=seed % 2 == 1)
     schedule.run(backups=3)
@@ -93,10 +94,11 @@ def test_a_collection_that_ignores_packs_is_caught(monkeypatch: pytest.MonkeyPat
         schedule.run()
 
 
-def test_a_writer_merges_while_all_that_it_borrows_from_is_deleted() -> None:
+@pytest.mark.parametrize("stride", sample_and_all(11, 1))
+def test_a_writer_merges_while_all_that_it_borrows_from_is_deleted(stride: int) -> None:
     """Both backups are deleted and collected before each request of the writer in turn."""
     content, merged = after_nights(9, CHUNKS), 0
-    for requests in count():
+    for requests in count(stride // 2, stride):
         store = MemoryStore()
         for name, body in eight_layers(SITE).items():
             store.put(name, body)
@@ -104,7 +106,8 @@ def test_a_writer_merges_while_all_that_it_borrows_from_is_deleted() -> None:
         work = partial(write, site=SITE, backup_id=BACKUP, content=content, bases=(BaseRef(*older[1]),))
         writer = scheduler.start("w", partial(work, block_bytes=BLOCK))
         for _ in range(requests):
-            scheduler.step(writer)
+            if not writer.done:
+                scheduler.step(writer)
         if writer.done:
             break
         for key in older:
@@ -115,7 +118,7 @@ def test_a_writer_merges_while_all_that_it_borrows_from_is_deleted() -> None:
         assert read_backup(store, BACKUP) == content
         layers = {pack.session for entry in BackupReader.open(store, SITE, BACKUP).entries() for pack in entry.packs}
         merged += 0 < len(layers) < 8
-    assert 0 < merged < requests
+    assert 0 < merged < requests // stride
 
 
 @pytest.mark.parametrize("ignored", [False, True])

@@ -12,6 +12,7 @@ from tests.model.place import Violation
 from tests.model.protocol import BELTS, MUTANTS, PROTOCOL, Mutant, Protocol
 from tests.model.schedule import Schedule, violation
 from tests.model.store import Key, Manifest, Tomb, manifest_key
+from tests.sweeps import sampled
 
 BLOCKS = 10
 SCHEDULES = 2000
@@ -19,7 +20,7 @@ OLD, BASE, NEW, LAST = 10, 30, 60, 2
 """Sessions of one volume. LAST lies in front of the page that somebody reads after OLD, the others behind."""
 
 
-@pytest.mark.parametrize("block", range(BLOCKS))
+@pytest.mark.parametrize("block", sampled(range(BLOCKS), 1))
 def test_the_protocol_loses_nothing(block: int) -> None:
     size = SCHEDULES // BLOCKS
     completed = sum(Schedule(seed).run() for seed in range(block * size, (block + 1) * size))

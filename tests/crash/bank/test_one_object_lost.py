@@ -10,6 +10,7 @@ import pytest
 from cinderbank.bank.chunk import Header, Holds
 from tests.crash.bank.whole_bank import DAY, PARIS, ROME, WholeBank, copy_of, make
 from tests.fakes.object_store import MemoryStore
+from tests.sweeps import sample_and_all
 
 Damage = Callable[[MemoryStore, str], None]
 
@@ -26,9 +27,12 @@ def _flip(store: MemoryStore, key: str) -> None:
     store.flip(key, 8 * len(store.objects[key]) // 2)
 
 
+DAMAGES = _lose, _cut, _flip
+
+
 def _cases() -> Iterator[object]:
     """Half of them by night only."""
-    for at, damage in enumerate((_lose, _cut, _flip)):
+    for at, damage in enumerate(DAMAGES):
         for encrypted, has_patches in product((False, True), repeat=2):
             marks = [pytest.mark.nightly] * ((at + encrypted + has_patches) % 2 == 0)
             name = f"{damage.__name__}-{'encrypted' if encrypted else 'plain'}{'-patches' * has_patches}"
@@ -36,14 +40,18 @@ def _cases() -> Iterator[object]:
 
 
 @pytest.mark.parametrize(("damage", "encrypted", "has_patches"), list(_cases()))
-def test_no_single_object_decides_over_a_backup(damage: Damage, encrypted: bool, has_patches: bool) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(41, 1))
+def test_no_single_object_decides_over_a_backup(
+    damage: Damage, encrypted: bool, has_patches: bool, stride: int
+) -> None:
     whole = make(encrypted=encrypted, has_patches=has_patches)
     holds = {Header.parse(body, key).holds for key, body in whole.store.objects.items() if "/chunks/" in key}
     assert (holds >= {Holds.PATCHES, Holds.BLOCK_HASHES}) == has_patches
     assert len(whole.contents) == 6
     kinds = {_kind(key) for key in whole.store.objects}
     assert {"intents", "beats", "chunks", "journal", "backups", "seals", "tombs", "rolls"} <= kinds
-    for key in sorted(whole.store.objects):
+    offset = 13 * DAMAGES.index(damage) + 7 * encrypted  # the samples take different objects
+    for key in sorted(whole.store.objects)[offset % stride :: stride]:
         store = copy_of(whole.store)
         damage(store, key)
         _restore_all(whole, store, key, "at once")

@@ -6,8 +6,8 @@
 |---|---|
 | samples/ | its deploy/samples |
 | runs.jsonl | a VolumeBackup or VolumeRestore after each of its steps, with what cloud and bank had then |
-| flatten.jsonl | the same for a restore that flattens its volume; only the first release does that |
-| shortcut.jsonl | each state of a run that transport Auto sent through Glance instead of a device; only 25a3c5f8 does that |
+| flatten.jsonl | the same for a restore that flattens its volume; only version 0.1.0 does that |
+| shortcut.jsonl | each state of a run that transport Auto sent through Glance instead of a device; only version 0.3.0 does that |
 | policies.jsonl | a VolumeBackupPolicy during and after a run, with its VolumeBackups |
 | cluster.jsonl | all objects of a real cluster in which its samples have completed; needs --cluster and the rig |
 

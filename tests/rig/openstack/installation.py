@@ -13,7 +13,6 @@ from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tests.rig import apt, wheels
 from tests.rig.commands import run
 from tests.rig.locks import exclusive
 from tests.rig.part import Environment, Part
@@ -22,7 +21,6 @@ if TYPE_CHECKING:
     from tests.rig.rig import Rig
 
 LOCK_FILE = Path(__file__).with_name("requirements.lock")
-UV_WHEEL = "uv==0.13.9"
 # Debian 12 has its rbd and rados modules for this version only.
 WANTED_PYTHON = "3.11"
 DEBIAN_MODULES = Path("/usr/lib/python3/dist-packages")
@@ -99,7 +97,7 @@ def _make(rig: Rig, where: Path) -> None:
         shutil.rmtree(where, ignore_errors=True)
         found = find_python()
         assert found is not None, "key() has looked for it"
-        tool = uv(rig)
+        tool = uv()
         run(tool, "venv", "--quiet", "--python", found[0], where)
         # Without --compile-bytecode every service compiles it all at its first start: 71 s not 21.
         run(
@@ -135,7 +133,7 @@ class Extra:
             found = find_python()
             assert found is not None, "preflight has looked for it"
             run(
-                uv(rig), "pip", "install", "--quiet", "--compile-bytecode", "--no-deps",
+                uv(), "pip", "install", "--quiet", "--compile-bytecode", "--no-deps",
                 "--python", found[0], "--target", where, "--requirement", self._lock_file,
             )  # fmt: skip
             _complete(where).touch()
@@ -170,13 +168,10 @@ def announce(rig: Rig) -> list[str]:
     return [f"Keystone, Glance and Cinder from PyPI, 1 minute, 0.5 GiB, into {where}"]
 
 
-def uv(rig: Rig) -> Path:
-    """The uv on PATH, else our own pinned one; installs Debian's python3-venv when that is missing."""
-    on_path = shutil.which("uv")
-    if on_path:
-        return Path(on_path)
-    apt.ensure(rig, apt.for_venv())
-    return wheels.program(UV_WHEEL, "uv", rig.cache, rig.say)
+def uv() -> Path:
+    from tests import bootstrap  # it needs Python 3.11, and the preflight imports this module with an older one
+
+    return bootstrap.uv()
 
 
 def _complete(where: Path) -> Path:

@@ -44,6 +44,7 @@ from tests.builders import (
     volume,
 )
 from tests.fakes.clock import START
+from tests.sweeps import sample_and_all
 
 SEALED = BankFacts(manifest=True, sealed=True)
 PLANTED = "the manifest is not encrypted, and this bank has a key"
@@ -411,12 +412,12 @@ MEMORIES = (
 
 
 @pytest.mark.parametrize("mem", MEMORIES, ids=range(len(MEMORIES)))
-def test_every_combination_has_a_safe_step(mem: Memory) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(23, 1))
+def test_every_combination_has_a_safe_step(mem: Memory, stride: int) -> None:
     """Total; creates only what is not there; before the outcome is known it deletes only what failed."""
     count = 0
-    for volume_status, snapshot_status, image_status, bank, transfer in itertools.product(
-        (None, *VOLUMES), (None, *SNAPSHOTS), IMAGE_LISTS, BANKS, TRANSFERS
-    ):
+    combinations = itertools.product((None, *VOLUMES), (None, *SNAPSHOTS), IMAGE_LISTS, BANKS, TRANSFERS)
+    for volume_status, snapshot_status, image_status, bank, transfer in itertools.islice(combinations, 0, None, stride):
         for cancel, deleting in ((False, False), (True, True)):
             look = backup_observed(
                 memory=mem,
@@ -430,7 +431,7 @@ def test_every_combination_has_a_safe_step(mem: Memory) -> None:
             )
             assert_safe(look, next_step(look))
             count += 1
-    assert count > 10_000
+    assert count * stride > 10_000
 
 
 FLAGS = {deleting: identity(deleting=deleting) for deleting in (False, True)}

@@ -22,12 +22,14 @@ from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
 from cinderbank.facts import BackupId, BankFacts
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample, write_chunks
 from tests.fakes.object_store import MemoryStore
+from tests.sweeps import sample_and_all
 from tests.unit.bank.test_round_trip import read_all
 
 KEK = KeyEncryptionKey(os.urandom(32))
 CONTENT = sample("tsztr", tail=50)
 CHANGED = sample("ttzrr", tail=50)
-SECRET_WORDS = (b"nightly", b"owner", b"hw_disk_bus", b"ssd", b"all work", b"gr\\u00f6", b"site-a/db")
+SECRET_WORDS = (b"nightly", b'owner"', b"hw_disk_bus", b'"ssd"', b"all work", b"gr\\u00f6", b"site-a/db")
+"""The short ones have their JSON quotes, because random Base64 contains any three letters now and then."""
 
 
 def ring(store: MemoryStore) -> Keyring:
@@ -50,14 +52,15 @@ def assert_right_or_refused(store: MemoryStore, content: bytes = CONTENT) -> boo
     return False
 
 
-def test_any_damage_to_any_object_is_detected_or_harmless() -> None:
+@pytest.mark.parametrize("bits", sample_and_all(10, 150))
+def test_any_damage_to_any_object_is_detected_or_harmless(bits: int) -> None:
     whole = MemoryStore()
     back_up(whole, CONTENT, part_entries=2, keks=[KEK])
     store = MemoryStore()
     firsts = {key: body for key, body in whole.objects.items() if layout.first(key) == key}
     twice_there = {key for key in firsts if layout.second(key) in whole.objects}
     for key, body in firsts.items():
-        for bit in range(0, len(body) * 8, max(1, len(body) * 8 // 150)):
+        for bit in range(0, len(body) * 8, max(1, len(body) * 8 // bits)):
             store.objects = dict(whole.objects)
             store.flip(key, bit)
             assert assert_right_or_refused(store) or key not in twice_there

@@ -54,7 +54,7 @@ def test_it_refuses_patched_backups_and_deletes_nothing_that_they_need(release, 
         for each in gone:
             del golden.backups[SITE, numbered(each)]
         if gone == PATCHED:
-            # The first release leaves the second copies of what it deletes, with or without patches.
+            # Version 0.1.0 leaves the second copies of what it deletes, with or without patches.
             golden.take(key for each in gone for key in golden.keys("/second/", numbered(each)))
         assert golden.contents() == golden.backups, gone
         # Nor does this release, when it finishes what the earlier one has begun.

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from tests.fuzz.mutation import mutated
 from tests.fuzz.targets import TARGETS, Target
+from tests.sweeps import sample_and_all
 
 EXAMPLES = 200
 
@@ -24,10 +25,11 @@ def test_every_sample_is_taken(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", TARGETS)
-def test_nearly_right_inputs(name: str) -> None:
+@pytest.mark.parametrize("examples", sample_and_all(30, EXAMPLES))
+def test_nearly_right_inputs(name: str, examples: int) -> None:
     target = TARGETS[name]
 
-    @settings(max_examples=EXAMPLES, deadline=None)
+    @settings(max_examples=examples, deadline=None)
     @given(st.integers(0, 2**64))
     def one(seed: int) -> None:
         target(mutated(target.samples, Random(seed)))
@@ -36,10 +38,11 @@ def test_nearly_right_inputs(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", TARGETS)
-def test_any_bytes(name: str) -> None:
+@pytest.mark.parametrize("examples", sample_and_all(30, EXAMPLES))
+def test_any_bytes(name: str, examples: int) -> None:
     target = TARGETS[name]
 
-    @settings(max_examples=EXAMPLES, deadline=None)
+    @settings(max_examples=examples, deadline=None)
     @given(st.binary(max_size=400))
     def one(body: bytes) -> None:
         target(body)

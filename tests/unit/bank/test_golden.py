@@ -22,7 +22,9 @@ from tests.unit.bank.test_upgrade import Golden
 
 GOLDEN = Path(__file__).parents[2] / "golden"
 BANKS = [
-    path.parent for kind in ("format-*", "patches", "locks") for path in sorted(GOLDEN.glob(f"{kind}/*/expected.json"))
+    path.parent
+    for kind in ("format-*/*", "patches/*", "locks/*", "*/*patches", "*/locks")
+    for path in sorted(GOLDEN.glob(f"{kind}/expected.json"))
 ]
 
 
@@ -50,6 +52,9 @@ def test_all_are_there() -> None:
         "encrypted",
         "plain",
         "claims",
+        "encrypted-patches",
+        "patches",
+        "locks",
     ]
 
 
@@ -76,9 +81,12 @@ def test_the_independent_reader_restores_it(golden: Path, tmp_path: Path) -> Non
         assert hashlib.sha512((tmp_path / "out").read_bytes()).hexdigest() == row["sha512"]
 
 
-@pytest.mark.parametrize(("name", "last", "objects"), [("base", 1, range(2, 4)), ("plain", 11, [1])])
+@pytest.mark.parametrize(
+    ("name", "last", "objects"),
+    [("patches/base", 1, range(2, 4)), ("patches/plain", 11, [1]), ("25a3c5f8/patches", 11, range(2, 10))],
+)
 def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(name, last, objects) -> None:
-    volume = Volume(b"", Golden(f"patches/{name}").store, block_bytes=64)
+    volume = Volume(b"", Golden(name).store, block_bytes=64)
     volume.content = volume.read(last)
     volume.write(0, b"changed")
     volume.back_up(last + 1)
@@ -86,8 +94,9 @@ def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(na
     assert len(volume.objects(last + 1)[0]) in objects
 
 
-def test_the_claims_of_locks_are_read() -> None:
-    store = Golden("locks/claims").store
+@pytest.mark.parametrize("name", ["locks/claims", "25a3c5f8/locks"])
+def test_the_claims_of_locks_are_read(name) -> None:
+    store = Golden(name).store
     assert [str(each.locked_until) for each in catalog.oldest_first(store)] == [
         "None",
         "2027-01-16 11:19:49+00:00",

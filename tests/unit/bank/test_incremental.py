@@ -20,6 +20,7 @@ from cinderbank.errors import DataCorrupt, SourceGone, Unavailable
 from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME, bank_on, reseal, sample
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, Volume
+from tests.sweeps import sampled
 
 
 def chunks_of(*numbers: int) -> bytes:
@@ -271,7 +272,7 @@ def test_an_outage_while_the_base_is_read_is_an_outage_and_no_full_backup() -> N
 # Backups can be deleted in any order.
 
 
-@pytest.mark.parametrize("order", list(itertools.permutations(range(4))), ids=str)
+@pytest.mark.parametrize("order", sampled(list(itertools.permutations(range(4))), 4), ids=str)
 def test_any_backup_goes_in_any_order_with_a_collection_after_each(order: tuple[int, ...]) -> None:
     volume = Volume(CONTENT)
     for number in range(4):

@@ -20,6 +20,7 @@ from cinderbank.ports.bank import Choice
 from tests.fakes.backups import NOW, SITE
 from tests.fakes.large_bank import RUN, LargeBank, claim_tags, volume_id
 from tests.fakes.many_backups import BANK_ID, seal_one
+from tests.sweeps import sample_and_all
 
 BY_ID = BackupSelector(site=SITE, volume_id=volume_id(7))
 BY_NAME = BackupSelector(volume_name="vol-7")
@@ -64,8 +65,10 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
 
 
 @pytest.mark.parametrize("volumes", [3000, 3])
-def test_a_bank_of_100000_backups_costs_a_few_requests_for_each_volume(volumes: int) -> None:
-    world = World(100_000, volumes)
+@pytest.mark.parametrize("divisor", sample_and_all(20, 1))
+def test_a_bank_of_100000_backups_costs_a_few_requests_for_each_volume(volumes: int, divisor: int) -> None:
+    volumes = max(3, volumes // divisor)
+    world = World(100_000 // divisor, volumes)
     name, claim = BackupSelector(volume_name="vol-2"), BackupSelector(tags=claim_tags(2))
     found = world.chosen(name)
     assert (found.backup_id, found.warnings) == (world.store.newest(2).backup_id, ())

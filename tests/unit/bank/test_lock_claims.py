@@ -17,6 +17,7 @@ from cinderbank.errors import DataCorrupt, Forbidden
 from tests.fakes.locked_site import DAY, LOCK, ravage
 from tests.fakes.object_store import Crash
 from tests.fakes.versioned_store import VersionedMemoryStore
+from tests.sweeps import sample_and_all
 from tests.unit.bank.test_locks import GOVERNANCE, KEK, SITE, assert_locked, both_ways, kill_from, new_site
 
 
@@ -39,8 +40,9 @@ def kill_at(site, verb, part):
 @pytest.mark.parametrize("harm", ["delete", "overwrite", "replace"])
 @pytest.mark.parametrize("lock", [None, LOCK, GOVERNANCE], ids=["no lock", "late", "other mode"])
 @pytest.mark.parametrize("work", ["seal", "second attempt"])
-def test_an_index_that_is_hit_before_any_request_is_locked_or_not_claimed(work, lock, harm):
-    for requests in count():
+@pytest.mark.parametrize("stride", sample_and_all(37, 1))
+def test_an_index_that_is_hit_before_any_request_is_locked_or_not_claimed(work, lock, harm, stride):
+    for requests in count(stride // 2, stride):
         site = new_site(chunks=3, lock=lock)
         site.nights(1)
         store, made, hit = site.store, site.new_id(), []
@@ -94,14 +96,15 @@ def test_the_seal_in_a_moved_bank_locks_the_manifest_last(is_encrypted):
 
 
 @pytest.mark.parametrize("lock", [None, LOCK, GOVERNANCE], ids=["no lock", "late", "other mode"])
-def test_a_second_attempt_may_follow_a_seal_that_was_killed_at_any_request(lock):
-    for requests in count():
+@pytest.mark.parametrize("stride", sample_and_all(11, 1))
+def test_a_second_attempt_may_follow_a_seal_that_was_killed_at_any_request(lock, stride):
+    for requests in count(stride // 2, stride):
         site = new_site(chunks=3, lock=lock)
         site.nights(1)
         site.transfer(made := site.new_id())
         site.options["lock"], site.store.now = LOCK, site.store.now + 25 * DAY
         kill_from(site.store, requests)
-        with pytest.raises(Crash):
+        with pytest.raises(Crash) if stride == 1 else suppress(Crash):  # a stride may pass the last request
             site.seal(made)
         kill_from(site.store, math.inf)
         if layout.seal(SITE, made, site.volume_id) in site.store.objects:

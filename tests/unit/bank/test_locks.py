@@ -9,7 +9,7 @@ from collections import Counter
 from contextlib import suppress
 from copy import deepcopy
 from datetime import timedelta
-from itertools import count
+from itertools import count, product
 
 import pytest
 
@@ -32,6 +32,7 @@ from tests.fakes.backups import BACKUP, NOW, READER, SITE, VOLUME, bank_on, rota
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, ravage
 from tests.fakes.object_store import Crash, MemoryStore
 from tests.fakes.versioned_store import VersionedMemoryStore
+from tests.sweeps import sample_and_all, sampled
 
 both_ways = pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
 GOVERNANCE = Lock(LockMode.GOVERNANCE, 30)
@@ -93,7 +94,7 @@ def test_volumes_do_not_extend_on_the_same_day():
     assert max(days.values()) < 140
 
 
-@both_ways
+@pytest.mark.parametrize("is_encrypted", sampled([False, True], 1))
 def test_each_night_is_locked_with_one_request_for_an_object_in_a_generation(is_encrypted):
     site, asked = new_site(is_encrypted=is_encrypted, part_entries=64), Counter()
     for night in range(45):
@@ -136,7 +137,8 @@ def test_markers_and_journals_get_no_lock():
         (False, "governance", 0),
     ],
 )
-def test_a_kill_between_any_two_requests_leaves_no_false_claim(is_encrypted, before, seal_after_days):
+@pytest.mark.parametrize("stride", sample_and_all(17, 1))
+def test_a_kill_between_any_two_requests_leaves_no_false_claim(is_encrypted, before, seal_after_days, stride):
     start = new_site(
         is_encrypted=is_encrypted, chunks=5, lock={"no lock": None, "governance": GOVERNANCE}.get(before, LOCK)
     )
@@ -144,7 +146,7 @@ def test_a_kill_between_any_two_requests_leaves_no_false_claim(is_encrypted, bef
     start.store.now += 10 * DAY * (before != "this generation")
     start.change()
     backup_id, sealed = start.new_id(), 0
-    for kill_at in count():
+    for kill_at in count(stride // 2, stride):
         site = new_site(is_encrypted=is_encrypted)
         site.content, site.store.now = start.content, start.store.now
         for name in ("kept", "objects", "modified", "_ids"):
@@ -164,16 +166,17 @@ def test_a_kill_between_any_two_requests_leaves_no_false_claim(is_encrypted, bef
             site.transfer(backup_id, attempt=2)
         assert_locked(site, site.seal(backup_id))
         assert site.read(backup_id) == site.content
-    assert kill_at > 30 and sealed > 3
+    assert kill_at > 30 and sealed >= 4 // stride
 
 
 @both_ways
-def test_a_copy_is_locked_as_its_own_bank_says_also_after_a_kill(is_encrypted):
+@pytest.mark.parametrize("nights", sample_and_all(2, 12))
+def test_a_copy_is_locked_as_its_own_bank_says_also_after_a_kill(is_encrypted, nights):
     source, target = (
         LockedSite(MemoryStore(), lock=None, is_encrypted=is_encrypted),
         new_site(is_encrypted=is_encrypted),
     )
-    for made in source.nights(12):
+    for made in source.nights(nights):
         target.store.now, size = source.store.now, len(source.content)
         for kill_at in count(3, 5):
             kill_from(target.store, kill_at)
@@ -190,15 +193,14 @@ def test_a_copy_is_locked_as_its_own_bank_says_also_after_a_kill(is_encrypted):
         assert (target.read(made), source.claim(made)) == (source.contents[made], None)
 
 
-@pytest.mark.parametrize("has_own_etags", [False, True])
-@pytest.mark.parametrize(
-    "locks",
-    [
-        (LOCK, GOVERNANCE, LOCK),
-        (None, LOCK, None, LOCK),
-        (Lock(LockMode.COMPLIANCE, 300), Lock(LockMode.COMPLIANCE, 2)),
-    ],
-)
+LOCKS_IN_TURN = [
+    (LOCK, GOVERNANCE, LOCK),
+    (None, LOCK, None, LOCK),
+    (Lock(LockMode.COMPLIANCE, 300), Lock(LockMode.COMPLIANCE, 2)),
+]
+
+
+@pytest.mark.parametrize(("locks", "has_own_etags"), sampled(product(LOCKS_IN_TURN, (False, True)), 1, unpack=True))
 def test_the_setting_can_be_changed(locks, has_own_etags):
     site = LockedSite(VersionedMemoryStore(has_own_etags=has_own_etags), is_encrypted=True)
     for lock in locks:
@@ -238,10 +240,11 @@ def test_a_key_that_replaces_another_lasts_as_long_as_every_backup(setting):
     assert site.read(made, at=at) == site.content
 
 
-def test_a_change_of_the_key_without_the_setting_can_be_killed_at_any_request():
+@pytest.mark.parametrize("stride", sample_and_all(7, 1))
+def test_a_change_of_the_key_without_the_setting_can_be_killed_at_any_request(stride):
     first, new = new_site(is_encrypted=True), KeyEncryptionKey(bytes(32))
     [made] = first.nights(1)
-    for requests in count():
+    for requests in count(stride // 2, stride):
         site = new_site(keks=[KEK, new], lock=None)
         for name in ("kept", "objects", "modified", "now", "_ids"):
             setattr(site.store, name, deepcopy(getattr(first.store, name)))

@@ -1,11 +1,14 @@
 """Tests that maintenance restores each kind of copy, whatever keys the bank has."""
 
+from itertools import product
+
 import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.repair import Repair, mend_copies
 from tests.crash.bank.whole_bank import DISK, PARIS, WholeBank, copy_of, make, numbered
 from tests.fakes.backups import rotate_kek
+from tests.sweeps import sampled
 from tests.unit.bank.test_unreadable_chunks import KEK
 
 
@@ -14,9 +17,10 @@ def pairs(store):
     return [(layout.first(key), key) for key in seconds]
 
 
-@pytest.mark.parametrize("which", [0, 1])
-@pytest.mark.parametrize("harm", ["lost", "short", "archived"])
-@pytest.mark.parametrize("encrypted", [True, False], ids=["key replaced", "key added later"])
+@pytest.mark.parametrize(
+    ("harm", "encrypted", "which"),
+    sampled(product(("lost", "short", "archived"), (True, False), (0, 1)), 4, unpack=True),
+)
 def test_a_collection_restores_one_copy_of_every_small_object(encrypted, harm, which):
     whole = make(encrypted=encrypted)
     if encrypted:

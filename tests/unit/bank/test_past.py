@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from dataclasses import replace
 from datetime import timedelta
+from itertools import product
 
 import pytest
 
@@ -21,12 +22,19 @@ from cinderbank.errors import Forbidden, InvalidSpec
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, rotate_kek
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, lives_of, ravage
 from tests.fakes.versioned_store import VersionedMemoryStore
+from tests.sweeps import sampled
 
 HOUR = timedelta(hours=1)
 both_ways = pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
 
 
-@pytest.fixture(params=["keeps-times", "moves-times", "lists-late"])
+STORES = ["keeps-times", "moves-times", "lists-late"]
+some_stores_and_ways = pytest.mark.parametrize(
+    ("is_encrypted", "store"), sampled(product((False, True), STORES), 2, unpack=True), indirect=["store"]
+)
+
+
+@pytest.fixture(params=STORES)
 def store(request):
     return VersionedMemoryStore(moves_times=request.param != "keeps-times", lists_late=request.param == "lists-late")
 
@@ -98,7 +106,7 @@ def test_nothing_is_written_and_the_future_is_refused(store):
         site.bank(at=NOW).open()
 
 
-@both_ways
+@some_stores_and_ways
 def test_each_earlier_time_shows_its_backups_although_locks_were_extended_since(store, is_encrypted):
     site, times = LockedSite(store, is_encrypted=is_encrypted), []
     for _ in range(23):
@@ -111,7 +119,11 @@ def test_each_earlier_time_shows_its_backups_although_locks_were_extended_since(
         assert (tally.ok, flaws) == (count, [])
 
 
-@pytest.mark.parametrize(("is_encrypted", "keeps"), [(False, 100), (True, 5)])
+@pytest.mark.parametrize(
+    ("store", "is_encrypted", "keeps"),
+    sampled([(it, *each) for it in STORES for each in ((False, 100), (True, 5))], 1, unpack=True),
+    indirect=["store"],
+)
 def test_after_the_worst_every_backup_within_its_days_comes_back(store, is_encrypted, keeps):
     site = aged(store, 50, keeps, is_encrypted=is_encrypted)
     began = store.now
@@ -127,7 +139,7 @@ def test_after_the_worst_every_backup_within_its_days_comes_back(store, is_encry
     assert not set(list(site.contents)[:8]) & {life.key.backup_id for life in lives}, "their locks had ended"
 
 
-@both_ways
+@some_stores_and_ways
 def test_what_cinderbank_does_is_no_damage(store, is_encrypted):
     store.has_own_etags = True
     site = aged(store, 12, 3, is_encrypted=is_encrypted)
@@ -259,7 +271,7 @@ def test_a_backup_whose_seal_was_repaired_is_whole(store):
     assert [life.fate for life in lives_of(site)] == [Fate.WHOLE]
 
 
-@both_ways
+@some_stores_and_ways
 def test_a_new_bank_at_the_place_of_an_old_one(store, is_encrypted):
     aged(store, 1, is_encrypted=is_encrypted)
     store.delete_many(list(store.objects))

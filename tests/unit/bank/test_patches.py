@@ -5,6 +5,7 @@ import random
 import sys
 from dataclasses import replace
 from datetime import timedelta
+from itertools import product
 
 import pytest
 
@@ -24,6 +25,7 @@ from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME
 from tests.fakes.volumes import BACKUPS, database
+from tests.sweeps import sample_and_all, sampled
 from tests.ui import samples
 from tests.unit.bank.test_check import check_with
 
@@ -67,7 +69,7 @@ def test_a_night_stores_its_blocks_and_fetches_no_old_data(is_encrypted):
     assert [volume.read(each) for each in (0, 1)] == [volume.contents[0], volume.content]
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", sampled(range(4), 1))
 def test_any_history_is_restored_and_deleted_in_any_order(seed):
     rng = random.Random(seed)
     volume, kept = database(rng, is_encrypted=seed % 2 == 1, in_flight=1 + 3 * (seed // 2)), []
@@ -137,9 +139,10 @@ def test_lost_hashes_cost_full_chunks_and_nothing_else(harm):
     assert stored(volume, Holds.PATCHES) > before
 
 
-@either
-@pytest.mark.parametrize("harm", ["lose", "flip"])
-@pytest.mark.parametrize("holds", [Holds.BY_KEY, Holds.PATCHES])
+@pytest.mark.parametrize(
+    ("holds", "harm", "is_encrypted"),
+    sampled(product((Holds.BY_KEY, Holds.PATCHES), ("lose", "flip"), (False, True)), 3, unpack=True),
+)
 def test_a_check_names_each_chunk_that_a_lost_object_harms_and_the_next_backup_is_whole(is_encrypted, harm, holds):
     volume, rng = nights(4, is_encrypted=is_encrypted)
     key = min(stored(volume, holds) & needed(volume, 1) & needed(volume, 3))
@@ -212,8 +215,9 @@ def test_a_pack_in_an_archive_is_no_damage_and_is_not_borrowed(level):
 
 
 @either
-def test_a_second_attempt_stores_no_patch_again_whichever_request_has_failed(is_encrypted):
-    for failing in range(1, 8):
+@pytest.mark.parametrize("stride", sample_and_all(7, 1))
+def test_a_second_attempt_stores_no_patch_again_whichever_request_has_failed(is_encrypted, stride):
+    for failing in range(1 + stride // 2, 8, stride):
         volume, rng = nights(1, is_encrypted=is_encrypted)
         volume.scatter(rng, 150)
         volume.write(0, rng.randbytes(CHUNK))
@@ -256,7 +260,9 @@ def test_an_older_bank_has_patches_once_it_asks_for_them_and_can_go_back():
     assert counts[3] > 0 and counts[:3] + counts[4:] == [0] * 4
 
 
-@pytest.mark.parametrize(("is_encrypted", "patches"), [(False, None), (True, None), (False, False)])
+@pytest.mark.parametrize(
+    ("is_encrypted", "patches"), sampled([(False, None), (True, None), (False, False)], 1, unpack=True)
+)
 def test_copies_have_patches_of_their_own_in_whatever_order_they_are_made(is_encrypted, patches):
     volume, rng = nights(14, blocks=10)
     other = database(rng, is_encrypted=is_encrypted)

@@ -14,6 +14,7 @@ from cinderbank.errors import CinderbankError, Unavailable
 from tests.fakes.backups import CHUNK, SITE, VOLUME, bank_on, sample
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, Volume, read_backup
+from tests.sweeps import sample_and_all
 from tests.unit.bank.test_incremental import chunks_of
 
 CONTENT = chunks_of(0, 1, 2) + sample("z") + chunks_of(4, 5, 6) + b"tail"
@@ -140,10 +141,11 @@ def until_done(volume: Volume, number: int, before_each: Callable[[], None]) -> 
 
 @pytest.mark.parametrize("fault", [LOST_ANSWER, TWICE, LATE])
 @pytest.mark.parametrize("lands", ["before the next try", "after everything"])
-def test_a_put_that_went_astray_changes_nothing(fault: Fault, lands: str) -> None:
-    at = 0
+@pytest.mark.parametrize("stride", sample_and_all(5, 1))
+def test_a_put_that_went_astray_changes_nothing(fault: Fault, lands: str, stride: int) -> None:
+    at = -(stride // 2)
     while True:
-        at += 1
+        at += stride
         store = AstrayStore(fault=fault)
         volume = Volume(CONTENT, store)
         volume.back_up(0)

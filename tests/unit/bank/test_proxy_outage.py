@@ -14,6 +14,7 @@ from cinderbank.errors import CinderbankError, Retryable
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample, write_chunks
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import Answer, Request, S3Server, page, serving
+from tests.sweeps import sample_and_all
 
 CONTENT = sample("trtz")
 
@@ -53,11 +54,12 @@ def collected(server: S3Server) -> object:
 
 
 @pytest.mark.parametrize(("lasts", "step"), [(1, 3), (1_000_000, 1)], ids=["a moment", "for good"])
-def test_a_collection_deletes_nothing_that_it_cannot_read(lasts: int, step: int) -> None:
+@pytest.mark.parametrize("stride", sample_and_all(11, 1))
+def test_a_collection_deletes_nothing_that_it_cannot_read(lasts: int, step: int, stride: int) -> None:
     whole = Outage(0, 0)
     during(whole, collected, begun())
     assert whole.seen > 10
-    for begins in range(1, whole.seen + 1, step):
+    for begins in range(1, whole.seen + 1, step * stride):
         store = begun()
         kept = {key: body for key, body in store.objects.items() if "probes" not in key}
         with suppress(CinderbankError):

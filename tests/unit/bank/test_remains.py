@@ -20,6 +20,7 @@ from tests.crash.bank.whole_bank import copy_of
 from tests.fakes.backups import CHUNK, IMAGE, SITE, VOLUME
 from tests.fakes.glance_images import FakeGlance, Image
 from tests.fakes.volumes import BACKUPS, database
+from tests.sweeps import sample_and_all, sampled
 from tests.unit.bank.test_patches import either, needed, stored
 
 KINDS = ("seals", "manifest", "index")
@@ -84,9 +85,13 @@ def patched_by(volume, number):
     return {each[0].number for each in volume.objects(number) if each[-1].ref.backup_id == BACKUPS[number]}
 
 
-@either
+NUMBERS_AND_KEPT = [(0, ()), (6, ()), (8, ()), (9, ()), (10, ()), (6, (6, 7)), (6, (2, 6)), (9, (9,))]
+
+
 @pytest.mark.parametrize(
-    ("number", "kept"), [(0, ()), (6, ()), (8, ()), (9, ()), (10, ()), (6, (6, 7)), (6, (2, 6)), (9, (9,))], ids=str
+    ("is_encrypted", "number", "kept"),
+    sampled([(it, *each) for it in (False, True) for each in NUMBERS_AND_KEPT], 3, unpack=True),
+    ids=str,
 )
 def test_every_byte_is_found_and_its_own_patches_are_proven(is_encrypted, number, kept):
     whole = bank_with(is_encrypted, *kept)
@@ -112,11 +117,12 @@ def test_packs_alone_tell_their_chunks_and_block_hashes_are_no_part_of_the_volum
 
 @either
 @pytest.mark.parametrize("kinds", [(), ("manifest",), ("index",), KINDS], ids="+".join)
-def test_no_further_damage_makes_wrong_bytes_proven(is_encrypted, kinds):
+@pytest.mark.parametrize("stride", sample_and_all(7, 1))
+def test_no_further_damage_makes_wrong_bytes_proven(is_encrypted, kinds, stride):
     whole = bank_with(is_encrypted, 5, 6, 7)
     needs = whole.objects(6)
     lose(whole, 6, kinds)
-    for at, key in enumerate(sorted(stored(whole))):
+    for at, key in [*enumerate(sorted(stored(whole)))][::stride]:
         volume = replace(whole, store=copy_of(whole.store))
         # The object, its kind, or a byte of its payload.
         volume.store.objects.pop(key) if at % 3 == 0 else volume.store.flip(key, 8 * (7 if at % 3 == 1 else 200))

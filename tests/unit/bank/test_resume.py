@@ -18,6 +18,7 @@ from cinderbank.errors import BrokenInvariant, DataCorrupt, Unavailable
 from tests.fakes.backups import BACKUP, CHUNK, NOW, SITE, VOLUME, bank_on, sample
 from tests.fakes.object_store import Crash, MemoryStore
 from tests.fakes.volumes import BACKUPS, Volume
+from tests.sweeps import sample_and_all
 from tests.unit.bank.test_incremental import chunks_of
 
 CONTENT = chunks_of(*range(6)) + sample("z") + chunks_of(*range(7, 11)) + b"tail"
@@ -56,8 +57,11 @@ def stored_keys(store: MemoryStore) -> set[str]:
 
 @pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("incremental", [False, True])
-def test_killed_at_every_request_no_half_backup_and_the_next_run_finishes(when: str, incremental: bool) -> None:
-    request = 0
+@pytest.mark.parametrize("stride", sample_and_all(17, 1))
+def test_killed_at_every_request_no_half_backup_and_the_next_run_finishes(
+    when: str, incremental: bool, stride: int
+) -> None:
+    request = stride // 2
     while True:
         volume = Volume(CONTENT)
         number = 0
@@ -94,7 +98,7 @@ def test_killed_at_every_request_no_half_backup_and_the_next_run_finishes(when: 
         assert report.refusal is None
         orphans = [key for key in volume.store.objects if ORPHAN.search(key)]
         assert orphans == []
-        request += 1
+        request += stride
     assert request > 15
 
 

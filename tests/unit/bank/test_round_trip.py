@@ -16,6 +16,7 @@ from cinderbank.errors import CinderbankError, DataCorrupt, SourceGone
 from cinderbank.facts import BackupId
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, bank_on, sample, write_chunks
 from tests.fakes.object_store import MemoryStore
+from tests.sweeps import sample_and_all
 
 
 def read_all(
@@ -113,7 +114,8 @@ def test_a_late_attempt_at_a_session_that_is_over_says_so_and_stores_no_manifest
     assert store.objects[layout.manifest(SITE, BACKUP, VOLUME)] == sealed
 
 
-def test_any_damage_to_any_object_is_detected_or_harmless() -> None:
+@pytest.mark.parametrize("bits", sample_and_all(20, 300))
+def test_any_damage_to_any_object_is_detected_or_harmless(bits: int) -> None:
     content = sample("tsz", tail=50)
     whole = MemoryStore()
     back_up(whole, content, part_entries=2)
@@ -121,7 +123,7 @@ def test_any_damage_to_any_object_is_detected_or_harmless() -> None:
     for key, body in whole.objects.items():
         if not key.startswith(f"sites/{SITE}/"):
             continue
-        step = max(1, len(body) * 8 // 300)
+        step = max(1, len(body) * 8 // bits)
         for bit in range(0, len(body) * 8, step):
             store.objects = dict(whole.objects)
             store.flip(key, bit)

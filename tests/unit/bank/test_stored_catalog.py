@@ -24,6 +24,7 @@ from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, back_up, bank_on, sam
 from tests.fakes.clock import FakeClock
 from tests.fakes.many_backups import BANK_ID, numbered, numbered_id, seal_body, seal_one
 from tests.fakes.object_store import MemoryStore
+from tests.sweeps import sampled
 
 OTHER_VOLUME = VolumeId("21111111-2222-4333-8444-555555555555")
 NONE: frozenset[PointKey] = frozenset()
@@ -257,7 +258,7 @@ def test_the_largest_honest_manifest_is_read() -> None:
     assert state.MAX_SITES == 4096
 
 
-@pytest.mark.parametrize("item", ["{}", '"abcde"', "[1.5]"])
+@pytest.mark.parametrize("item", sampled(['"abcde"', "{}", "[1.5]"], 1))
 def test_the_worst_manifest_takes_bounded_memory(item: str) -> None:
     """The operator reads it in its own process, one at a time."""
     key = numbered(1)

@@ -26,6 +26,7 @@ from cinderbank.facts import BackupSelector
 from tests.fakes.backups import SITE, VOLUME
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, lives_of, ravage
 from tests.fakes.versioned_store import VersionedMemoryStore
+from tests.sweeps import sampled
 
 HOUR = timedelta(hours=1)
 GOVERNANCE = replace(LOCK, mode=LockMode.GOVERNANCE)
@@ -105,14 +106,16 @@ def completed_under(make_site, how, part, step):
     assert undisturbed and completed
 
 
-@both_stores
+STRIKES = [
+    *((how, part) for how in ("delete", "overwrite") for part in ("keys/", "bank.json", "/chunks/", "a/backups/")),
+    ("retire", "keys/"),
+    ("replace", "bank.json"),
+]
+
+
 @pytest.mark.parametrize(
-    ("how", "part"),
-    [
-        *((how, part) for how in ("delete", "overwrite") for part in ("keys/", "bank.json", "/chunks/", "a/backups/")),
-        ("retire", "keys/"),
-        ("replace", "bank.json"),
-    ],
+    ("is_ceph", "how", "part"),
+    sampled([(is_ceph, *each) for is_ceph in (False, True) for each in STRIKES], 3, unpack=True),
 )
 @pytest.mark.parametrize("step", [11, pytest.param(1, marks=pytest.mark.nightly)])
 def test_a_backup_that_completes_comes_back_whenever_the_thief_has_struck(is_ceph, how, part, step):
@@ -127,18 +130,30 @@ def test_a_backup_that_completes_comes_back_whenever_the_thief_has_struck(is_cep
         assert_the_runbook_gives(site, made)
 
 
-@both_stores
+MODES = {
+    "first in compliance": (GOVERNANCE, LOCK, 0),
+    "second in compliance": (GOVERNANCE, LOCK, 1),
+    "first in governance": (LOCK, GOVERNANCE, 0),
+}
+STRIKES_BETWEEN_MODES = [
+    *product(("delete", "overwrite"), ("keys/", "bank.json")),
+    ("replace", "bank.json"),
+    ("overwrite", "/chunks/"),
+]
+
+
 @pytest.mark.parametrize(
-    ("before", "after", "nights"),
-    [(GOVERNANCE, LOCK, 0), (GOVERNANCE, LOCK, 1), (LOCK, GOVERNANCE, 0)],
-    ids=["first in compliance", "second in compliance", "first in governance"],
-)
-@pytest.mark.parametrize(
-    ("how", "part"),
-    [*product(("delete", "overwrite"), ("keys/", "bank.json")), ("replace", "bank.json"), ("overwrite", "/chunks/")],
+    ("modes", "is_ceph", "how", "part"),
+    sampled(
+        [(modes, is_ceph, *each) for modes in MODES for is_ceph in (False, True) for each in STRIKES_BETWEEN_MODES],
+        4,
+        unpack=True,
+    ),
 )
 @pytest.mark.parametrize("step", [23, pytest.param(1, marks=pytest.mark.nightly)])
-def test_a_thief_who_strikes_while_locks_of_the_other_mode_last(is_ceph, before, after, nights, how, part, step):
+def test_a_thief_who_strikes_while_locks_of_the_other_mode_last(is_ceph, modes, how, part, step):
+    before, after, nights = MODES[modes]
+
     def site_with_a_new_mode():
         site = new_site(is_ceph, lock=before)
         site.nights(1)

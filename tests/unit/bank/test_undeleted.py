@@ -1,12 +1,13 @@
 """Tests that listings, checks and collections agree on which backups exist, also after a deletion was undone."""
 
-from itertools import permutations
+from itertools import permutations, product
 
 import pytest
 
 from cinderbank.bank import catalog, layout
 from cinderbank.bank.inventory import read_rolls
 from tests.crash.bank.whole_bank import DAY, DISK, PARIS, WholeBank, chunks, numbered
+from tests.sweeps import sampled
 from tests.unit.bank.test_unreadable_chunks import KEK, intact, own_chunks
 
 A, B, C, D = map(numbered, (1, 2, 3, 4))
@@ -39,8 +40,9 @@ def assert_all_agree(whole):
     assert intact(whole.bank(PARIS)).status == "True"
 
 
-@pytest.mark.parametrize("collects_first", [True, False])
-@pytest.mark.parametrize("order", list(permutations(CONTENTS)))
+@pytest.mark.parametrize(
+    ("collects_first", "order"), sampled(product((True, False), permutations(CONTENTS)), 4, unpack=True)
+)
 def test_an_undeleted_backup_outlives_its_neighbours_and_can_be_deleted_again(whole, order, collects_first):
     delete_and_undo(whole, order[-1])
     if collects_first:

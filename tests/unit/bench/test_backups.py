@@ -10,6 +10,7 @@ from tests.bench.backups import World
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.usefixtures("preloaded")
 def test_a_backup_completes_on_the_stand_ins() -> None:
     with ExitStack() as opened:
         world = World(opened, 0)

@@ -8,11 +8,13 @@ import shlex
 import signal
 import sys
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from cinderbank import cli
+from cinderbank.s3.store import Retries
 from tests.fakes.s3_server import S3Server, serving
 from tests.fakes.small_cloud import RestoringCloud
 
@@ -34,7 +36,13 @@ def bank_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-def s3(bank_file: Path) -> Iterator[S3Server]:
+def short_back_off(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A command tries a failed S3 request as often as ever, but pauses for milliseconds."""
+    monkeypatch.setattr("cinderbank.s3.store.Retries", partial(Retries, base_seconds=0.001))
+
+
+@pytest.fixture
+def s3(bank_file: Path, short_back_off: None) -> Iterator[S3Server]:
     """The bank file names this server."""
     with serving() as server:
         bank_file.write_text(server.bank_file)
@@ -42,8 +50,9 @@ def s3(bank_file: Path) -> Iterator[S3Server]:
 
 
 @pytest.fixture
-def cloud(s3, tmp_path, monkeypatch):
+def cloud(s3, tmp_path, monkeypatch, preloaded):
     """The only cloud of clouds.yaml. It has the volume v0."""
+    monkeypatch.setattr("cinderbank.runs.tick.AFTER_EFFECT_SECONDS", 0.0)  # this cloud completes everything at once
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setenv("PYTHONPATH", os.pathsep.join(filter(None, sys.path)))
     handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}

@@ -95,6 +95,7 @@ def test_another_site_is_refused(
     (tmp_path / "offsite.yaml").write_text(far.bank_file)
     assert copy("--create", BACKUP) == 64
     assert "CopySiteMismatch" in capsys.readouterr().err
+    assert offsite.objects == {}
 
 
 def test_the_same_bank_is_refused(

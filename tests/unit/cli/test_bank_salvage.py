@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from itertools import combinations
+from itertools import combinations, product
 from pathlib import Path
 
 import pytest
@@ -14,6 +14,7 @@ from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, back_up, sample
 from tests.fakes.s3_server import S3Server, error, on
 from tests.fakes.volumes import BACKUPS, Volume
+from tests.sweeps import sampled
 
 KINDS = ("seals", "manifest", "index")
 LOSSES = [each for count in (1, 2, 3) for each in combinations(KINDS, count)]
@@ -35,9 +36,11 @@ def salvage(capsys: pytest.CaptureFixture[str], backup_id: str) -> tuple[int, di
     return code, json.loads(capsys.readouterr().out)
 
 
-@pytest.mark.parametrize("lose", [True, False])
-@pytest.mark.parametrize("kinds", LOSSES, ids="+".join)
-@pytest.mark.parametrize("number", [0, 1, 2])
+@pytest.mark.parametrize(
+    ("number", "kinds", "lose"),
+    sampled(product([0, 1, 2], LOSSES, [True, False]), 8, unpack=True),
+    ids=lambda value: "+".join(value) if isinstance(value, tuple) else None,
+)
 def test_every_whole_chunk_of_an_incremental_backup(
     s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str], number: int, kinds: tuple[str, ...], lose: bool
 ) -> None:

@@ -18,6 +18,7 @@ from cinderbank.bank.marks import VOID, Cause, Tomb
 from tests.fakes.backups import BACKUP, CHUNK, READER, SITE, VOLUME, bank_on, sample, write_chunks
 from tests.fakes.s3_server import S3Server
 from tests.fakes.volumes import BACKUPS, Volume
+from tests.sweeps import sampled
 
 COMMAND = re.compile(r"`?cinderbank (bank (?:repair --run|delete [^`;,]*--yes))`?")
 SEAL = layout.seal(SITE, BACKUPS[1], VOLUME)
@@ -122,7 +123,7 @@ ENDS_IT = {name for name in HARM if name.startswith(("manifest", "index", "seal 
 """What the backup itself does not survive."""
 
 
-@pytest.mark.parametrize("name", HARM)
+@pytest.mark.parametrize("name", sampled(HARM, 3))
 def test_the_way_out(bank: S3Server, capsys: pytest.CaptureFixture[str], name: str) -> None:
     assert command(capsys, "check")[0] == 0
     assert command(capsys, "gc", "--run", "--max-delete-percent", "100")[0] == 0

@@ -12,6 +12,7 @@ import tarfile
 import threading
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
+from itertools import cycle
 from pathlib import Path
 from typing import NamedTuple
 
@@ -167,6 +168,7 @@ ROWS = {
     "bank check": Row("", "2 damaged", lambda world: bank_on(world.store).damaged_backups(), World.lose_the_chunks, 1),
     "bank repair": Row("--run", "repaired", World.has_the_copy, World.lose_a_copy),
     "bank history": Row("", "", before=lambda world: world.s3.rules.append(lambda request: DENIED), code=66),
+    "bank import": Row("image --name web", "web", lambda world: len(world.backups()) == 3),
     "bank export": Row("{new} -", DATA.decode()),
     "bank serve": Row("{new} --socket disk.sock", "nbd+unix://", serves=True),
     "bank copy": Row(
@@ -196,14 +198,16 @@ def test_the_table_has_every_command():
     assert ROWS.keys() == table.COMMANDS.keys() - table.GROUPS.keys()
 
 
-@pytest.mark.parametrize(
-    ("name", "losses"),
-    [
-        pytest.param(name, losses, id=f"{name}, {losses[0]}" if row.is_done else name)
-        for name, row in ROWS.items()
-        for losses in ([[each] for each in LOSSES] if row.is_done else [list(LOSSES)])
-    ],
-)
+def cases():
+    """Each command with each loss. The sample has each command once, and the losses take turns."""
+    for (name, row), first in zip(ROWS.items(), cycle(LOSSES)):
+        yield pytest.param(name, [first], id=f"{name}, {first}")
+        others = [each for each in LOSSES if each != first]
+        for losses in [[each] for each in others] if row.is_done else [others]:
+            yield pytest.param(name, losses, id=", ".join([name, *losses]), marks=pytest.mark.sweep)
+
+
+@pytest.mark.parametrize(("name", "losses"), list(cases()))
 def test_no_command_exits_with_0_without_having_done_its_job(world, name, losses):
     row = ROWS[name]
     row.before(world)
@@ -246,7 +250,7 @@ def test_a_closed_stdout_cannot_be_reopened_as_a_target(world):
 @pytest.mark.parametrize(
     ("redirection", "code"), [(">&-", 74), (">/dev/full", 74), ("<&- 2>&-", 0), ("2>/dev/full", 0)]
 )
-@pytest.mark.parametrize("unbuffered", ["", "1"])
+@pytest.mark.parametrize("unbuffered", ["", pytest.param("1", marks=pytest.mark.sweep)])
 def test_the_interpreter_keeps_the_exit_code(tmp_path, redirection, code, unbuffered):
     line = f"'{sys.executable}' -m cinderbank bank key generate new.key {redirection}"
     variables = {"PYTHONPATH": os.pathsep.join(filter(None, sys.path)), "PYTHONUNBUFFERED": unbuffered}

@@ -32,7 +32,7 @@ from tests.unit.bank.test_selection import KEK, add, backup_id, damaged, minute
 
 
 @pytest.fixture
-def site(tmp_path):
+def site(tmp_path, preloaded):
     """A store with one plain backup of `db`, and a function that plans a restore from it without a key."""
 
     def plan(*words):

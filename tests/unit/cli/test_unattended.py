@@ -16,6 +16,7 @@ import pytest
 import time_machine
 
 from cinderbank.bank import catalog
+from tests.fakes.s3_server import error, on
 from tests.stage.cloud import until
 from tests.unit.cli.conftest import VOLUME
 from tests.unit.cli.forked import ended, hurry, started
@@ -90,6 +91,19 @@ def test_stuck_snapshots_leave_quota_for_the_healthy_volume(cloud, s3):
     code, _, err = ended(ALL, hurry(300, hours=12))
     assert (code, backed_up(s3), len(cloud.things["snapshots"])) == (75, [VOLUME] * 2, 1), err
     assert f"volume {sick} is skipped" in err
+
+
+@pytest.mark.parametrize("refused", ["/chunks/", "/index"])
+def test_a_backup_gives_up_on_a_bank_that_has_filled_up(cloud, s3, monkeypatch, refused):
+    monkeypatch.setattr("cinderbank.local.loop.PATIENT_TRIES", 2)  # each try starts a process
+    s3.rules.append(on(error(507, "InsufficientStorage"), "PUT", key=refused))
+    code, out, err = ended(ALL, hurry(2, hours=0.2))
+    assert code == 75, err
+    [item] = json.loads(out)["items"]
+    assert (item["status"]["phase"], item["status"]["outcome"]["reason"]) == ("Failed", "BankFull")
+    assert [each for things in cloud.things.values() for each in things] == [VOLUME]
+    assert not [key for key in s3.store.objects if "/intents/" in key or "/chunks/" in key]
+    assert "run the command again" in err and "To continue" not in err
 
 
 def cron_line():

@@ -30,7 +30,7 @@ PATH = object_path("VolumeBackup", "shop", "db-nightly")
 
 
 class House:
-    """A Completed VolumeBackup as the first release stored it, whose jobs end when `finish` is called."""
+    """A Completed VolumeBackup as version 0.1.0 stored it, whose jobs end when `finish` is called."""
 
     def __init__(self, *banks, copy_to=None, keks=(), **target):
         self.stores, self.errors, self.keks = defaultdict(MemoryStore), {}, {"main": keks}

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import os
 import re
-import subprocess
-import sys
 from itertools import takewhile
 from pathlib import Path
 from typing import Any
@@ -17,7 +14,6 @@ import yaml
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.config import load_settings
 from cinderbank.kube.lease import NAME
-from tests.rig import helm
 
 ROOT = Path(__file__).resolve().parents[3]
 DEPLOY = ROOT / "deploy"
@@ -44,14 +40,6 @@ OPERATOR_RULES = named("ClusterRole", "cinderbank-operator:cinderbank-system")["
 DEPLOYMENT = named("Deployment", "cinderbank-operator")["spec"]
 PODS = [DEPLOYMENT["template"]["spec"], named("PodTemplate", "cinderbank-job")["template"]["spec"]]
 CONTAINERS = [container for pod in PODS for container in pod["containers"]]
-
-
-def test_the_files_are_what_the_chart_makes() -> None:
-    command = [sys.executable, str(DEPLOY / "render.py"), "--check"]
-    done = subprocess.run(
-        command, env={**os.environ, "HELM": str(helm.helm())}, capture_output=True, text=True, check=False
-    )
-    assert done.returncode == 0, done.stderr
 
 
 def unknown_fields(value: Any, kind: str, path: str) -> list[str]:

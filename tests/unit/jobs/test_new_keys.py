@@ -24,7 +24,6 @@ from cinderbank.s3.web_identity import WebIdentity
 from tests.fakes.backups import SITE, back_up, sample
 from tests.fakes.s3_server import serving
 from tests.fakes.sts import ROLE, Expiring, signer
-from tests.unit.jobs.test_processes import importable  # noqa: F401
 from tests.unit.kube.test_jobs import HOME, JOB, KEY, REQUEST, SECRETS, TEMPLATE, Cluster, ended
 
 OLD, NEW = S3Credentials("old", "old-secret", "old-token"), S3Credentials("new", "new-secret", "new-token")
@@ -36,6 +35,7 @@ def access(keys, location=HERE, **more):
     return JobAccess(JobBank(location, keys, SITE, **more), renewal_seconds=120)
 
 
+@pytest.mark.usefixtures("preloaded")
 def test_a_process_goes_on_with_keys_that_come_after_its_own_have_expired(tmp_path):
     expired, ends = threading.Event(), SimpleQueue()
     with serving() as s3, closing(JobProcesses(CHECK, tmp_path, 1, lambda key: None, ends.put)) as runner:

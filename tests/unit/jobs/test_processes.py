@@ -5,10 +5,12 @@ tests/contract/jobs repeats the tests that do not depend on processes with Kuber
 
 from __future__ import annotations
 
+import io
 import os
 import queue
 import sys
 from collections.abc import Callable, Iterator
+from contextlib import redirect_stdout
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -56,7 +58,7 @@ class Programs:
                 slots,
                 self.news.put,
                 self.news.put,
-                lambda job: [sys.executable, "-c", self.program, str(job)],
+                lambda job: [sys.executable, "-S", "-c", self.program, str(job)],
                 lambda key: key.rpartition("/")[0],
             )
             for request, kind in KINDS
@@ -68,7 +70,7 @@ class Programs:
             each.close()
 
     def run(self, program: str, key: str = "one", access: JobAccess = ACCESS, of: Request = TRANSFER) -> None:
-        self.program = f"import os, sys, json, signal, time, pathlib\n{program}"
+        self.program = f"import os, sys, signal, time\n{program}"
         self._of[of.kind].of(key, access).start(of)
 
     def observe(self, key: str, of: Request = TRANSFER) -> Any:
@@ -107,17 +109,10 @@ def programs(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Program
 
 
 def saying(said: object, code: int = 0) -> str:
-    """A program that tells this as the real one does."""
-    return (
-        "from cinderbank.jobs.job import *\nfrom cinderbank.ports import *\n"
-        f"from cinderbank.facts import *\ntell({said!r})\n" + (f"sys.exit({code})" if code else "")
-    )
-
-
-@pytest.fixture(autouse=True)
-def importable(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The children find cinderbank where we do."""
-    monkeypatch.setenv("PYTHONPATH", os.pathsep.join(filter(None, sys.path)))
+    """A program that writes what the real one writes to tell this."""
+    with redirect_stdout(io.TextIOWrapper(io.BytesIO())) as stdout:
+        of_jobs.tell(said)
+    return f"os.write(1, {stdout.buffer.getvalue()!r})\n" + (f"sys.exit({code})" if code else "")
 
 
 def has_progress(facts: Any) -> bool:
@@ -213,7 +208,7 @@ def test_secrets_come_in_a_file_of_our_own_and_in_no_other_way(
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     monkeypatch.setenv("SOME_TOKEN", "t")
     facts = programs.outcome(
-        "job = pathlib.Path(sys.argv[1])\n"
+        "import pathlib; job = pathlib.Path(sys.argv[1])\n"
         "modes = [oct(p.stat().st_mode & 0o777) for p in (job.parent, *job.parent.iterdir())]\n"
         "given = str(sys.argv) + str(os.environ)\n"
         f"leaks = [each for each in {['KUBERNETES', 'SOME_TOKEN', SECRET[:9], 'pass-']} if each in given]\n"

@@ -64,6 +64,7 @@ def last_line(process: subprocess.Popen[bytes]) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("is_job", [False, True])
+@pytest.mark.usefixtures("preloaded")
 def test_what_stops_it_is_its_last_line(tmp_path: Path, is_job: bool) -> None:
     job = check_of(tmp_path, "ftp://nowhere")
     if not is_job:
@@ -92,6 +93,7 @@ def silence() -> Iterator[socket.socket]:
         yield server
 
 
+@pytest.mark.usefixtures("preloaded")
 def test_it_ends_in_the_middle_of_a_request(tmp_path: Path, silence: socket.socket) -> None:
     job = check_of(tmp_path, f"http://127.0.0.1:{silence.getsockname()[1]}")
     with start(job) as process:
@@ -183,7 +185,7 @@ def test_each_bank_of_a_copy_has_its_own_limits(near: S3Server, monkeypatch: pyt
             super().__init__(location, credentials, **options)
 
     # The real client does the work: a server sees a limit only as a duration.
-    monkeypatch.setattr("cinderbank.cli.job.S3Store", Watched)
+    monkeypatch.setattr("cinderbank.stores.opening.S3Store", Watched)
     with serving() as far:
         target = bank(far, "far", bandwidth_bytes_per_second=1 << 30, concurrent_requests=3)
         assert isinstance(done(COPY, JobAccess(bank(near, "near"), target=target)), TransferSucceeded)

@@ -1,7 +1,9 @@
 """Delays as the reconciler shows them: Pods that do not start, and a BackupBank or a Secret that is gone."""
 
+import time
 from contextlib import closing
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 
@@ -53,7 +55,10 @@ def ticks(house, hours, poll_seconds=120):
 
 
 @pytest.mark.parametrize("words", CAUSES)
-def test_a_pod_that_never_starts_is_named_steadily_and_given_up(words):
+def test_a_pod_that_never_starts_is_named_steadily_and_given_up(words, monkeypatch):
+    monkeypatch.setattr(
+        jobs, "time", SimpleNamespace(monotonic=time.monotonic, sleep=lambda _: None)
+    )  # Jobs end at once
     house, cluster, stalled = House(), Cluster(), []
     runner = jobs.KubeJobs(TRANSFER, cluster, "here", 1, lambda key: None, clock=lambda: house.clock.now().timestamp())
     with closing(runner):

@@ -183,8 +183,15 @@ def test_a_check_finds_a_folder_that_cannot_be_written(container: Container) -> 
     assert "not writable" in container.ask("check").problem.message
 
 
-@pytest.mark.parametrize("changes", [{}, {"readyLine": "locked"}])
-@pytest.mark.parametrize("is_watched", [True, False])
+@pytest.mark.parametrize(
+    ("changes", "is_watched"),
+    [
+        ({}, False),
+        ({"readyLine": "locked"}, True),
+        pytest.param({}, True, marks=pytest.mark.sweep),
+        pytest.param({"readyLine": "locked"}, False, marks=pytest.mark.sweep),
+    ],
+)
 def test_a_thaw_ends_a_before_that_still_runs(container: Container, changes: Any, is_watched: bool) -> None:
     after = "grep -qs '(sleep) S' /proc/$(cat pid)/stat || echo after >>ran"
     container.define(before="echo $$ >pid; exec sleep 600", after=after, timeout="10m", **changes)

@@ -232,7 +232,10 @@ def test_the_runner_follows_from_the_setting_and_the_place(
     assert [type(jobs) for jobs in operator._jobs] == [expected] * 3
 
 
-def test_a_free_slot_is_kept_for_the_object_that_was_notified(cluster: Cluster) -> None:
+def test_a_free_slot_is_kept_for_the_object_that_was_notified(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("cinderbank.kube.jobs.WATCH_SECONDS", 0.02)
     woken: SimpleQueue[Key] = SimpleQueue()
     jobs = KubeJobs(TRANSFER, cluster, "here", 1, woken.put)
     second = Key("VolumeBackup", "team", "second", "uid-of-second")

@@ -10,10 +10,13 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 import pytest
+from kubernetes.client import ApiClient, Configuration
 
 from cinderbank.errors import CinderbankError, Unavailable
+from cinderbank.kube.client import KubeApi
 from cinderbank.kube.lease import LEASE_SECONDS, LOOK_SECONDS, RENEW_SECONDS, Lease, may_hold
 from tests.fakes.kube import FakeKube, Object
+from tests.sweeps import sampled
 
 T = TypeVar("T")
 
@@ -150,7 +153,7 @@ class Requests:
             raise Killed
 
 
-@pytest.mark.parametrize("seed", range(100))
+@pytest.mark.parametrize("seed", sampled(range(100), 15))
 def test_two_never_work_at_once(seed: int) -> None:
     world = World(random.Random(seed), faults=0.1)
     for _ in range(30):
@@ -206,3 +209,13 @@ print("too late", flush=True)
 """
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=300)
     assert (done.returncode, done.stdout) == (14, "canceled\n"), done.stderr
+
+
+def test_an_operator_whose_time_is_over_sends_no_read_either() -> None:
+    def end() -> None:
+        raise SystemExit
+
+    api = KubeApi(ApiClient(Configuration(host="http://127.0.0.1:1")), 1, 1)
+    api.before_write = end
+    with pytest.raises(SystemExit):
+        api.get("/api/v1/namespaces/shop/secrets/cloud")

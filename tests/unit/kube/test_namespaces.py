@@ -13,6 +13,7 @@ from cinderbank.client.advice import problems
 from cinderbank.config import Settings
 from cinderbank.controllers.failing import FailingTicks
 from cinderbank.errors import Forbidden
+from cinderbank.kube import watch
 from cinderbank.kube.client import connect
 from cinderbank.kube.namespaces import PATIENCE
 from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, key_of
@@ -52,6 +53,12 @@ def kube():
 
 @pytest.fixture
 def operator(kube, tmp_path, monkeypatch):
+    of_kopf = watch.build_settings()
+    of_kopf.networking.error_backoffs = [0.01] * len(of_kopf.networking.error_backoffs)
+    of_kopf.watching.reconnect_backoff = 0.05
+    monkeypatch.setattr(watch, "build_settings", lambda: of_kopf)
+    monkeypatch.setattr(watch, "REFUSED_WATCH_SECONDS", 0.05)
+    monkeypatch.setattr("cinderbank.kube.namespaces.CHECK_SECONDS", 0.05)
     with serving(kube) as kubeconfig:
         (tmp_path / "config").write_text(json.dumps(kubeconfig))
         monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))

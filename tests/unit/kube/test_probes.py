@@ -13,6 +13,14 @@ from cinderbank.config import Settings
 V4, V6 = "127.0.0.1", "[::1]"
 
 
+def has_ipv6_loopback() -> bool:
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        return False
+    return True
+
+
 @pytest.mark.parametrize(
     ("address", "hosts"),
     [
@@ -25,8 +33,12 @@ V4, V6 = "127.0.0.1", "[::1]"
     ],
 )
 def test_every_address_is_listened_on(address: str, hosts: list[str]) -> None:
-    if V6 in hosts and not socket.has_dualstack_ipv6():
-        pytest.skip("this machine has no IPv6")
+    if not has_ipv6_loopback():  # as in many containers
+        hosts = [each for each in hosts if each != V6]
+    if not hosts:
+        with pytest.raises(OSError):
+            ProbeServer(address, 0, healthz=list, readyz=list, metrics=lambda: (b"", "text/plain"))
+        return
     probes = ProbeServer(address, 0, healthz=list, readyz=list, metrics=lambda: (b"", "text/plain"))
     probes.start()
     try:

@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import getpass
 import heapq
+import json
 import pwd
 import threading
 import time
 from collections import Counter
+from pathlib import Path
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from cinderbank.errors import Unavailable
+from cinderbank.kube.paths import object_path
 from cinderbank.kube.queue import LONGEST_RETRY_SECONDS, Workers, WorkQueue
 from cinderbank.kube.watch import Informer
+from tests.fakes.kube_server import WatchedKube, serving
+from tests.stage.cloud import until
 
 KEYS = st.sampled_from("abc")
 DELAYS = st.sampled_from([0.0, 0.5, 1.0, 30.0])
@@ -145,7 +150,8 @@ def test_back_off_grows_and_ends() -> None:
     assert queue.failed("a") == pytest.approx(1, rel=0.201)
 
 
-def test_threads_serialise_each_key_and_do_all() -> None:
+def test_threads_serialise_each_key_and_do_all(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cinderbank.kube.queue.FIRST_RETRY_SECONDS", 0.01)
     queue: WorkQueue[int] = WorkQueue()
     running: set[int] = set()
     done: dict[int, int] = {}
@@ -186,16 +192,21 @@ def test_what_was_never_started_can_be_ended() -> None:
     assert Workers(WorkQueue[int](), lambda key: None, threads=2).join(120)
 
 
-def test_the_watches_start_for_a_user_without_a_name(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_watches_start_for_a_user_without_a_name(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Containers run as such a user."""
     monkeypatch.setattr(getpass, "getuser", lambda: pwd.getpwuid(2**31 - 2).pw_name)
-    watches = Informer(lambda gone, raw: None, ("team",))
-    watches.start()
-    deadline = time.monotonic() + 60
-    while watches.alive() and not watches.ready() and time.monotonic() < deadline:
-        time.sleep(0.05)
-    is_ready = watches.ready()
-    watches.stop(60)
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    monkeypatch.setattr("kubernetes.config.kube_config.KUBE_CONFIG_DEFAULT_LOCATION", str(tmp_path / "config"))
+    monkeypatch.setattr("kubernetes.client.Configuration._default", None)  # kopf's login sets it
+    kube, seen = WatchedKube(), threading.Event()
+    kube.put(object_path("VolumeBackup", "team", "db"), {"kind": "VolumeBackup", "metadata": {"name": "db"}})
+    with serving(kube) as kubeconfig:
+        (tmp_path / "config").write_text(json.dumps(kubeconfig))
+        watches = Informer(lambda gone, raw: seen.set(), ("team",))
+        watches.start()
+        until(lambda: seen.is_set() or not watches.alive(), 60, "the first event")
+        is_ready = watches.ready()
+        watches.stop(60)
     assert is_ready
 
 

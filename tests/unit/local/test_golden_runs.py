@@ -19,7 +19,7 @@ from tests.stage.releases import RELEASES
 ROOT = Path(__file__).parents[3]
 
 
-@pytest.fixture(params=RELEASES[1:])  # the first release could not work without Kubernetes
+@pytest.fixture(params=RELEASES[1:])  # version 0.1.0 could not work without Kubernetes
 def runs(request):
     return ROOT / "tests/golden" / request.param / "runs"
 
@@ -61,6 +61,7 @@ def test_the_same_command_finds_its_record_with_all_intents(runs, verb):
     assert len(run.memory.intents) == len(raw["status"]["intents"])
 
 
+@pytest.mark.usefixtures("preloaded")
 def test_a_backup_is_completed_from_the_snapshot_that_it_has(runs, tmp_path):
     record, store, cloud = repeat(runs, "backup", tmp_path)
     [key] = catalog.sealed_keys(store)
@@ -72,6 +73,7 @@ def test_a_backup_is_completed_from_the_snapshot_that_it_has(runs, tmp_path):
     assert list(cloud.things["volumes"]) == [VOLUME]
 
 
+@pytest.mark.usefixtures("preloaded")
 def test_a_restore_is_completed(runs, tmp_path):
     _, _, cloud = repeat(runs, "restore", tmp_path)
     [volume] = [each for each in cloud.things["volumes"].values() if each["id"] != VOLUME]

@@ -11,10 +11,12 @@ import struct
 import threading
 from collections import defaultdict, deque
 from dataclasses import dataclass, field
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from types import TracebackType
 from typing import Any, Self
 from urllib.parse import parse_qsl, urlsplit
+
+from tests.fakes.http_server import LoopbackServer
 
 PROJECT = "0123456789abcdef0123456789abcdef"
 PASSWORD = "pass-word-of-the-member"
@@ -68,7 +70,7 @@ class Cloud:
         self.heard_in_silence = threading.Event()
         """A request has come that gets no answer."""
         handler = type("Handler", (_Handler,), {"cloud": self})
-        self._server = _Server(("127.0.0.1", 0), handler)
+        self._server = LoopbackServer(handler)
         self.url = f"http://127.0.0.1:{self._server.server_address[1]}"
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.02,), daemon=True)
 
@@ -171,13 +173,6 @@ class Cloud:
             domain = {"id": "default", "name": "Default"}
             token["project"] = {"id": self.project, "name": "alpha", "domain": domain}
         return {"token": token}
-
-
-class _Server(ThreadingHTTPServer):
-    daemon_threads = True
-
-    def handle_error(self, request: object, client_address: object) -> None:
-        """Clients that go away are part of the tests."""
 
 
 class _Handler(BaseHTTPRequestHandler):

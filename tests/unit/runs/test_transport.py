@@ -99,6 +99,12 @@ def test_what_can_not_be_restored_is_refused_with_a_way_out(
     assert mended.transport is QCOW2
 
 
+@pytest.mark.parametrize("asked", [AUTO, Transport.GLANCE])
+def test_a_size_that_qcow2_cannot_have_is_restored_as_raw_at_once(asked: Transport) -> None:
+    choice = t.for_restore(asked, size_bytes=MIB + 1, data_bytes=0, content_format=None, target_gib=1)
+    assert (choice.transport, choice.reason) == (RAW, "SizeNotInSectors")
+
+
 def test_auto_is_qcow2_as_long_as_the_image_fits_the_volume() -> None:
     """Cinder compares the image's length, rounded up to GiB, with the volume's size."""
     for data_mib in range(0, 1025, 64):

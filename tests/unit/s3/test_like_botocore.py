@@ -13,6 +13,7 @@ import botocore.session
 import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
+from botocore.loaders import create_loader
 
 from cinderbank.bank.versions import LockMode, Retention, Version
 from cinderbank.cli.bank_file import BankFile
@@ -25,6 +26,7 @@ from tests.fakes.s3_server import BUCKET, CREDENTIALS, Answer, error, serving
 from tests.fakes.signatures import NEVER_SIGNED, fault_of, signed_headers, signed_region
 from tests.fakes.sts import ROLE, Sts
 
+LOADER = create_loader()
 END = datetime(2030, 1, 1, tzinfo=UTC)
 LOCK, KEY = Retention(LockMode.COMPLIANCE, END), "a b/é+~"
 VERSION, OBJECT = Version(KEY, "v/1", END, size_bytes=1), {"Key": KEY}
@@ -66,11 +68,18 @@ def home(tmp_path, monkeypatch):
     return tmp_path / ".aws"
 
 
+def new_session():
+    """It reads the environment anew, but shares botocore's descriptions of the services, which take long to load."""
+    session = botocore.session.Session()
+    session.register_component("data_loader", LOADER)
+    return session
+
+
 def client(service, session=None, **options):
     """With keys of its own, so that botocore does not search for any."""
     config = Config(request_checksum_calculation="when_required", response_checksum_validation="when_required")
     keys = {"aws_access_key_id": CREDENTIALS.access_key, "aws_secret_access_key": CREDENTIALS.secret_key}
-    return (session or botocore.session.Session()).create_client(service, config=config, **keys, **options)
+    return (session or new_session()).create_client(service, config=config, **keys, **options)
 
 
 def test_every_s3_operation_is_signed_and_addressed_as_by_botocore():
@@ -128,7 +137,7 @@ def test_a_role_is_assumed_as_by_botocore(home):
 @pytest.mark.parametrize("region", ["ap-east-1", "us-gov-west-1", "cn-north-1", "eusc-de-east-1"])
 def test_the_hosts_of_a_region(region, monkeypatch):
     monkeypatch.setenv("AWS_DEFAULT_REGION", region)
-    session = botocore.session.Session()
+    session = new_session()
     s3, sts = (client(service, session).meta.endpoint_url for service in ("s3", "sts"))
     file = BankFile.read("s3://bucket")
     for location in (S3Location(s3, BUCKET), S3Location(file.endpoint, BUCKET, region=file.region)):
@@ -165,7 +174,7 @@ def test_a_profile_resolves_as_in_botocore(home, monkeypatch, config, credential
     for name, value in {"AWS_PROFILE": "own", **variables}.items():
         if value:
             monkeypatch.setenv(name, value)
-    file, session = BankFile.read("s3://bucket"), botocore.session.Session()
+    file, session = BankFile.read("s3://bucket"), new_session()
     s3, sts = (client(service, session).meta for service in ("s3", "sts"))
     assert (file.endpoint, file.region) == (s3.endpoint_url, s3.region_name)
     assert own_identity(ROLE, Path("token"), "", file.endpoint).sts_endpoint == sts.endpoint_url

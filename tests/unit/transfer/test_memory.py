@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.jobs.processes import MALLOC
+from tests.sweeps import sample_and_all
 
 PROGRAM = Path(__file__).with_name("virtual_backup.py")
 COPY_PROGRAM = Path(__file__).with_name("virtual_copy.py")
@@ -32,8 +33,9 @@ def measured(program: Path, *arguments: str, seconds: float = 280) -> dict[str, 
 
 @pytest.mark.timeout(600)  # two processes, on a machine that may be busy
 @pytest.mark.parametrize("kind", ["zero", "pattern", "pattern restore", "pattern incremental"])
-def test_a_volume_of_any_size_takes_what_is_stated(kind: str) -> None:
-    found = measured(PROGRAM, "1024", *kind.split())
+@pytest.mark.parametrize("mib", sample_and_all("256", "1024"))
+def test_a_volume_of_any_size_takes_what_is_stated(kind: str, mib: str) -> None:
+    found = measured(PROGRAM, mib, *kind.split())
     assert found["rss_mib"] < found["idle_mib"] + STATED_MIB
 
 
@@ -81,9 +83,10 @@ def test_an_unchanged_volume_sends_nothing() -> None:
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("kind", ["zero", "data"])
-def test_the_index_streams(kind: str) -> None:
-    small = measured(INDEX_PROGRAM, "0.25", kind)["rss_mib"]
-    large = measured(INDEX_PROGRAM, "1", kind)["rss_mib"]
+@pytest.mark.parametrize("tib", sample_and_all(0.25, 1))
+def test_the_index_streams(kind: str, tib: float) -> None:
+    small = measured(INDEX_PROGRAM, str(tib / 4), kind)["rss_mib"]
+    large = measured(INDEX_PROGRAM, str(tib), kind)["rss_mib"]
     assert large < small * 1.2
 
 

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
 import pytest
@@ -24,6 +24,7 @@ from cinderbank.s3.store import Retries, S3Store
 from cinderbank.transfer.image import Extent, cut
 from cinderbank.transfer.pipeline import Limits, Pipeline, UploadSlots
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, backup_transfer, sample
+from tests.fakes.http_server import LoopbackServer
 
 BODY = b"<?xml version='1.0'?><Error><Code>SlowDown</Code><Message>m</Message></Error>"
 CANCELLED = "of-the-cancelled-transfer"
@@ -36,11 +37,11 @@ CLOUDS = """clouds:
 """
 
 
-class Storm(ThreadingHTTPServer):
+class Storm(LoopbackServer):
     daemon_threads = True
 
     def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), Handler)
+        super().__init__(Handler)
         self.lock = threading.Lock()
         self.requests = 0
         self.at_once = self.most_at_once = 0
@@ -144,6 +145,7 @@ def test_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm
     assert uploads.limit < most or most <= 2, "and it is asked for less"
 
 
+@pytest.mark.usefixtures("preloaded")
 def test_a_transfer_in_a_storm_is_cancelled_and_tells_nothing(storm: Storm, tmp_path: Path) -> None:
     location = S3Location(storm.url, CANCELLED, "p", "r", "path")
     access = JobAccess(

@@ -3,24 +3,30 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
+from collections.abc import Sequence
 from typing import Any
 
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.health import require_fit
+from cinderbank.bank.manifest import Manifest
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
-from cinderbank.cli.bank_file import open_backup, open_bank
+from cinderbank.cli.bank_file import BankFile, open_backup, open_bank, open_store, opened_bank
 from cinderbank.cli.bank_place import place_of
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.moments import AT
+from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, TransferProgress
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.process import SystemClock, UlidMint
-from cinderbank.transfer.copy import refuse_wrong_pair, run_copy
+from cinderbank.stores.filesystem import FilesystemStore
+from cinderbank.stores.opening import Store
+from cinderbank.transfer.copy import refuse_other_site, refuse_plain, refuse_wrong_pair, run_copy
 from cinderbank.transfer.progress import ProgressMeter
 
 
@@ -29,7 +35,11 @@ from cinderbank.transfer.progress import ProgressMeter
     SITE,
     Option("--from", dest="bank", metavar="BANK", help="the source bank; the same as --bank"),
     Option("--to", dest="target", resolve=place_of, required=True, metavar="BANK", help="the target bank"),
-    Option("--create", action="store_true", help="create a bank if there is none at --to"),
+    Option(
+        "--create",
+        action="store_true",
+        help="create a bank if there is none at --to; an empty directory needs no such option",
+    ),
     Option(
         "--allow-plain",
         action="store_true",
@@ -47,27 +57,54 @@ from cinderbank.transfer.progress import ProgressMeter
 def copy(arguments: argparse.Namespace) -> int:
     """Copy complete backups from one bank into another, encrypted with the keys of the target bank.
 
-    The site of --to must be the site that wrote the backup, because a
-    copy belongs to the same site. Existing copies are compared and not copied again; interrupted ones are resumed. The
-    exit code is 0 when all backups are copied.
+    A copy belongs to the site that wrote the backup, so --to must have that site; a directory needs none. Existing
+    copies are compared and not copied again; interrupted ones are resumed. The exit code is 0 when all backups are
+    copied.
     """
     if arguments.dry_run:
         return _show(arguments)
     with (
         open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as source,
-        open_bank(arguments.target, writes=True, creates=arguments.create) as target,
+        open_store(arguments.target) as (file, store),
     ):
-        # All ids are checked first, so that nothing is copied when one is wrong.
-        found = [open_backup(source, each, arguments.site).manifest.description for each in arguments.backup]
-        for about in found:
-            refuse_wrong_pair(about.site, source, target)
-        require_fit(target)
-        copied = [_copy(about, source, target, arguments) for about in found]
+        # Everything is checked first, so that nothing is created or copied when one backup is refused.
+        found = [open_backup(source, each, arguments.site).manifest for each in arguments.backup]
+        sites = dict.fromkeys(each.description.site for each in found)
+        targets = {site: _target(file, store, site, found, arguments) for site in sites}
+        for site, target in targets.items():
+            refuse_wrong_pair(site, source, target)
+        for target in targets.values():
+            require_fit(target)
+        copied = [_copy(each.description, source, targets[each.description.site], arguments) for each in found]
     if arguments.output == "json":
         answers.print_json({"backups": copied})
         return OK
     answers.print_table("backupID site volumeID sizeBytes storedBytes sharedBytes copyID", copied)
     return OK
+
+
+def _as_site(file: BankFile, site: str) -> BankFile:
+    """A directory without a site of its own takes that of each backup. Its permissions do not tell sites apart."""
+    is_free = file.directory is not None and "site" not in file.model_fields_set
+    return file.model_copy(update={"site": site}) if is_free else file
+
+
+def _target(
+    file: BankFile, store: Store, site: str, originals: Sequence[Manifest], arguments: argparse.Namespace
+) -> StoredBank:
+    """Open the target bank for the backups of `site`. A new one is created only if it would accept all these backups."""
+    try:
+        return opened_bank(_as_site(file, site), store, writes=True, creates=False)
+    except InvalidSpec as error:
+        creates = arguments.create or (isinstance(store, FilesystemStore) and os.path.isdir(store.path))
+        if error.reason != "BankNotFound" or not creates:
+            raise
+    for original in originals:
+        planned = _as_site(file, original.description.site).bank(store, writes=True)
+        refuse_other_site(original.description.site, planned)
+        if not planned.keks:
+            refuse_plain(original, planned, allow_plain=arguments.allow_plain)
+    return opened_bank(_as_site(file, site), store, writes=True, creates=True)
 
 
 def _show(arguments: argparse.Namespace) -> int:

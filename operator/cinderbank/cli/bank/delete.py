@@ -11,6 +11,7 @@ from cinderbank.bank.health import require_fit
 from cinderbank.bank.traces import Traces, begin_deletion, find_traces_anywhere
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
+from cinderbank.cli.bank.gc import held_space
 from cinderbank.cli.bank_file import find_seal, objects_of, open_bank
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK, USAGE
@@ -34,6 +35,7 @@ def delete(arguments: argparse.Namespace) -> int:
                 bank.require_own(row["site"])
             for row, left in found:
                 _delete(bank, row["site"], row["backupID"], left)
+        held = held_space(bank.store) if arguments.yes else ""
     rows = [row for row, _ in found]
     if arguments.output == "json":
         answers.print_json({"deleted": arguments.yes, "backups": rows})
@@ -47,6 +49,8 @@ def delete(arguments: argparse.Namespace) -> int:
         print("nothing was deleted; add --yes to delete these permanently", file=sys.stderr)
         return OK if arguments.dry_run else USAGE
     print(f"deleted {len(rows)} backup{'s' * (len(rows) > 1)}", file=sys.stderr)
+    if held:
+        print(held, file=sys.stderr)
     return OK
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import hashlib
 import os
+import re
 import stat
 import sys
 from collections.abc import Callable, Iterator
@@ -19,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from cinderbank.api.run_status import shown_bytes
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.flight import Flight, lines_of
 from cinderbank.bank.index import Geometry
@@ -30,13 +32,14 @@ from cinderbank.bank.scrub import Ranges
 from cinderbank.bank.store import Buffer
 from cinderbank.bank.traces import Traces, find_traces_anywhere, volume_by_borrowers
 from cinderbank.cli.answers import Bar, json_text
-from cinderbank.cli.bank.arguments import BACKUP, DEFAULT_WORKERS, SITE, WORKERS, volume_id
+from cinderbank.cli.bank.arguments import DEFAULT_WORKERS, SITE, WORKERS, volume_id
 from cinderbank.cli.bank_file import open_backup, open_bank, way_out_of_damage
-from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options, text
 from cinderbank.cli.exit_codes import DAMAGED, OK
 from cinderbank.cli.moments import AT
-from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec
-from cinderbank.facts import VolumeId
+from cinderbank.cli.one_backup import newest_backup
+from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, SourceGone
+from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
 
 MAX_TOLD_RANGES = 1000
@@ -44,7 +47,12 @@ MAX_PROBLEMS = 20
 
 
 @options(
-    BACKUP,
+    Option(
+        "backup",
+        type=text(bool, "backup id or name of a volume"),
+        metavar="BACKUP",
+        help="the id of a backup, or the name or id of a volume for its newest backup",
+    ),
     SITE,
     Option("file", metavar="FILE", help="target; - is stdout"),
     Option("--salvage", action="store_true", help="write zeros in place of lost data, and continue"),
@@ -69,7 +77,25 @@ def export(arguments: argparse.Namespace) -> int:
     data is replaced by zeros. Lost and guessed ranges are listed, and the exit code is 1 then.
     """
     with open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
+        if not layout.is_backup_id(arguments.backup):
+            if arguments.salvage:  # a search passes over damaged backups
+                raise InvalidSpec(f"--salvage needs a backup id (26 letters and digits), not {arguments.backup!r}")
+            arguments.site, arguments.backup = _newest(bank, arguments.backup, arguments.site)
+            print(f"The newest backup is {arguments.backup} of site {arguments.site}.", file=sys.stderr)
         return (_salvage if arguments.salvage else _export)(bank, arguments)
+
+
+def _newest(bank: StoredBank, given: str, site: str | None) -> tuple[str, BackupId]:
+    """Raises InvalidSpec for what seems to be a mistyped backup id, else as `newest_backup`."""
+    try:
+        return newest_backup(bank, given, "", site)
+    except SourceGone as error:
+        if error.reason in ("NoBackupFits", "SelectorTooWide") and re.fullmatch("[0-9][0-9A-Za-z]{19,29}", given):
+            raise InvalidSpec(
+                f"{given!r} is not a valid backup id (26 letters and digits), and no volume of that name was found."
+                " `cinderbank bank ls` lists the backups"
+            ) from error
+        raise
 
 
 def _export(bank: StoredBank, arguments: argparse.Namespace) -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from contextlib import suppress
 from dataclasses import asdict
 from datetime import timedelta
 from typing import Any
@@ -11,6 +12,9 @@ from typing import Any
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.collect import CollectReport, CollectRules, collect
 from cinderbank.bank.health import require_fit
+from cinderbank.bank.inventory import holders
+from cinderbank.bank.layout import SessionRef
+from cinderbank.bank.store import ObjectStore
 from cinderbank.cli import answers
 from cinderbank.cli.answers import camel
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
@@ -18,9 +22,14 @@ from cinderbank.cli.bank.as_job import kept_message
 from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, REFUSED
+from cinderbank.errors import CinderbankError
 
 MAX_TOLD_SESSIONS = 1000
 HOUR = timedelta(hours=1)
+REFUSED_DELETES = (
+    "some space was not freed, because the store refused deletes; correct the owner and the permissions of the directory,"
+    " or use S3 keys that may delete the objects of every site, and run it again"
+)
 
 _DEFAULTS = CollectRules()
 _ALSO_TOLD = {
@@ -70,15 +79,38 @@ def gc(arguments: argparse.Namespace) -> int:
             bank.require_writable()
             require_fit(bank)
         report = collect(bank.store, bank.site, bank.keys, rules, lambda text: bar.tell(0, text))
+        held = held_space(bank.store)
     if arguments.output == "json":
         # A key of JSON never goes away. A collection does not list foreign objects, so their number is not known.
         answers.print_json({**_renamed(asdict(report)), "foreignKeys": None})
     else:
         _print_report(report, arguments)
+    if held:
+        print(held, file=sys.stderr)
+    if report.refused_deletes:
+        print(REFUSED_DELETES, file=sys.stderr)
     if report.refusal is None:
-        return DAMAGED if report.kept else OK
+        return DAMAGED if report.kept or report.refused_deletes else OK
     print(f"cinderbank bank gc: {report.refusal.reason}: {report.refusal.message}", file=sys.stderr)
     return REFUSED
+
+
+def held_space(store: ObjectStore) -> str:
+    """Say in one line which running or killed commands keep space from being freed. Empty if none is known."""
+    unfinished, pins = list[SessionRef](), 0
+    with suppress(CinderbankError):  # a hint must not fail work that is done
+        unfinished, pins = holders(store)
+    counts = {"pin": pins, "unfinished backup": len(unfinished)}
+    if not (held := " and ".join(f"{count} {what}{'s' * (count > 1)}" for what, count in counts.items() if count)):
+        return ""
+    line = (
+        f"space is still held by {held}; if a command was killed, `cinderbank bank gc --run` ends its work"
+        f" {_DEFAULTS.dead_after // HOUR} hours after its last write"
+    )
+    if unfinished:
+        first = min(unfinished, key=lambda each: each.backup_id)
+        line += f", and `cinderbank bank delete {first.backup_id} --yes` frees the oldest unfinished backup now"
+    return line
 
 
 def _renamed(value: Any) -> Any:

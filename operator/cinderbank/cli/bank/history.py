@@ -8,7 +8,7 @@ from typing import Any
 
 from cinderbank.bank.history import Fate, History, Life, best_time, first_damage
 from cinderbank.bank.past import Originals, shown
-from cinderbank.bank.versions import require_versions
+from cinderbank.bank.versions import require_versions, versioned
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import FILTER
 from cinderbank.cli.bank_file import open_store
@@ -31,14 +31,14 @@ def history(arguments: argparse.Namespace) -> int:
     Unreadable.
     """
     with answers.Bar() as bar, open_store(arguments.bank) as (file, store):
-        found = History(Originals(store), file.keks())
+        found = History(Originals(versioned(store)), file.keks())
         if not found.bank_ids:
             raise InvalidSpec(
                 f"{store.where()} has no version of a bank: correct endpoint, bucket and prefix. If they are right, the"
                 " bucket has kept no versions, and only a copy in another bank can help",
                 reason="BankNotFound",
             )
-        require_versions(store)
+        require_versions(versioned(store))
         of_all_sites, lives = found.backups(), list[Life]()
         backups = [key for key in of_all_sites if arguments.site in (None, key.site)]
         if of_all_sites and not backups:

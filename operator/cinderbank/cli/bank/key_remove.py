@@ -21,7 +21,7 @@ def key_remove(arguments: argparse.Namespace) -> int:
     with open_bank(arguments.bank, writes=not arguments.dry_run) as bank:
         if bank.keys is None:
             raise InvalidSpec(
-                "no keyFiles in the bank file: name the files of the remaining keys, to prove that they open the bank",
+                "no keyFiles in the bank file or URL: name the files of the remaining keys, to prove that they open the bank",
                 reason="BankKeyMissing",
             )
         if arguments.dry_run:

@@ -27,6 +27,7 @@ def lock(arguments: argparse.Namespace) -> int:
     """
     rows = []
     with answers.Bar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
+        store = versioned(bank.store)
         if arguments.run:
             bank.require_writable()
         keys = sorted(catalog.sealed_keys(bank.store, catalog.Filter(bank.site)), key=lambda key: key.backup_id)
@@ -43,7 +44,7 @@ def lock(arguments: argparse.Namespace) -> int:
                         require_enabled(bank.store)
                     reader = BackupReader.of_seal(bank.store, *key.session, sealed, bank.keys)
                     claimed = sealed.seal.lock.retention
-                    lock_whole(versioned(bank.store), reader.manifest, reader.entries(), claimed, bank.keys)
+                    lock_whole(store, reader.manifest, reader.entries(), claimed, bank.keys)
             except DataCorrupt as error:
                 problem = error.message
             rows.append(

@@ -12,6 +12,7 @@ from cinderbank.cli.bank_place import ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.terminal import Verbatim
+from cinderbank.errors import Unsupported
 from cinderbank.s3.policy import lifecycle, rights
 
 
@@ -49,6 +50,12 @@ def policy(arguments: argparse.Namespace) -> int:
         lock = Lock(spec.lock.mode, spec.lock.days) if spec.lock else None
     else:
         file = BankFile.read(arguments.bank)
+        if file.directory is not None:
+            raise Unsupported(
+                "a policy needs an S3 bucket, and this bank is a directory; the permissions of its files decide who may"
+                " read and write",
+                reason="BankFeatureMissing",
+            )
         bucket, prefix, site, reads = file.bucket, file.prefix, file.site, file.read_only or file.at is not None
         lock = Lock(file.lock.mode, file.lock.days) if file.lock else None
     folder, writer = prefix.strip("/"), None if reads or arguments.read_only else site

@@ -16,6 +16,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.health import require_fit
 from cinderbank.cli import answers
 from cinderbank.cli.bank.arguments import VOLUME, volumes_of
+from cinderbank.cli.bank.import_owner import OWNER
 from cinderbank.cli.bank.pruner import pruner_of
 from cinderbank.cli.bank_file import objects_of, open_bank
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, number, options, pairs
@@ -27,7 +28,7 @@ from cinderbank.client.prune_owners import refusals
 from cinderbank.client.pruning import default_limit, is_of_an_operator, verdicts_on
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.facts import BackupId, PointKey
-from cinderbank.lineage import NOT_OWNER
+from cinderbank.lineage import IMPORTER_TAG, NOT_OWNER
 from cinderbank.policy import retention
 from cinderbank.policy.retention import Verdict, Why
 from cinderbank.policy.selection import ChildState
@@ -48,8 +49,15 @@ from cinderbank.policy.selection import ChildState
         action="store_true",
         help="also consider the backups of an operator or project that is gone; their holds are not known",
     ),
+    Option(
+        "--imported-by",
+        type=OWNER,
+        metavar="OWNER",
+        help="consider only the imports of this owner; without it, those of this host are considered with the project's",
+    ),
     Option("--clouds", type=Path, metavar="FILE", help="clouds.yaml, if it is not in a usual place"),
     Option("--cloud", metavar="NAME", help="the cloud whose project's backups are pruned; by default as for `backup`"),
+    Option("--c", dest="context", help=argparse.SUPPRESS),  # the abbreviation of --context up to version 0.3.0
     AGREEMENT,
     *BANK_AND_OUTPUT,
 )
@@ -106,6 +114,10 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Li
         )
     objects, tags = objects_of(arguments.bank), dict(arguments.tag).items()
     everything = bank_points.read(bank, keys)
+    if importer := vars(arguments).get("imported_by"):
+        everything = [it for it in everything if it.point.unreadable or it.point.tags.get(IMPORTER_TAG) == importer]
+        if not everything:
+            raise InvalidSpec(f"--imported-by {importer}: site {bank.site} has no import of this owner")
     refused = refusals(everything, pruner_of(bank, everything, arguments))
     refused |= dict.fromkeys(objects, "of an operator are left to its retention, because they have VolumeBackups")
     found = [each for each in everything if each.point.unreadable or tags <= each.point.tags.items()]
@@ -115,8 +127,8 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Li
         _say(f"{count} backups {why}", arguments)
     if not own and any(not is_of_an_operator(each) and each.point.key.backup_id not in objects for each in found):
         raise Forbidden(
-            f"no backup of site {bank.site} is known to be of this project, so nothing was deleted. Check the cloud"
-            " credentials, and give each project a site of its own in the bank file",
+            f"no backup of site {bank.site} is known to be of this project or host, so nothing was deleted. Check the"
+            " cloud credentials, and give each project a site of its own in the bank file",
             reason=NOT_OWNER,
         )
     if arguments.volume is not None:

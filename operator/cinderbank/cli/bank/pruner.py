@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from cinderbank.bank import health
 from cinderbank.bank.bank import StoredBank
+from cinderbank.cli.bank.import_owner import default_owner
 from cinderbank.cli.bank_in_cluster import writer_of
 from cinderbank.cli.bank_place import ClusterBank
 from cinderbank.client.bank_points import Listed
@@ -28,6 +29,7 @@ def pruner_of(bank: StoredBank, backups: Sequence[Listed], arguments: argparse.N
         other_operator=health.active_writer(markers, bank.site, now),
         other_cluster=health.active_writer({it: at for it, at in markers.items() if it != writer}, bank.site, now),
         other_namespaces=namespaces,
+        importer=vars(arguments).get("imported_by") or default_owner(),
     )
     needs_volumes = bool(recent_without_maker(backups, now))
     if not (needs_volumes or projects_of(backups)):

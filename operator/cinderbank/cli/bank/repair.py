@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 
 from cinderbank.bank.bank import rebuild_header
 from cinderbank.bank.health import require_fit
-from cinderbank.bank.repair import Flaw, Kind, Repair
+from cinderbank.bank.repair import CopiesCompared, Flaw, Kind, Repair
 from cinderbank.bank.store import ask_clock
 from cinderbank.cli import answers
 from cinderbank.cli.answers import clean
@@ -36,7 +37,10 @@ def repair(arguments: argparse.Namespace) -> int:
     runs, as_json = arguments.run, arguments.output == "json"
     if (rebuilt := _rebuild_header(arguments.bank, runs=runs)) is False:
         return DAMAGED
+    if rebuilt and not as_json:
+        print("repaired: bank.json was rebuilt from the other objects")
     found: list[Flaw] = []
+    of_header = _flaws_of_header(arguments.bank) if runs else []
     with answers.Bar() as bar, open_bank(arguments.bank, writes=runs) as bank:
         now = datetime.now(UTC)
         if runs:
@@ -44,7 +48,7 @@ def repair(arguments: argparse.Namespace) -> int:
             require_fit(bank)
             now = ask_clock(bank.store, bank.site)[0]
         bar.tell(0, "comparing objects")
-        for flaw in Repair(bank.store, bank.keys, now, mends=runs, lock=bank.lock).run():
+        for flaw in _with(Repair(bank.store, bank.keys, now, mends=runs, lock=bank.lock).run(), of_header):
             found.append(flaw)
             if not as_json:
                 bar.clear()
@@ -65,6 +69,21 @@ def repair(arguments: argparse.Namespace) -> int:
     if any(not flaw.mendable and flaw.kind is not Kind.UNCHECKED for flaw in found):
         return DAMAGED
     return UNCHECKED if left else OK
+
+
+def _flaws_of_header(place: BankPlace) -> list[Flaw]:
+    """Opening a bank for writing restores a copy of bank.json, so a repair would no longer find that flaw."""
+    with open_bank(place) as bank:
+        return list(CopiesCompared(bank.store, reads_all=True).of_header())
+
+
+def _with(flaws: Iterable[Flaw], earlier: list[Flaw]) -> Iterator[Flaw]:
+    """Yield `flaws`, and then those of `earlier` that were not found again."""
+    left = {flaw.key: flaw for flaw in earlier}
+    for flaw in flaws:
+        left.pop(flaw.key, None)
+        yield flaw
+    yield from left.values()
 
 
 def _rebuild_header(file: BankPlace, *, runs: bool) -> bool | None:

@@ -14,11 +14,12 @@ from cinderbank.cli.bank_file import open_store, opened_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK, UNFIT
 from cinderbank.client.exposure import exposure_of, findings
+from cinderbank.s3.store import S3Store
 
 
 @options(*BANK_AND_OUTPUT)
 def verify_store(arguments: argparse.Namespace) -> int:
-    """Test whether the S3 store is fit for a bank; writes and deletes a few small objects. Also says whether
+    """Test whether the S3 store or the directory is fit for a bank; writes and deletes a few small objects. Also says whether
     the S3 keys could destroy a backup.
 
     Exit code 69 when the store returns stale reads or listings: a bank is not safe there.
@@ -26,7 +27,9 @@ def verify_store(arguments: argparse.Namespace) -> int:
     with open_store(arguments.bank) as (file, store):
         bank = opened_bank(file, store, writes=True, creates=False)
         health = validate(bank)
-        keys = [each.text for each in findings(exposure_of(bank, store, writes=True), "this bank")]
+        keys = ["Whoever may write to this directory can destroy every backup: only a bucket can lock them."]
+        if isinstance(store, S3Store):
+            keys = [each.text for each in findings(exposure_of(bank, store, writes=True), "this bank")]
         document: dict[str, Any] = {
             "bankID": bank.open().bank_id,
             "where": bank.store.where(),

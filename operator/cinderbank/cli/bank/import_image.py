@@ -1,0 +1,184 @@
+"""The command `cinderbank bank import`."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import signal
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from cinderbank.api.run_status import shown_bytes
+from cinderbank.bank import layout
+from cinderbank.bank.health import require_fit
+from cinderbank.bank.manifest import Manifest
+from cinderbank.cli import answers
+from cinderbank.cli.bank.import_owner import OWNER, OWNER_VARIABLE, default_owner
+from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options, pairs
+from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.one_backup import CLAIM, OBJECTS
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import TransferProgress
+from cinderbank.process import SystemClock, UlidMint, keep_freed_memory
+from cinderbank.runs.properties import is_put_back
+from cinderbank.runs.transport import REFUSED_AS_RAW
+from cinderbank.transfer.image_formats import FORMATS
+from cinderbank.transfer.importing import Import, run_import
+from cinderbank.transfer.local_disk import LocalDisk, open_disk
+from cinderbank.transfer.progress import ProgressMeter
+
+MOST_CHARACTERS = 255
+"""Of a name, a description or a metadata value in Cinder."""
+MOST_PAIRS = 32
+MOST_BYTES = 1 << 50
+
+
+def _text(given: str) -> str:
+    if len(given) > MOST_CHARACTERS or not given.isprintable():
+        raise argparse.ArgumentTypeError(
+            f"{given[:300]!r} is not printable text of at most {MOST_CHARACTERS} characters"
+        )
+    return given
+
+
+def _name(given: str) -> str:
+    if not _text(given) or given != given.strip():
+        raise argparse.ArgumentTypeError(f"{given!r} is empty, or begins or ends with a space")
+    if layout.is_uuid(given.lower()) or layout.is_backup_id(given):
+        raise argparse.ArgumentTypeError(f"other commands would take {given!r} for an id; add a word to it")
+    if given.startswith(CLAIM + OBJECTS):
+        kind = given.partition("/")[0]
+        raise argparse.ArgumentTypeError(
+            f"{given!r} begins with {kind}/, so other commands would take it for a Kubernetes object; write {kind}- instead"
+        )
+    return given
+
+
+def _size_bytes(given: str) -> int:
+    found = re.fullmatch("([0-9]{1,19})(?:([KMGT])(?:I|IB)?)?", given.upper())
+    size_bytes = int(found[1]) << 10 * " KMGT".index(found[2] or " ") if found else 0
+    if not 0 < size_bytes <= MOST_BYTES:
+        raise argparse.ArgumentTypeError(
+            f"{given!r} is not a size from 1 byte to 1024TiB; give bytes, or a whole number with KiB, MiB, GiB or TiB"
+        )
+    return size_bytes
+
+
+@options(
+    Option("file", metavar="FILE", help="a disk image or a block device; - is stdin"),
+    Option("--name", type=_name, required=True, help="the name of the volume, by which it is restored"),
+    Option("--format", choices=FORMATS, help="what FILE is; required if it looks like anything but a raw disk"),
+    Option("--size", type=_size_bytes, help="the exact length of stdin or a pipe: bytes, or such as 20GiB"),
+    Option("--bootable", action="store_true", help="restore it as a bootable volume"),
+    pairs("--image-property", "NAME=VALUE", "give the restored volume this property, such as hw_firmware_type=uefi"),
+    pairs("--tag", "NAME=VALUE", "store this tag with the backup"),
+    Option("--description", type=_text, default="", metavar="TEXT", help="store this text with the backup"),
+    Option(
+        "--owner",
+        type=OWNER,
+        help=f"continue the imports of this owner, which `bank show` names; by default {OWNER_VARIABLE}, else this host",
+    ),
+    Option("--full", action="store_true", help="store all data again, not only what has changed"),
+    AGREEMENT,
+    *BANK_AND_OUTPUT,
+)
+def import_image(arguments: argparse.Namespace) -> int:
+    """Store a disk image, a block device or stdin as a backup, which any site can restore as a Cinder volume.
+
+    A repeated import under the same name, on the same host, stores only what has changed. Holes are not read. The format
+    is never guessed, and all formats but raw need qemu-img and qemu-nbd. docs/import.md has more.
+
+    Examples:
+      cinderbank bank import disk.img --name web --bank ./backups
+      cinderbank bank import web.vmdk --format vmdk --name web --bootable --image-property hw_firmware_type=uefi
+      ssh old-host cat /dev/sdb | cinderbank bank import - --size 500GiB --name data
+    """
+    asked = _asked(arguments)
+    keep_freed_memory()
+    # The input comes first, so that a wrong one creates no bank.
+    with _interrupted_by_sigterm(), open_disk(arguments.file, arguments.format, arguments.size) as disk:
+        if disk.is_in_use:
+            _say(
+                f"Warning: {arguments.file} is mounted or in use. If anything writes to it during the import, the backup"
+                " is not consistent; unmount it, or import a snapshot."
+            )
+        row: dict[str, Any] = {"name": asked.name, "owner": asked.owner, "volumeID": asked.volume_id}
+        row |= {"sizeBytes": disk.size_bytes, "bootable": asked.bootable}
+        if arguments.dry_run:
+            _print({"backups": [], "plan": [row]}, "name owner volumeID sizeBytes", row, arguments)
+            _say("nothing was imported, and the bank was not opened")
+            return OK
+        made = _store(asked, disk, arguments)
+    about = made.description
+    row = {"backupID": about.backup_id, "bankID": made.bank_id, "site": about.site, **row, "baseID": about.base_id}
+    row |= {"storedBytes": about.stored_bytes, "sharedBytes": about.reused_bytes, "zeroBytes": made.zero_bytes}
+    row |= {"encrypted": made.hash_key is not None, "contentHash": about.content_hash}
+    _print({"backups": [row]}, "backupID name owner sizeBytes storedBytes sharedBytes zeroBytes", row, arguments)
+    if about.content_format in REFUSED_AS_RAW:
+        _say(
+            f"Warning: the stored bytes look like a {about.content_format} image. A restored volume holds that file, not"
+            " the disk in it, and Cinder accepts it only with some transports (docs/transport.md)."
+        )
+    return OK
+
+
+def _asked(arguments: argparse.Namespace) -> Import:
+    tags, properties = _checked("--tag", arguments.tag), _checked("--image-property", arguments.image_property)
+    if reserved := [name for name in tags if name.startswith("cinderbank.io/")]:
+        raise InvalidSpec(f"--tag {reserved[0]}: the prefix cinderbank.io/ is reserved; choose another name")
+    if lost := [name for name in properties if not is_put_back(name)]:
+        raise InvalidSpec(
+            f"--image-property {lost[0]!r} cannot be set on a restored volume: it refers to a key or a signature, or has"
+            " other characters than letters, digits, spaces and _:./-"
+        )
+    owner, is_incremental = arguments.owner or default_owner(), not arguments.full
+    return Import(owner, arguments.name, arguments.description, arguments.bootable, properties, tags, is_incremental)
+
+
+def _checked(option: str, given: list[tuple[str, str]]) -> dict[str, str]:
+    if len(given) > MOST_PAIRS:
+        raise InvalidSpec(f"{option} is given {len(given)} times; at most {MOST_PAIRS} are stored")
+    try:
+        return {_text(name): _text(value) for name, value in given}
+    except argparse.ArgumentTypeError as error:
+        raise InvalidSpec(f"{option}: {error}") from None
+
+
+def _store(asked: Import, disk: LocalDisk, arguments: argparse.Namespace) -> Manifest:
+    def tell(progress: TransferProgress) -> None:
+        done, total = progress.bytes_processed, progress.bytes_total
+        bar.tell(100 * done / total, f"{shown_bytes(done)} of {shown_bytes(total)}")
+
+    with open_bank(arguments.bank, writes=True, creates=True) as bank, answers.Bar() as bar:
+        bank.require_writable()
+        require_fit(bank)
+        backup_id = UlidMint(SystemClock()).mint_backup_id()
+        return run_import(asked, disk, bank, backup_id, ProgressMeter(disk.size_bytes, tell))
+
+
+@contextmanager
+def _interrupted_by_sigterm() -> Iterator[None]:
+    """Within the block SIGTERM acts like Ctrl-C, so that the session is discarded."""
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, before)
+
+
+def _print(document: answers.Row, columns: str, row: answers.Row, arguments: argparse.Namespace) -> None:
+    if arguments.output == "json":
+        answers.print_json(document)
+    else:
+        answers.print_table(columns, [row])
+
+
+def _say(text: str) -> None:
+    print(answers.clean(text), file=sys.stderr)

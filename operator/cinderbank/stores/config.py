@@ -1,0 +1,65 @@
+"""The settings of a bank. A BackupBank, a bank file and a URL each give one BankConfig."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import Annotated
+
+from pydantic import Field
+
+from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
+from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.locks import Lock
+from cinderbank.s3.http import S3Credentials, S3Location
+from cinderbank.s3.web_identity import WebIdentity
+
+
+@dataclass(frozen=True, slots=True)
+class Directory:
+    """The location of a bank in a file system."""
+
+    path: str
+    """Absolute, so that it means the same in every process."""
+
+
+@dataclass(frozen=True, slots=True)
+class BankConfig:
+    """A bank, with everything that is needed to open it.
+
+    This is also its form in a job file. Jobs outlive an upgrade of the operator and refuse unknown fields, so the form
+    for a bucket MUST NOT change.
+    """
+
+    location: S3Location | Directory
+    credentials: S3Credentials | WebIdentity | None
+    """None for a directory."""
+    site: str
+    read_only: bool = False
+    bank_id: str | None = None
+    """The expected id of the bank."""
+    authorities: bytes | None = field(default=None, repr=False)
+    """CA certificates (PEM). They replace `location.ca_file`, because a file of the operator does not exist in a
+    Pod."""
+    chunk_bytes: int = DEFAULT_CHUNK_BYTES
+    keks: tuple[KeyEncryptionKey, ...] = ()
+    """The bank's key-encryption keys; empty in a bank without encryption."""
+    newest_data_key: str | None = None
+    """The newest data key that has encrypted; no older one is used to encrypt."""
+    accepts_plain: bool = False
+    bandwidth_bytes_per_second: Annotated[int, Field(ge=1)] | None = None
+    """The bandwidth limit of each transfer to and from the bank; None for no limit."""
+    concurrent_transfers: int | None = None
+    """The maximum number of concurrent transfers with this bank, in addition to the slots of the runner; None for no
+    limit."""
+    patches: bool | None = None
+    """Whether new backups store patches. None: as bank.json says."""
+    concurrent_requests: Annotated[int, Field(ge=1)] | None = None
+    """The maximum number of requests that a job has in flight to the bank; None for as many as its memory allows."""
+    lock: Lock | None = None
+    at: datetime | None = None
+
+    @property
+    def place(self) -> str:
+        """Identifies the location. It leaves out the name of the CA file, which differs between operators."""
+        return repr(self.location if isinstance(self.location, Directory) else replace(self.location, ca_file=None))

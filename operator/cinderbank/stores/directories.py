@@ -1,0 +1,146 @@
+"""Decides whether a directory may become a bank, and remembers at which paths this machine has seen one.
+
+The mount point of a missing disk is an empty directory. A new bank there would fill the system disk with backups that
+vanish from sight when the disk is mounted again.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+import os
+import shlex
+from contextlib import suppress
+from pathlib import Path
+
+from cinderbank.bank.bank import BANK_PREFIXES
+from cinderbank.errors import InvalidSpec
+from cinderbank.process import state_folder
+from cinderbank.stores import mounts
+from cinderbank.stores.filesystem import HEADERS, FilesystemStore, is_hidden, sync_directory, translated
+
+log = logging.getLogger(__name__)
+
+MOUNT_AREAS = (Path("/mnt"), Path("/media"), Path("/run/media"))
+"""By convention, what is below these is on another disk."""
+_OF_A_BANK = frozenset(key.partition("/")[0] for key in (*HEADERS, *BANK_PREFIXES))
+
+
+def absolute(path: Path) -> str:
+    """Symbolic links stay, unless `..` makes the meaning depend on them. Raises InvalidSpec."""
+    found = os.path.realpath(path) if ".." in path.parts else str(path.absolute())
+    try:
+        found.encode()
+    except UnicodeError:
+        raise InvalidSpec(f"the path of the bank, {found!r}, is not UTF-8; rename the directory") from None
+    return found
+
+
+def is_bank_or_empty(path: str) -> bool:
+    """True for an existing directory that has a bank.json, or only hidden files."""
+    try:
+        return (names := _visible_names(path)) is not None and (not names or HEADERS[0] in names)
+    except OSError:
+        return False
+
+
+def prepare(store: FilesystemStore, *, creates: bool) -> None:
+    """Return if the directory holds a bank, or may become one now; it is then created if need be.
+
+    Raises InvalidSpec (BankNotFound) with the reason why not, and what the store raises.
+    """
+    path = store.path
+    try:
+        names = _visible_names(path)
+    except NotADirectoryError:
+        raise _no_bank(path, "it is not a directory. Give a bank file by its path, without file://") from None
+    except OSError as error:
+        raise translated(error, path) from error
+    if _OF_A_BANK.intersection(names or ()) and (
+        any(store.head(key) is not None for key in HEADERS)
+        or any(next(store.list_keys(prefix), None) for prefix in BANK_PREFIXES)
+    ):
+        return
+    if why := _refusal(path, names):
+        raise _no_bank(path, why)
+    if not creates:
+        state = "the directory does not exist" if names is None else "the directory is empty"
+        raise _no_bank(
+            path,
+            f"{state}. Correct the path, or mount its disk. Only backup, import and copy --create begin a new bank, and not"
+            " with bankID or readOnly",
+        )
+    try:
+        with suppress(FileExistsError):
+            os.mkdir(path, 0o700)  # it will hold the content of disks
+        with suppress(PermissionError):  # a parent need not be readable
+            parent = os.open(os.path.dirname(os.path.realpath(path)), os.O_RDONLY | os.O_DIRECTORY)
+            try:
+                sync_directory(parent)
+            finally:
+                os.close(parent)
+    except OSError as error:
+        raise translated(error, path, writes=True) from error
+
+
+def _visible_names(path: str) -> list[str] | None:
+    """None if the directory does not exist."""
+    try:
+        return sorted(each.name for each in Path(path).iterdir() if not is_hidden(each.name))
+    except FileNotFoundError:
+        return None
+
+
+def _refusal(path: str, names: list[str] | None) -> str:
+    """Say why a place without a bank must not become one; empty if it may."""
+    real, mounted = Path(os.path.realpath(path)), mounts.read(mounts.MOUNTED)
+    if names:
+        return f"it has other files, such as {names[0]!r}. Correct the path; a new bank needs an empty directory"
+    seen = [str(each) for each in _records(path) if os.path.exists(each)]
+    # Another process may have created the bank, and its record, since the directory was read.
+    if seen and not os.path.exists(os.path.join(path, HEADERS[0])):
+        return (
+            "this machine has seen one there before. Is its disk mounted? To start a new bank there on purpose, first"
+            f" run: rm {shlex.join(seen)}"
+        )
+    if point := mounts.missing_mount(real, mounts.read(mounts.CONFIGURED), mounted):
+        return f"{point} is in {mounts.CONFIGURED}, but nothing is mounted there. Mount it"
+    if names is not None:
+        return ""
+    create = f"For a new bank at this very place, first run: mkdir -p {shlex.quote(str(real))}"
+    if os.path.islink(path) or not os.path.isdir(real.parent):
+        return f"{real if os.path.islink(path) else real.parent} does not exist. Correct the path, or mount its disk. {create}"
+    mount = mounts.mount_of(real, mounted)
+    if mount and any(real.is_relative_to(area) and not _is_disk_in(area, mount) for area in MOUNT_AREAS):
+        return f"no disk is mounted at or above it. Mount one. {create}"
+    return ""
+
+
+def _is_disk_in(area: Path, mount: mounts.Mount) -> bool:
+    return mount.point.is_relative_to(area) and not (mount.point == area and mount.type == "tmpfs")
+
+
+def _no_bank(path: str, why: str) -> InvalidSpec:
+    return InvalidSpec(f"{path} holds no bank: {why}", reason="BankNotFound")
+
+
+def remember(path: str) -> None:
+    """Note that there is a bank at this path. Which one is not noted: removable disks take turns at one path."""
+    for record in _records(path):
+        try:
+            if not record.exists():
+                state_folder().mkdir(mode=0o700, parents=True, exist_ok=True)
+                record.parent.mkdir(exist_ok=True)
+                record.write_bytes(os.fsencode(path) + b"\n")
+        except OSError as error:
+            log.warning(
+                "%s cannot be written (%s), so a missing disk at %s may be taken for a new bank; set XDG_STATE_HOME",
+                *(record.parent, error.strerror, path),
+            )
+            return
+
+
+def _records(path: str) -> list[Path]:
+    """One for the path as given, and one without symbolic links: a link may be on the missing disk, or lead to it."""
+    names = {hashlib.sha256(os.fsencode(each)).hexdigest()[:16] for each in (path, os.path.realpath(path))}
+    return [state_folder() / "directories" / name for name in sorted(names)]

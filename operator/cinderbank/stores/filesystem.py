@@ -1,0 +1,446 @@
+"""An ObjectStore in a directory: each object is a file, and its key is its path. docs/adr/0043 has the reasons.
+
+A PUT writes a temporary file, syncs it, renames or links it into place, and syncs the directories that lead to it.
+Every operation opens these directories one by one from the root. So no symbolic link is followed, and an NFS client
+revalidates what it has cached of them.
+"""
+
+from __future__ import annotations
+
+import errno
+import heapq
+import os
+import stat
+import threading
+import time
+import uuid
+from collections import OrderedDict
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
+from datetime import UTC, datetime
+from itertools import groupby, pairwise
+
+from cinderbank.bank import layout
+from cinderbank.bank.store import Body, DeleteFailure, Listed, Peeked, body_bytes
+from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable
+from cinderbank.stores.host_lock import NO_ROOM, WRITERS, Host, HostLock
+
+TEMPORARY = ".cinderbank.tmp"
+HEADERS = (layout.BANK, layout.second(layout.BANK))
+PAGE_NAMES = 1 << 18
+"""A listing holds so many names of a directory at once: the chunks of 1 TiB. A larger one is read several times."""
+UNCACHED_BYTES = 256 << 10
+"""A file of this size leaves the page cache once it is durable: reusing its pages costs less than finding new ones."""
+SYNCED_DIRECTORIES = 32
+PLACING_ATTEMPTS = 100
+MTIME_RESOLUTION_SECONDS = 2.0
+"""That of FAT, which is the coarsest."""
+_OF_SYSTEMS = frozenset({
+    "lost+found", "System Volume Information", "$RECYCLE.BIN", "Thumbs.db", "desktop.ini", "@eaDir", "#recycle", "#snapshot",
+})  # fmt: skip
+_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY
+_NOT_SUPPORTED = (errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL)
+
+
+def is_hidden(name: str) -> bool:
+    """True for our own files, and for what file systems, NFS clients and file managers leave. These are no objects."""
+    return name.startswith(".") or name in _OF_SYSTEMS
+
+
+def translated(error: OSError, root: str, key: str = "", *, writes: bool = False) -> CinderbankError:
+    """Return the error of a bank for that of a system call. None of them means that an object is absent."""
+    what = f"the bank at {root}: cannot {'write' if writes else 'read'} {key or 'the directory'}: {error.strerror}"
+    if error.errno in NO_ROOM:
+        return StoreFull(f"{what}; free some space there, or delete backups and run `cinderbank bank gc --run`")
+    remedy = {
+        errno.EROFS: "mount it read-write, unless errors of the disk have made it read-only (see dmesg)",
+        errno.EACCES: f"user {os.geteuid()} needs access to the directory and to everything in it",
+        errno.EPERM: "check the owner and the attributes of the files",
+        errno.ENOLCK: "writing needs file locks; start the lock service of NFS, or mount with nolock",
+        errno.ELOOP: "a bank has only directories and regular files; replace the link or special file by its content",
+        errno.EXDEV: "a bank must be on one file system",
+    }.get(error.errno or 0)
+    if remedy is None:
+        return Unavailable(f"{what}; check the disk or the mount", reason="BankUnavailable")
+    return Forbidden(f"{what}; {remedy}", reason="BankNotWritable" if writes else "BankAccessDenied")
+
+
+class FilesystemStore:
+    """`bank.store.ObjectStore` in an existing directory; thread-safe. Close it when done.
+
+    The directory is opened at the first use, and the store stays with it: once another one is at its path, or its
+    bank.json has vanished, Unavailable is raised. The first write takes the HostLock. Reading writes nothing.
+    """
+
+    def __init__(self, path: str, concurrent_requests: int | None = None, host: Host | None = None) -> None:
+        """`concurrent_requests` limits how many files are read or written at once. `host` is this one by default."""
+        self.path = path
+        self._host = host
+        self._turn: AbstractContextManager[object] = (
+            threading.Semaphore(concurrent_requests) if concurrent_requests else nullcontext()
+        )
+        self._guard = threading.RLock()
+        self._opened_root: int | None = None
+        self._lock: HostLock | None = None
+        self._had_header = False
+        self._has_links: bool | None = None
+        self._synced: OrderedDict[int, int] = OrderedDict()
+        """Directories whose own entry is durable, by inode. Each stays open, so that no new one gets its number."""
+
+    def close(self) -> None:
+        with self._guard:
+            while self._synced:
+                os.close(self._synced.popitem()[1])
+            if self._lock is not None:
+                self._lock.close()
+            if self._opened_root is not None:
+                os.close(self._opened_root)
+            self._lock = self._opened_root = None
+
+    def where(self) -> str:
+        return self.path
+
+    # Reading
+
+    def get(self, key: str, max_bytes: int) -> bytes | None:
+        with self._turn, self._reading(key) as found:
+            if found is None:
+                return None
+            file, size_bytes = found
+            if size_bytes > max_bytes:
+                raise DataCorrupt(f"{key} has {size_bytes} bytes, at most {max_bytes} were expected")
+            return _read(file, size_bytes)
+
+    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+        with self._turn, self._reading(row.key) as found:
+            return None if found is None else Peeked(_read(found[0], min(found[1], count_bytes)))
+
+    def head(self, key: str) -> int | None:
+        with self._reading(key) as found:
+            return None if found is None else found[1]
+
+    @contextmanager
+    def _reading(self, key: str) -> Iterator[tuple[int, int] | None]:
+        """Yield the open file of an object and its size; None if it is absent."""
+        *folders, name = _names(key)
+        with self._operation(key) as opened:
+            found = None
+            with suppress(FileNotFoundError, NotADirectoryError):
+                parent = self._descend(opened, folders)[-1]
+                # Without O_NONBLOCK a named pipe would wait for its writer.
+                file = _open(opened, name, os.O_RDONLY | os.O_NONBLOCK, parent)
+                if _is_file(status := os.fstat(file)):
+                    found = file, status.st_size
+            if found is None:
+                self._require_root()
+            yield found
+
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+        if delimiter not in ("", "/"):
+            raise ValueError(f"a directory cannot be listed by the delimiter {delimiter!r}")
+        *folders, beginning = prefix.split("/")
+        base = prefix.removesuffix(beginning)
+        if base:
+            _names(base[:-1])
+        with self._operation(prefix) as opened:
+            try:
+                folder = self._descend(opened, folders)[-1]
+            except (FileNotFoundError, NotADirectoryError):
+                self._require_root()
+                return
+            yield from self._rows(folder, base, beginning, start_after, groups=bool(delimiter))
+
+    def _rows(self, folder: int, base: str, beginning: str, after: str, *, groups: bool) -> Iterator[Listed]:
+        """Yield what is below `folder`, whose key is `base`, from the names with this beginning."""
+        for name in self._sorted_names(folder, base, beginning, after):
+            key = base + name
+            try:
+                if not name.endswith("/"):
+                    if _is_file(status := os.stat(name, dir_fd=folder, follow_symlinks=False)):
+                        # A copy may keep the mtime of its original, but the ctime is that of the copying.
+                        changed = datetime.fromtimestamp(max(status.st_mtime, status.st_ctime), UTC)
+                        yield Listed(key, status.st_size, last_modified=changed)
+                    continue
+                with ExitStack() as opened:
+                    rows = self._rows(_enter(opened, name[:-1], folder), key, "", after, groups=False)
+                    if not groups:
+                        yield from rows
+                    elif next(rows, None) is not None:  # an empty directory is no prefix
+                        yield Listed(key, is_prefix=True)
+            except FileNotFoundError:  # deleted since its directory was read
+                self._require_root()
+            except OSError as error:
+                raise translated(error, self.path, key) from error
+
+    def _sorted_names(self, folder: int, base: str, beginning: str, after: str) -> Iterator[str]:
+        """Yield the names that can lead to keys above `after`. That of a directory ends with a slash, which gives the
+        order of whole keys."""
+        last = ""
+
+        def wanted() -> Iterator[str]:
+            with os.scandir(folder) as entries:
+                for entry in entries:
+                    if entry.name.startswith(beginning) and not is_hidden(entry.name):
+                        name = entry.name + "/" * entry.is_dir(follow_symlinks=False)
+                        if name > last and (base + name > after or (name[-1] == "/" and after.startswith(base + name))):
+                            yield name
+
+        while True:
+            began, before = time.time(), os.fstat(folder).st_mtime
+            page = heapq.nsmallest(PAGE_NAMES, wanted())
+            if os.fstat(folder).st_mtime != before or abs(began - before) <= MTIME_RESOLUTION_SECONDS:
+                # On tmpfs and btrfs, readdir can miss a file that is replaced meanwhile.
+                page = sorted({*page, *heapq.nsmallest(PAGE_NAMES, wanted())})[:PAGE_NAMES]
+            self._require_root()
+            yield from page
+            if len(page) < PAGE_NAMES:
+                return
+            last = page[-1]
+
+    # Writing
+
+    def claim(self) -> HostLock:
+        """Take the right to write, which lasts until `close`. Raises Forbidden (BankInUse, BankNotWritable), and
+        StoreFull if not even an empty file can be created."""
+        with self._operation("", writes=True):
+            self._require_root()
+            with self._guard:
+                if self._lock is None:
+                    self._lock = HostLock(self._root, self.path, self._host or Host.at(self.path))
+                    self._remove_leftovers(self._lock)
+                lock = self._lock
+            lock.verify()
+            return lock
+
+    def _remove_leftovers(self, lock: HostLock) -> None:
+        """Delete the temporary files of writers that were killed."""
+        with ExitStack() as opened, suppress(FileNotFoundError):
+            folder = _enter(opened, TEMPORARY, self._root)
+            for name in os.listdir(folder):
+                writer = name.partition("-")[0]
+                if writer.isdecimal() and int(writer) in WRITERS and not lock.is_running(int(writer)):
+                    with suppress(OSError):
+                        os.unlink(name, dir_fd=folder)
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        names, lock = _names(key), self.claim()
+        with self._turn, self._operation(key, writes=True) as opened:
+            folder = self._descend(opened, [TEMPORARY], creates=True)[-1]
+            temporary = f"{lock.writer}-{uuid.uuid4().hex}"
+            opened.callback(_discard, temporary, folder)
+            _write(temporary, folder, body)
+            if self._has_links is None:
+                self._has_links = _can_link(temporary, folder)
+            # A deletion removes the directories that it has emptied, also those that were just made for this file.
+            for _ in range(PLACING_ATTEMPTS):
+                with ExitStack() as attempt, suppress(FileNotFoundError):
+                    path = self._descend(attempt, names[:-1], creates=True)
+                    is_stored = self._place(lock, (folder, temporary), (path[-1], names[-1]), if_absent)
+                    # Also if the object existed: its writer may have been killed before this step.
+                    self._sync_path(path)
+                    if key in HEADERS:
+                        self._had_header = True
+                    return is_stored
+                self._require_root()
+            raise OSError(errno.ENOENT, "its directory or its temporary file is deleted again and again")
+
+    def _place(self, lock: HostLock, source: tuple[int, str], target: tuple[int, str], if_absent: bool) -> bool:
+        """Give a file, by directory and name, its final name. Returns False if `if_absent` is set and that is taken."""
+        if if_absent and self._has_links:
+            try:
+                os.link(source[1], target[1], src_dir_fd=source[0], dst_dir_fd=target[0])
+            except FileExistsError:
+                return False
+            return True
+        with nullcontext() if self._has_links else lock.exclusive():
+            if if_absent and _exists(target[1], target[0]):
+                return False
+            os.rename(source[1], target[1], src_dir_fd=source[0], dst_dir_fd=target[0])
+        return True
+
+    def _sync_path(self, path: Sequence[int]) -> None:
+        """Make the entries of the last directory durable, and those that lead to it, whoever has created them."""
+        sync_directory(path[-1])
+        for parent, child in pairwise(path):
+            inode = os.fstat(child).st_ino
+            with self._guard:
+                if inode in self._synced:
+                    self._synced.move_to_end(inode)
+                    continue
+            sync_directory(parent)
+            with self._guard:
+                if inode not in self._synced:
+                    self._synced[inode] = os.dup(child)
+                if len(self._synced) > SYNCED_DIRECTORIES:
+                    os.close(self._synced.popitem(last=False)[1])
+
+    def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
+        """The deletions are durable when it returns."""
+        paths, failures = sorted(map(_names, keys), key=lambda names: names[:-1]), list[DeleteFailure]()
+        if paths:
+            self.claim()
+        for folders, group in groupby(paths, key=lambda names: names[:-1]):
+            with self._operation("/".join(folders), writes=True) as opened:
+                try:
+                    path = self._descend(opened, folders)
+                except (FileNotFoundError, NotADirectoryError):
+                    self._require_root()
+                    continue
+                for names in group:
+                    if "/".join(names) in HEADERS:
+                        self._had_header = False
+                    try:
+                        os.unlink(names[-1], dir_fd=path[-1])
+                    except (FileNotFoundError, IsADirectoryError):
+                        pass
+                    except PermissionError as error:
+                        failures.append(DeleteFailure("/".join(names), errno.errorcode[error.errno or errno.EPERM]))
+                sync_directory(path[-1])
+                with suppress(OSError):  # the first directory that is not empty ends this
+                    for parent, name in reversed(list(zip(path, folders, strict=False))):
+                        os.rmdir(name, dir_fd=parent)
+        return failures
+
+    # The root
+
+    @contextmanager
+    def _operation(self, key: str, *, writes: bool = False) -> Iterator[ExitStack]:
+        """Yield a stack for open files, and translate the errors of the block."""
+        try:
+            with ExitStack() as opened:
+                yield opened
+        except OSError as error:
+            raise translated(error, self.path, key, writes=writes) from error
+
+    @property
+    def _root(self) -> int:
+        with self._guard:
+            if self._opened_root is None:
+                self._opened_root = os.open(self.path, _DIRECTORY)
+            return self._opened_root
+
+    def _descend(self, opened: ExitStack, folders: Sequence[str], *, creates: bool = False) -> list[int]:
+        """Open the root and each of these directories below it."""
+        path = [self._open_root(opened)]
+        if not self._had_header and self._has_header():
+            self._had_header = True
+        for name in folders:
+            if creates and not _exists(name, path[-1]):
+                with suppress(FileExistsError):
+                    os.mkdir(name, dir_fd=path[-1])
+            path.append(_enter(opened, name, path[-1]))
+        return path
+
+    def _has_header(self) -> bool:
+        return any(_exists(key, self._root) for key in HEADERS)
+
+    def _open_root(self, opened: ExitStack) -> int:
+        """Open the root again, by its path. Raises Unavailable if that leads elsewhere now."""
+        with suppress(FileNotFoundError, NotADirectoryError):
+            opened.callback(os.close, root := os.open(self.path, _DIRECTORY))
+            if os.path.sameopenfile(root, self._root):
+                return root
+        raise self._gone()
+
+    def _require_root(self) -> None:
+        """Raise Unavailable unless the bank is still there. Only then does a missing file mean an absent object."""
+        with ExitStack() as opened:
+            self._open_root(opened)
+        if self._had_header and not self._has_header():
+            raise self._gone()
+
+    def _gone(self) -> Unavailable:
+        return Unavailable(
+            f"the bank at {self.path} is gone: its directory was unmounted, moved or emptied; bring it back, and run"
+            " the command again",
+            reason="BankUnavailable",
+        )
+
+
+def _names(key: str) -> list[str]:
+    """Split a key. Raises InvalidSpec for one that could lead out of the root, or that no listing would show."""
+    names = key.split("/")
+    if "\0" in key or not all(names) or any(map(is_hidden, names)):
+        raise InvalidSpec(f"{key[:200]!r} is not a key of an object in a directory", reason="InvalidIdentifier")
+    return names
+
+
+def _open(opened: ExitStack, name: str, flags: int, parent: int) -> int:
+    file = os.open(name, flags | os.O_NOFOLLOW, dir_fd=parent)
+    opened.callback(os.close, file)
+    return file
+
+
+def _enter(opened: ExitStack, name: str, parent: int) -> int:
+    try:
+        return _open(opened, name, _DIRECTORY, parent)
+    except NotADirectoryError:
+        _is_file(os.stat(name, dir_fd=parent, follow_symlinks=False))  # a symbolic link gives this error too
+        raise
+
+
+def _exists(name: str, parent: int) -> bool:
+    try:
+        os.stat(name, dir_fd=parent, follow_symlinks=False)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    return True
+
+
+def _is_file(status: os.stat_result) -> bool:
+    """False for a directory. Raises OSError for anything else: a link may stand for objects on another disk."""
+    if not (stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode)):
+        raise OSError(errno.ELOOP, "it is, or lies below, a symbolic link or a special file")
+    return stat.S_ISREG(status.st_mode)
+
+
+def _read(file: int, size_bytes: int) -> bytes:
+    body = os.read(file, size_bytes)
+    while len(body) < size_bytes:
+        if not (more := os.read(file, size_bytes - len(body))):
+            raise OSError(errno.EIO, f"it ended after {len(body)} of {size_bytes} bytes")
+        body += more
+    return body
+
+
+def _write(name: str, folder: int, body: Body) -> None:
+    """Create a durable file. The pieces of the body are not copied."""
+    file = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, dir_fd=folder)
+    try:
+        for piece in body if isinstance(body, tuple) else (body,):
+            rest = memoryview(piece)
+            while rest.nbytes:
+                rest = rest.cast("B")[os.write(file, rest) :]
+        os.fsync(file)
+        if body_bytes(body) >= UNCACHED_BYTES:
+            with suppress(OSError):
+                os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+    finally:
+        os.close(file)
+
+
+def _discard(name: str, folder: int) -> None:
+    with suppress(OSError):  # it was renamed; or the next writer removes it
+        os.unlink(name, dir_fd=folder)
+
+
+def _can_link(name: str, folder: int) -> bool:
+    try:
+        os.link(name, f"{name}-link", src_dir_fd=folder, dst_dir_fd=folder)
+    except FileExistsError:  # NFS has sent the request twice
+        pass
+    except OSError as error:
+        if error.errno not in _NOT_SUPPORTED:
+            raise
+        return False
+    _discard(f"{name}-link", folder)
+    return True
+
+
+def sync_directory(folder: int) -> None:
+    try:
+        os.fsync(folder)
+    except OSError as error:
+        # SMB and some FUSE file systems have no such request, or refuse it for a directory that was removed.
+        if error.errno not in (errno.EINVAL, errno.EOPNOTSUPP, errno.ENOENT):
+            raise

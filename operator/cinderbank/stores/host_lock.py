@@ -1,0 +1,175 @@
+"""Lets one host at a time write to a directory bank, with any number of processes. docs/adr/0043 has the reasons.
+
+A writer holds locks on single bytes of an empty file. They belong to its open file, so they end with kill -9 too:
+
+    byte 0                exclusive, for a moment: while a writer joins, and around a rename that must not replace
+    a byte of HOSTS       shared by the writers of one host; a lock on any other byte of this range is another host
+    a byte of WRITERS     shows that the temporary files with this number are in use
+
+An empty directory records the host that wrote last. It gives the name for messages, and tells a host whose locks have
+expired that it was replaced. Where locks do not reach other hosts, the record alone decides.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import hashlib
+import os
+import secrets
+import shlex
+import socket
+import struct
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import quote
+
+from cinderbank.errors import Forbidden
+from cinderbank.stores import mounts
+
+LOCK_FILE = ".cinderbank.lock"
+RECORDS = ".cinderbank.hosts"
+"""Has only empty directories, which rclone does not copy: a copy of a bank belongs to no host."""
+WITHOUT_LOCKS = "+nolock"
+"""The end of the record of a host whose locks other hosts do not see."""
+HOSTS, WRITERS = range(1, 1 << 30), range(1 << 30, (1 << 31) - 1)
+NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
+_FLOCK = struct.Struct("hhqqi4x")
+
+
+class Host(NamedTuple):
+    name: str
+    boot_id: str
+    """Tells apart two machines of one name."""
+    shares_locks: bool
+
+    @classmethod
+    def at(cls, path: str) -> Host:
+        """Return this host, as the writer of a directory."""
+        boot_id = ""
+        with suppress(OSError):
+            boot_id = Path("/proc/sys/kernel/random/boot_id").read_text()
+        mount = mounts.mount_of(Path(os.path.realpath(path)), mounts.read(mounts.MOUNTED))
+        return cls(socket.gethostname(), boot_id, mount is None or mount.shares_locks)
+
+    @property
+    def record(self) -> str:
+        name = quote(os.fsencode(self.name.lower()), safe="").strip(".") or "unnamed"
+        return name if self.shares_locks else name + WITHOUT_LOCKS
+
+    @property
+    def byte(self) -> int:
+        digest = hashlib.sha256(f"{self.record} {self.boot_id}".encode()).digest()
+        return HOSTS[int.from_bytes(digest[:8]) % len(HOSTS)]
+
+
+class HostLock:
+    """The right of one store to write, until it is closed. Thread-safe. Methods raise OSError."""
+
+    def __init__(self, root: int, path: str, host: Host) -> None:
+        """`root` is the open directory at `path`. Raises Forbidden (BankInUse) if another host has the bank."""
+        if not hasattr(fcntl, "F_OFD_SETLK"):
+            raise OSError(errno.ENOLCK, "only Linux has the locks that are needed")
+        self._root, self._path, self._host = root, path, host
+        self._threads = threading.Lock()
+        self._is_recorded = False
+        self.writer = secrets.choice(WRITERS)
+        self._file = os.open(LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o666, dir_fd=root)
+        try:
+            with self.exclusive():
+                self._join()
+        except BaseException:
+            self.close()
+            raise
+
+    def close(self) -> None:
+        os.close(self._file)
+
+    @contextmanager
+    def exclusive(self) -> Iterator[None]:
+        """Exclude all other threads and processes from their blocks."""
+        with self._threads:
+            self._lock(fcntl.F_WRLCK, 0)
+            try:
+                yield
+            finally:
+                self._lock(fcntl.F_UNLCK, 0)
+
+    def is_running(self, writer: int) -> bool:
+        return writer == self.writer or self._is_locked(range(writer, writer + 1))
+
+    def verify(self) -> None:
+        """Raise Forbidden (BankInUse) if another host has taken over, as after a long outage of the network."""
+        if self._is_recorded and self._host.record not in (records := self._records()):
+            raise Forbidden(
+                f"the bank at {self._path} was handed over to {_named(records)} while this command ran; run it again",
+                reason="BankInUse",
+            )
+
+    def _join(self) -> None:
+        own = self._host.byte
+        if self._is_locked(range(HOSTS.start, own)) or self._is_locked(range(own + 1, HOSTS.stop)):
+            raise Forbidden(
+                f"{_named(self._records())} is writing to the bank at {self._path}, and only one host at a time may;"
+                " try again when its command has ended",
+                reason="BankInUse",
+            )
+        # The record is written before the others are read, so of two hosts without locks at most one goes on.
+        is_new = self._record()
+        others = [each for each in self._records() if each != self._host.record]
+        for other in others:
+            record = f"{RECORDS}/{other}"
+            is_ours = other.removesuffix(WITHOUT_LOCKS) == self._host.record.removesuffix(WITHOUT_LOCKS)
+            if not is_ours and (other.endswith(WITHOUT_LOCKS) or not self._host.shares_locks):
+                if is_new:
+                    os.rmdir(f"{RECORDS}/{self._host.record}", dir_fd=self._root)
+                raise Forbidden(
+                    f"{_named([other])} wrote last to the bank at {self._path}. A mount without shared locks does not"
+                    f" show whether it still does. If it does not, run: rmdir {shlex.quote(f'{self._path}/{record}')}",
+                    reason="BankInUse",
+                )
+            os.rmdir(record, dir_fd=self._root)
+        self._lock(fcntl.F_RDLCK, own)
+        self._lock(fcntl.F_RDLCK, self.writer)
+
+    def _record(self) -> bool:
+        """Return True if the record of this host is new."""
+        is_new = False
+        try:
+            with suppress(FileExistsError):
+                os.mkdir(RECORDS, dir_fd=self._root)
+            with suppress(FileExistsError):
+                os.mkdir(f"{RECORDS}/{self._host.record}", dir_fd=self._root)
+                is_new = True
+            self._is_recorded = True
+        except OSError as error:
+            if error.errno not in NO_ROOM or not self._host.shares_locks:  # a full disk needs deletions
+                raise
+        return is_new
+
+    def _records(self) -> list[str]:
+        try:
+            folder = os.open(RECORDS, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=self._root)
+        except FileNotFoundError:
+            return []
+        try:
+            with os.scandir(folder) as entries:
+                return sorted(each.name for each in entries if each.is_dir() and each.name[0] not in ".@")
+        finally:
+            os.close(folder)
+
+    def _lock(self, kind: int, byte: int) -> None:
+        fcntl.fcntl(self._file, fcntl.F_OFD_SETLKW, _FLOCK.pack(kind, os.SEEK_SET, byte, 1, 0))
+
+    def _is_locked(self, span: range) -> bool:
+        if not span:  # a length of 0 would mean all that follows
+            return False
+        asked = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, span.start, len(span), 0)
+        return bool(_FLOCK.unpack(fcntl.fcntl(self._file, fcntl.F_OFD_GETLK, asked))[0] != fcntl.F_UNLCK)
+
+
+def _named(records: list[str]) -> str:
+    return f"host {records[0].removesuffix(WITHOUT_LOCKS)}" if records else "another host"

@@ -1,0 +1,47 @@
+"""Makes a store and a bank of a BankConfig. Nothing is read or written before their first use."""
+
+from __future__ import annotations
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.flight import Line
+from cinderbank.bank.store import ObjectStore
+from cinderbank.errors import InvalidSpec
+from cinderbank.s3.http import Bandwidth
+from cinderbank.s3.renewal import Renewal
+from cinderbank.s3.store import S3Store
+from cinderbank.stores.config import BankConfig, Directory
+from cinderbank.stores.filesystem import FilesystemStore
+
+Store = S3Store | FilesystemStore
+
+
+def open_store(config: BankConfig, renewal: Renewal | None = None) -> Store:
+    """The caller closes the store. `renewal` provides new S3 keys when the store refuses them. Raises InvalidSpec."""
+    if isinstance(config.location, Directory):
+        return FilesystemStore(config.location.path, config.concurrent_requests)
+    if config.credentials is None:
+        raise InvalidSpec(f"bucket {config.location.bucket} needs S3 credentials", reason="CredentialsMissing")
+    limit = config.bandwidth_bytes_per_second
+    return S3Store(
+        config.location,
+        config.credentials,
+        bandwidth=Bandwidth(limit) if limit is not None else None,
+        line=Line(config.concurrent_requests, limit),
+        renewal=renewal,
+    )
+
+
+def open_bank(config: BankConfig, store: ObjectStore) -> StoredBank:
+    """`store` is the one at the location of `config`. Raises Unsupported for `at` in a store without versions."""
+    return StoredBank(
+        store,
+        config.site,
+        config.read_only,
+        config.bank_id,
+        keks=config.keks,
+        accepts_plain=config.accepts_plain,
+        newest_data_key=config.newest_data_key,
+        patches=config.patches,
+        lock=config.lock,
+        at=config.at,
+    )

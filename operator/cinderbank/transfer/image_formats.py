@@ -1,0 +1,164 @@
+"""Recognizes container formats by their signatures, and refuses images that depend on other files.
+
+A signature never selects a format: a guest can write any header into its raw disk. It only makes the user say what the
+input is. The headers are checked here, before qemu sees them, because qemu would open the files that they name.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from uuid import UUID
+
+from cinderbank.errors import InvalidSpec
+
+RAW = "raw"
+HEAD_BYTES = 64 << 10
+"""All signatures are within so many bytes of the start, except that of a fixed VHD."""
+VHD_FOOTER_BYTES = 512
+
+Read = Callable[[int, int], bytes]
+"""Returns bytes of the file, given offset and length; fewer at its end."""
+
+_CONTAINERS = {
+    "qcow2": rb"QFI\xfb",
+    "vmdk": rb'KDMV|COWD|\xbe\xba\xfe\xca\0\0\0\0|(?i:\s*# Disk DescriptorFile|[^\0]{0,4096}?createType\s*=\s*")',
+    "vhdx": rb"vhdxfile",
+    "vhd": rb"conectix",
+    "vdi": rb".{64}\x7f\x10\xda\xbe",
+}
+FORMATS = (RAW, *_CONTAINERS)
+
+_QED = rb"QED\0"
+_DECOMPRESS = "decompress it first, or pipe it into the command with - and --size"
+_CONVERT = "convert it with `qemu-img convert -O raw`"
+_UNREADABLE = (
+    (rb"\x1f\x8b\x08", "a gzip file", _DECOMPRESS),
+    (rb"\xfd7zXZ\0", "an xz file", _DECOMPRESS),
+    (rb"\x28\xb5\x2f\xfd|\x50\x2a\x4d\x18\x04\0\0\0", "a zstd file", _DECOMPRESS),
+    (rb"BZh[1-9]1AY&SY", "a bzip2 file", _DECOMPRESS),
+    (rb"\x89LZO\0\r\n", "an lzop file", _DECOMPRESS),
+    (rb"\x04\x22\x4d\x18", "an LZ4 file", _DECOMPRESS),
+    (rb"PK\x03\x04|7z\xbc\xaf\x27\x1c", "a ZIP or 7z archive", "extract it, and import each disk"),
+    (rb".{257}ustar(?:\x0000|  \0)", "an OVA or another tar archive", "extract it with `tar xf`, and import each disk"),
+    (rb"VMA\0", "a Proxmox VMA archive", "extract it with `vma extract`, and import each disk"),
+    (_QED, "a QED image", _CONVERT),
+    (rb"WithoutFreeSpace|WithouFreSpacExt", "a Parallels image", _CONVERT),
+)
+
+
+def format_of_content(head: bytes | bytearray) -> str | None:
+    """Return `BackupDescription.content_format` for a disk that starts with these bytes. Unlike the inspectors of
+    oslo.utils, whose names it uses, it adds nothing to the start of the command."""
+    signatures = {**_CONTAINERS, "qed": _QED, "luks": rb"LUKS\xba\xbe"}
+    return next((each for each, signature in signatures.items() if re.match(signature, head, re.DOTALL)), None)
+
+
+def require_format(name: str, stated: str | None, head: bytes, tail: bytes = b"", *, is_stream: bool = False) -> None:
+    """Raise InvalidSpec (ImageFormatUnclear) unless the input `name` may be read as the user has `stated`, or as raw if
+    that is None. `head` and `tail` are its first HEAD_BYTES and its last VHD_FOOTER_BYTES."""
+    if stated == RAW:
+        return
+    found = [each for each, signature in _CONTAINERS.items() if re.match(signature, head, re.DOTALL)]
+    found += ["vhd"] * tail.startswith(b"conectix")
+    if stated in found:
+        return
+    first = "save it as a file, and " if is_stream else ""
+    seen = [(f"a {each} image", f"{first}give --format {each} to import the disk in it") for each in found]
+    seen += [(what, remedy) for signature, what, remedy in _UNREADABLE if re.match(signature, head, re.DOTALL)]
+    if seen or stated:
+        what, remedy = seen[0] if seen else ("a raw disk", "leave out --format")
+        but = f", not like a {stated} image" if stated else ""
+        message = f"{name} looks like {what}{but}; {remedy}. With --format raw its bytes are imported as they are"
+        raise InvalidSpec(message, reason="ImageFormatUnclear")
+
+
+def require_self_contained(name: str, disk_format: str, read: Read) -> None:
+    """Raise InvalidSpec (ImageNotSelfContained) if the disk in this container cannot be read from it alone."""
+    check = {"qcow2": _qcow2, "vmdk": _vmdk, "vhdx": _vhdx, "vhd": _vhd, "vdi": _vdi}[disk_format]
+    if problem := check(read):
+        raise InvalidSpec(f"{name} {problem}", reason="ImageNotSelfContained")
+
+
+_FLATTEN = "If you trust the image, make a single file of it with `qemu-img convert -O raw`"
+_MERGE = "is a differencing image, which needs its parent. Merge it in the hypervisor, or export the virtual machine"
+
+
+def _little(data: bytes) -> int:
+    return int.from_bytes(data, "little")
+
+
+def _qcow2(read: Read) -> str:
+    has_feature_bits = int.from_bytes(read(4, 4)) >= 3
+    if any(read(8, 8)):
+        return f"names a backing file. {_FLATTEN}"
+    if has_feature_bits and int.from_bytes(read(72, 8)) & 0b100:
+        return f"has its data in an external data file. {_FLATTEN}"
+    if any(read(32, 4)):
+        return "is encrypted. Decrypt it with `qemu-img convert`"
+    return ""
+
+
+_VMDK_EXTENT = re.compile(r'^\s*(?:RW|RDONLY|NOACCESS)\s+\d+\s+(\w+)(?:\s+"([^"\n]{0,255})")?', re.MULTILINE)
+_VMDK_PARENT = re.compile(r"parentFileNameHint|parentCID\s*=\s*(?!\s|ffffffff)", re.IGNORECASE)
+_VMDK_SNAPSHOT = (
+    "is a snapshot, which needs its parent. Consolidate the snapshots, or clone the disk with `vmkfstools -i`"
+)
+
+
+def _vmdk(read: Read) -> str:
+    def text_at(offset: int) -> str:
+        return read(offset, HEAD_BYTES).partition(b"\0")[0].decode(errors="replace")
+
+    magic = read(0, 4)
+    if magic in (b"COWD", b"\xbe\xba\xfe\xca"):
+        return _VMDK_SNAPSHOT
+    if magic != b"KDMV":
+        return _vmdk_descriptor(text_at(0))
+    # qemu looks for a parent in the second sector, wherever the header says that the descriptor is.
+    descriptor = text_at(512 * _little(read(28, 8)))
+    if _VMDK_PARENT.search(descriptor) or _VMDK_PARENT.search(text_at(512)):
+        return _VMDK_SNAPSHOT
+    # Without a capacity, qemu opens the extents that the descriptor names.
+    has_capacity, extents = any(read(12, 8)), _VMDK_EXTENT.findall(descriptor)
+    is_single = re.search(r'createType\s*=\s*"(monolithicSparse|streamOptimized)"', descriptor, re.IGNORECASE)
+    if not (has_capacity and is_single and [kind for kind, _ in extents] == ["SPARSE"]):
+        return f"is only a part of a disk, or names other files as its extents. {_FLATTEN}, from its descriptor"
+    return ""
+
+
+def _vmdk_descriptor(text: str) -> str:
+    if _VMDK_PARENT.search(text):
+        return _VMDK_SNAPSHOT
+    match _VMDK_EXTENT.findall(text):
+        case [("VMFS" | "FLAT", flat)]:
+            return f"is only a descriptor. The disk is in {flat!r}: import that file with --format raw"
+    return f"is only a descriptor, which names other files as its extents. {_FLATTEN}"
+
+
+_VHDX_METADATA = UUID("8b7ca206-4790-4b9a-b8fe-575f050f886e").bytes_le
+_VHDX_FILE_PARAMETERS = UUID("caa16737-fa36-4d43-b3b6-33f0aa44e76b").bytes_le
+
+
+def _vhdx(read: Read) -> str:
+    """qemu never opens the parent of a VHDX, but its refusal does not say why. It also reports damaged tables."""
+
+    def values(table_at: int, header_bytes: int, wanted: bytes) -> list[bytes]:
+        table = read(table_at, 64 << 10)
+        return [table[at + 16 : at + 32] for at in range(header_bytes, len(table), 32) if table[at : at + 16] == wanted]
+
+    for region in values(192 << 10, 16, _VHDX_METADATA)[:1]:
+        metadata_at = _little(region[:8])
+        for item in values(metadata_at, 32, _VHDX_FILE_PARAMETERS):
+            if _little(read(metadata_at + _little(item[:4]) + 4, 4)) & 0b10:
+                return _MERGE
+    return ""
+
+
+def _vhd(read: Read) -> str:
+    """qemu would read a differencing VHD as a dynamic one, with zeros in place of the parent's data."""
+    return _MERGE if read(0, 8) == b"conectix" and int.from_bytes(read(60, 4)) not in (2, 3) else ""
+
+
+def _vdi(read: Read) -> str:
+    return _MERGE if _little(read(76, 4)) not in (1, 2) else ""

@@ -1,0 +1,54 @@
+"""Plays fixed scenes with the real operator: `PYTHONHASHSEED=0 python -m tests.life.scenes MODULE.SCENE ...`.
+
+Without arguments it reads these names from standard input. It answers each with a line of JSON; what scenes print goes to
+standard error. Each scene runs in a fork of the site that its module's `prepare(clock, folder)` returns, so the imports
+and that site are paid for once.
+"""
+
+import gc
+import json
+import os
+import sys
+import tempfile
+from functools import partial
+from importlib import import_module
+from pathlib import Path
+
+from tests.life.clock import ProcessClock
+from tests.life.forks import in_fork
+
+gc.disable()  # each fork is short-lived
+clock = ProcessClock(1)
+
+from tests.life import life  # noqa: E402, F401  (all forks share its imports)
+from tests.life.memo import remember_results  # noqa: E402
+
+
+def next_name():
+    """Reads no further than its line: the next one may be for another fork."""
+    return input_lines.readline().decode().strip()
+
+
+def play_module(names):
+    """Plays scenes as long as they are of one module. Returns the names that are left."""
+    module_name = names[0].partition(".")[0]
+    module = import_module(f"tests.life.{module_name}")
+    remember_results()
+    with tempfile.TemporaryDirectory() as folder:
+        prepared = module.prepare(clock, Path(folder))
+        while names[0].startswith(f"{module_name}."):
+            try:
+                in_fork(partial(getattr(module, names[0].partition(".")[2]), prepared))
+                failure = None
+            except AssertionError as error:
+                failure = str(error)
+            print(json.dumps({"scene": names[0], "failure": failure}), file=answers, flush=True)
+            names = names[1:] or [next_name()]
+    return names
+
+
+with open(os.dup(1), "w") as answers, open(0, "rb", buffering=0) as input_lines:
+    os.dup2(2, 1)
+    waiting = [*sys.argv[1:], ""] if sys.argv[1:] else [next_name()]
+    while waiting[0]:
+        waiting = in_fork(partial(play_module, waiting))
