@@ -18,6 +18,7 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from difflib import get_close_matches
 from http.cookiejar import DefaultCookiePolicy
@@ -37,15 +38,16 @@ from keystoneauth1.plugin import BaseAuthPlugin
 from openstack.config.cloud_region import CloudRegion
 from openstack.config.defaults import get_defaults
 from openstack.connection import Connection as Connection
+from openstack.exceptions import NotSupported
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 from requests.exceptions import ContentDecodingError
 
 from cinderbank import moved, user_yaml
 from cinderbank.cache import Cache
-from cinderbank.errors import AuthRefused, InvalidSpec, naming
+from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec, Unavailable, naming
 from cinderbank.facts import MIB
 from cinderbank.network import AddressDenied, checked
-from cinderbank.openstack.calls import Call, mapped, translated
+from cinderbank.openstack.calls import Call, mapped, optional_service, read, tidy, translated
 from cinderbank.runs.failure import Curve
 from cinderbank.saved_text import text_of
 
@@ -292,6 +294,7 @@ Paced = Callable[[str, Callable[[], requests.Response]], requests.Response]
 """Gets a URL and the function that sends the request there, and calls it when it is time."""
 
 SERVICES = {"block-storage": "block_storage", "image": "image"}
+API_VERSIONS = {"block-storage": "3", "image": "2"}
 
 REFUSALS = Curve(300, 3600)
 """Wait between logins with credentials that Keystone refuses. With it there are never five within 30 minutes, after
@@ -386,14 +389,35 @@ def connect(
     # The constructor accepts only one float, but keystoneauth passes the value to requests: (connect, read).
     session.timeout = (CONNECT_SECONDS, read_seconds)  # type: ignore[assignment]
     _keep_bodies_out_of_logs()
-    connection = Connection(config=_region(cloud, session), strict_proxies=True)
+    # strict_proxies would need a version document at an endpoint override. Glance has none at /v2; Cinder redirects /v3.
+    connection = Connection(config=_region(cloud, session))
     where = f"cloud {cloud.name} at {cloud.auth_url} (auth.auth_url of clouds.yaml)"
     with mapped(Call("log in to", where, bad_request=InvalidSpec, not_found=AuthRefused)):
         session.get_token()
         _check_catalogue(cloud, session)
-        for proxy in SERVICES.values():
-            getattr(connection, proxy)
+        for service in SERVICES:
+            _discover(connection, service)
     return connection
+
+
+def _discover(connection: Connection, service: str) -> None:
+    """Create the proxy of a service. Raises Unavailable unless the URL of its API version is known.
+
+    keystoneauth discards the errors of version discovery, and the SDK then reports an outage as an unsupported service.
+    So that report proves nothing, and one more request finds the cause.
+    """
+    with suppress(NotSupported):
+        getattr(connection, SERVICES[service])
+        return
+    unversioned = optional_service(connection, service)
+    url = unversioned.get_endpoint() or ""
+    call = Call("discover", f"the API version of the {service} service at {tidy(url)}")
+    try:
+        read(unversioned, url, call)
+    except CinderbankError as error:
+        if isinstance(error, Unavailable):
+            raise
+    raise Unavailable(f"{call}: it named no supported version; check this URL in the catalogue or in clouds.yaml")
 
 
 def whereabouts(connection: Connection) -> str:
@@ -531,8 +555,17 @@ def _region(cloud: Cloud, session: keystone_session.Session) -> CloudRegion:
     config: dict[str, Any] = {key: value for key, value in get_defaults().items() if not key.endswith("_retries")}
     config["interface"] = cloud.interface
     for service, url in cloud.endpoint_overrides.items():
-        config[f"{service.replace('-', '_')}_endpoint_override"] = url
+        key = service.replace("-", "_")
+        config[f"{key}_endpoint_override"] = _versioned(url, API_VERSIONS.get(service))
+        if service in API_VERSIONS:
+            config[f"{key}_api_version"] = API_VERSIONS[service]
     return CloudRegion(name=cloud.name, region_name=cloud.region_name, config=config, session=session)
+
+
+def _versioned(url: str, version: str | None) -> str:
+    """Completes an endpoint override, because the SDK uses it as it is whenever version discovery fails."""
+    is_complete = version is None or re.search(r"/v\d[\d.]*(/|$)", urlsplit(url).path)
+    return url if is_complete else f"{url.rstrip('/')}/v{version}/"
 
 
 def _check_catalogue(cloud: Cloud, session: keystone_session.Session) -> None:

@@ -27,6 +27,19 @@ def changed(clouds_yaml: Path, tmp_path: Path, **changes: Any) -> Path:
     return path
 
 
+@pytest.mark.parametrize("version", ["", "/v2"])
+def test_endpoint_overrides_reach_cinder_and_glance(real_site, clouds_yaml, tmp_path, version):
+    known = real_site.connection
+    image = real_site.glance.create_image(name=f"{real_site.run}-override-{len(version)}", disk_format="raw")
+    overrides = {
+        "image_endpoint_override": known.image.get_endpoint().rstrip("/").removesuffix("/v2") + version,
+        "block_storage_endpoint_override": known.block_storage.get_endpoint(),
+    }
+    with connected(changed(clouds_yaml, tmp_path, **overrides), "a") as connection:
+        assert OpenStackGlance(connection).show(image.id).name == image.name
+        assert OpenStackCinder(connection).volume_types()
+
+
 def test_more_than_the_quota_is_over_quota(real_site: RealSite) -> None:
     image = real_site.glance.create_image(name=f"{real_site.run}-quota", disk_format="raw")
     real_site.fill(image)

@@ -64,6 +64,8 @@ class Cloud:
         self.requests: list[Request] = []
         self.tokens = 0
         self.login: Answer | Reset | Silence | None = None
+        self.outages: dict[str, deque[Answer | Reset]] = {}
+        """The next answers of a service, by the first part of its path. They replace its version documents, too."""
         self.regions = {"volumev3": ["One"], "image": ["One"]}
         self.project: str | None = PROJECT
         self.ending = threading.Event()
@@ -116,6 +118,8 @@ class Cloud:
 
     def answer_to(self, request: Request) -> Answer | Reset | Silence:
         self.requests.append(request)
+        if outage := self.outages.get(request.path.split("/")[1]):
+            return outage.popleft()
         built_in = self._built_in(request)
         if built_in is not None:
             return built_in

@@ -71,7 +71,7 @@ class Handler(BaseHTTPRequestHandler):
             # Before the last of the answer is sent: the client may ask again while this thread sleeps.
             self.server.at_once -= 1
         self.wfile.write(BODY)
-        if not self.path.startswith("/bucket"):
+        if self.path.startswith(f"/{CANCELLED}/"):
             self.server.asked.release()
 
     def _keystone(self) -> None:
@@ -79,9 +79,9 @@ class Handler(BaseHTTPRequestHandler):
         version = {"id": "v3.14", "status": "stable", "links": [{"rel": "self", "href": "URL/v3"}]}
         services = [
             {"type": kind, "name": kind, "endpoints": [
-                {"interface": "public", "region": "r", "region_id": "r", "url": "URL", "id": kind}
+                {"interface": "public", "region": "r", "region_id": "r", "url": f"URL/{kind}/{major}", "id": kind}
             ]}
-            for kind in ("image", "volumev3", "block-storage")
+            for kind, major in (("image", "v2"), ("block-storage", "v3"))
         ]  # fmt: skip
         token = {
             "methods": ["password"], "expires_at": "2099-01-01T00:00:00.000000Z",
