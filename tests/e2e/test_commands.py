@@ -9,6 +9,7 @@ import sys
 import tarfile
 import tomllib
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -114,9 +115,10 @@ def test_a_schedule_and_deletions(here: Person, volume_id: str) -> None:
     printed = yaml.safe_load(here.runs("schedule", NAME, "--keep-daily", 7, "--set", "drill.interval=1w", "-o", "yaml"))
     here.namespace.apply(printed)
     policy = f"policy/{printed['metadata']['name']}"
-    here.runs("schedule", NAME, "--at", "3am", "--set", "drill=", code=1)
-    [changed] = here.items("schedule", NAME, "--at", "3am", "--set", "drill=", "--rpo", "2 days", "--now", "--yes")
-    assert [changed["spec"][each] for each in ("schedule", "rpo")] == ["0 3 * * *", "2d"]
+    at, cron = ("3pm", "0 15 * * *") if datetime.now(UTC).hour < 9 else ("3am", "0 3 * * *")  # not due in this test
+    here.runs("schedule", NAME, "--at", at, "--set", "drill=", code=1)
+    [changed] = here.items("schedule", NAME, "--at", at, "--set", "drill=", "--rpo", "2 days", "--now", "--yes")
+    assert [changed["spec"][each] for each in ("schedule", "rpo")] == [cron, "2d"]
     assert changed["spec"]["retention"]["keepDaily"] == 7
 
     until(lambda: here.items("get", "backups"), 120, "the run of the policy")

@@ -204,12 +204,17 @@ def test_a_bank_that_was_emptied_stops_until_it_is_back(site: Site, home: Namesp
         assert condition(stopped, "Stalled")["status"] == "True"
         assert stopped["status"]["bankID"] == bank_id, "which one it was is not forgotten"
 
-    hold(None)
-    stops_with(f"holds no bank, but {bank_id} was there before")
-    assert bucket.keys(place) == []
+    def is_seen_empty() -> bool:
+        hold(None)  # again and again, because a validation that has read the header still writes
+        return "holds no bank" in condition(home.get("bank", "emptied"), "Ready").get("message", "")
+
+    until(is_seen_empty, LIMIT_SECONDS, "the operator to find the bank empty")
     other = "11111111-2222-4333-8444-555555555555"
     hold(BankHeader(other, "2026-12-17T00:00:00+00:00").dump())
     stops_with(f"holds bank {other}")
+    hold(None)
+    stops_with(f"holds no bank, but {bank_id} was there before")
+    assert bucket.keys(place) == []
     hold(header)
     home.wait("bank", "emptied", lambda o: condition(o, "Ready")["status"] == "True", seconds=LIMIT_SECONDS)
     home.delete("bank", "emptied")

@@ -33,6 +33,8 @@ from tests.unit.policy.test_work import TEMPLATE, FakeClouds
 
 ROOT = Path(__file__).resolve().parents[2]
 DAY_SECONDS = 86_400.0
+SCHEDULE = f"0 {(datetime.now(UTC).hour + 12) % 24} * * *"
+"""Half a day from now, so that a run is due only when a test advances its clock by a day."""
 LIMIT_SECONDS = 180.0
 """Only what never comes is given up."""
 
@@ -48,7 +50,7 @@ def namespace(site: Site) -> Iterator[Namespace]:
 
 
 def policy(name: str = "nightly", **spec: Any) -> Object:
-    least = {"schedule": "0 3 * * *", "selector": {"volumeNames": ["v*"]}, "template": TEMPLATE}
+    least = {"schedule": SCHEDULE, "selector": {"volumeNames": ["v*"]}, "template": TEMPLATE}
     return {"apiVersion": GROUP, "kind": VOLUME_BACKUP_POLICY, "metadata": {"name": name}, "spec": {**least, **spec}}
 
 

@@ -336,8 +336,8 @@ def test_a_namespace_does_not_wait_for_the_jobs_of_another(tmp_path: Path) -> No
 
 def test_a_slot_that_nobody_takes_is_offered_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The one whose turn it was has been deleted, and no other job ends for hours."""
-    monkeypatch.setattr("cinderbank.jobs.processes.CLAIM_SECONDS", 1.0)
-    monkeypatch.setattr("cinderbank.jobs.job.CLAIM_SECONDS", 1.0)
+    timers = []
+    monkeypatch.setattr("threading.Timer.start", lambda timer: timers.append(timer.function))
     programs = Programs(tmp_path, slots=2)
     for key in ("noisy/1", "noisy/2", "quiet/1"):
         programs.run(BLOCKS, key)
@@ -347,6 +347,8 @@ def test_a_slot_that_nobody_takes_is_offered_again(tmp_path: Path, monkeypatch: 
     programs.woken("third/1")
     with pytest.raises(Unavailable, match="has its turn"):
         programs.run(BLOCKS, "noisy/3")
+    monkeypatch.setattr("cinderbank.jobs.job.CLAIM_SECONDS", 0)
+    timers[-1]()
     programs.woken("noisy/3")
     programs.run(BLOCKS, "noisy/3")
     programs.processes.close()

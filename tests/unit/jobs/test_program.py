@@ -9,6 +9,7 @@ import ssl
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -82,8 +83,12 @@ def test_it_ends_with_its_operator_and_on_sigterm(tmp_path: Path) -> None:
     for end in (lambda p: p.stdin.close(), lambda p: p.terminate()):
         # The pipe opens once the child has opened it: its handlers and its watch are up.
         with start(job) as process, job.open("w"):
-            end(process)
-            assert process.wait(120) == 130
+            for _ in range(120):  # Python handles a signal that comes just before a read only when that returns
+                end(process)
+                with suppress(subprocess.TimeoutExpired):
+                    process.wait(1)
+                    break
+            assert process.returncode == 130
 
 
 @pytest.fixture

@@ -197,11 +197,11 @@ def test_a_deleted_lease_stays_with_its_leader() -> None:
 
 def test_a_process_ends_although_a_thread_blocks_the_interpreter() -> None:
     code = """
-import ctypes
+import ctypes, signal
 from cinderbank.kube.lease import end_process_after
-end_process_after(0.01)
+end_process_after(600)
 end_process_after(0)
-ctypes.PyDLL(None).usleep(50_000)
+assert signal.getitimer(signal.ITIMER_REAL) == (0, 0)
 print("canceled", flush=True)
 end_process_after(0.01)
 ctypes.PyDLL(None).sleep(600)

@@ -190,10 +190,10 @@ def test_a_failing_bank_ends_the_transfer_and_leaves_no_thread() -> None:
             raise Unavailable("the bank is away", reason="BankUnavailable")
 
     store.before_request = fail
-    before = threading.active_count()
+    before = set(threading.enumerate())
     with pytest.raises(Unavailable):
         run(store, glance, content)
-    assert threading.active_count() == before
+    assert set(threading.enumerate()) <= before
 
 
 def test_a_second_attempt_after_a_failure_and_a_third_after_success() -> None:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import argparse
-import signal
 import sys
+import time
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
@@ -47,5 +47,5 @@ def serve(arguments: argparse.Namespace) -> int:
         ):
             print(uri_of(arguments.socket), flush=True)
             while True:
-                signal.pause()
+                time.sleep(1)  # signal.pause() would miss a signal that came just before it, or to another thread
     return DAMAGED if tell.cache_info().currsize else OK
