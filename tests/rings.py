@@ -79,7 +79,7 @@ def environment() -> dict[str, str]:
 
 FAILURE = re.compile(r"(FAILED|ERROR) tests/|E  +\w*(Error|Failed|assert )|tests/\S+:\d+: \w+$")
 """Lines of pytest: which test failed, why, and where."""
-FAILURE_LINES, FAILURE_CHARACTERS = 12, 240
+FAILURE_LINES, FAILURE_CHARACTERS = 12, 640
 
 
 def run(name: str, command: list[str], failures: list[str], variables: dict[str, str] | None = None) -> bool:

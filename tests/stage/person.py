@@ -42,7 +42,7 @@ class Person:
             found = main(["--kubeconfig", str(self.kubeconfig), *map(str, words)])
         self.stderr = stderr.getvalue()
         print("$ cinderbank", *words, f"\n{self.stderr}{stdout.getvalue()}")
-        assert found == code, f"exit code {found}: {self.stderr[-1500:]}"
+        assert found == code, f"exit code {found}: {' '.join(self.stderr.split())[-600:]}"
         return stdout.getvalue()
 
     @contextmanager

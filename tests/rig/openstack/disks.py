@@ -13,11 +13,11 @@ import stat
 import subprocess
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from tests.rig.commands import run
+from tests.rig.commands import run, succeeds
 
 DISK_GROUP = 6
 
@@ -49,7 +49,7 @@ def attached(connection: Mapping[str, Any], passphrase: str | None, folder: Path
 def remove(device: Path) -> None:
     """Remove a device file. The kubelet puts a loop device on it, which a node that was killed leaves behind."""
     for loop in run("losetup", "--noheadings", "--output=NAME", "--associated", device).split():
-        run("losetup", "--detach", loop)
+        succeeds("losetup", "--detach", loop)  # the kernel may have finished an earlier detach meanwhile
     device.unlink()
 
 
@@ -83,6 +83,16 @@ def _exported(source: dict[str, Any], passphrase: str | None, file: Path) -> Ite
             time.sleep(0.02)
         yield file
     finally:
-        daemon.terminate()
-        daemon.wait()
+        terminate(daemon)
         file.unlink()
+
+
+def terminate(daemon: subprocess.Popen[str]) -> None:
+    """Repeat SIGTERM until the daemon has ended: qemu-storage-daemon 7.2 sometimes sleeps on after the first one.
+
+    SIGKILL would lose the cache of librbd, and leave the mount and the image's watcher behind.
+    """
+    while daemon.poll() is None:
+        daemon.terminate()
+        with suppress(subprocess.TimeoutExpired):
+            daemon.wait(1)
