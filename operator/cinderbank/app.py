@@ -102,8 +102,9 @@ def run_operator(settings: Settings) -> int:
         )
         lease = None
         if is_in_pod():
-            lease = Lease(connect(REQUEST_SECONDS, REQUEST_SECONDS, pool_size=1), own_namespace())
-            api.before_write = lease.check
+            lease_api = connect(REQUEST_SECONDS, REQUEST_SECONDS, pool_size=1)
+            lease = Lease(lease_api, own_namespace())
+            api.before_write = lease_api.before_write = lease.check
     except CinderbankError as error:
         log.error("%s", error.message)
         return 1

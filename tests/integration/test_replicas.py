@@ -26,6 +26,9 @@ from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, Site, Stage, 
 
 pytestmark = pytest.mark.timeout(1200)
 
+WAITING_CALLS = {"poll": 7, "futex": 202, "restart_syscall": 219, "clock_nanosleep": 230, "epoll_wait": 232}
+"""The numbers of these system calls on x86_64."""
+
 AS_POD = """
 mount -t tmpfs tmpfs /var/run/
 mkdir -p /var/run/secrets/kubernetes.io/serviceaccount
@@ -136,6 +139,16 @@ class Replica(OperatorProcess):
         except OSError:  # it opens its port again when it takes over
             return False
 
+    def freezes_while_idle(self) -> bool:
+        """Send SIGSTOP, and take it back unless all threads wait: a request that has begun cannot be called back."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED)
+        calls = {each.read_text().split()[0] for each in Path(f"/proc/{self.process.pid}/task").glob("*/syscall")}
+        if busy := calls - {*map(str, WAITING_CALLS.values())}:
+            print("stopped in the system calls", busy)
+            self.process.send_signal(signal.SIGCONT)
+        return not busy
+
 
 @pytest.fixture
 def replicas(site: Site, home: Namespace, tmp_path: Path) -> Iterator[tuple[Replica, Replica]]:
@@ -196,7 +209,7 @@ def test_a_leader_that_was_stopped_for_too_long_sends_nothing_more(
     for number in range(10):  # each asks for its Secret again and again
         works(home, f"b{number}")
     assert first.process is not None
-    first.process.send_signal(signal.SIGSTOP)
+    until(first.freezes_while_idle, LIMIT_SECONDS, "a moment between two requests")
     until(second.leads, LIMIT_SECONDS, "the second one")
     sent_bytes = first.line.sent_bytes
     first.process.send_signal(signal.SIGCONT)

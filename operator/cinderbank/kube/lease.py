@@ -119,6 +119,7 @@ class Lease:
         try:
             self._write(found, self.me)
         except CinderbankError:
+            self._ends_at = float("inf")
             self._end_after(0)
             raise
         self.leads = True

@@ -211,6 +211,24 @@ print("too late", flush=True)
     assert (done.returncode, done.stdout) == (14, "canceled\n"), done.stderr
 
 
+def test_only_a_leader_ends_when_its_time_is_over(monkeypatch):
+    def refuse(*_):
+        raise Unavailable("the API server is down")
+
+    exits, kube, now = [], FakeKube(), 0.0
+    monkeypatch.setattr("os._exit", exits.append)
+    lease = Lease(kube, "here", lambda: now, lambda seconds: None)
+    with monkeypatch.context() as outage, pytest.raises(Unavailable):
+        outage.setattr(kube, "create", refuse)
+        lease.hold()
+    now += LEASE_SECONDS
+    lease.check()
+    assert exits == [] and lease.hold()
+    now += LEASE_SECONDS
+    lease.check()
+    assert exits == [14]
+
+
 def test_an_operator_whose_time_is_over_sends_no_read_either() -> None:
     def end() -> None:
         raise SystemExit
