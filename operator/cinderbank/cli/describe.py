@@ -9,16 +9,18 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 
 from cinderbank.api.run_status import shown_bytes
-from cinderbank.api.view import BackupBank, Run, VolumeBackup, VolumeRestore, typed
+from cinderbank.api.view import BackupBank, Run, VolumeBackup, VolumeBackupPolicy, VolumeRestore, typed
 from cinderbank.cli.answers import print_json
 from cinderbank.cli.cluster import OBJECTS, cluster_of, print_labeled, problem_lines
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.look import NEWEST, age_of, catalogue_state, cells_of, named_objects, next_step
-from cinderbank.client.advice import activity, explained, problems
+from cinderbank.client.advice import activity, explained, problems, remarks
 from cinderbank.client.cluster import at, title
 from cinderbank.client.locks import shown_lock
 from cinderbank.client.operators import absence, has_worked_lately
+from cinderbank.client.policy_changes import manager_of
+from cinderbank.client.policy_words import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import Raw, time_of
 from cinderbank.kube.paths import events_path
@@ -77,10 +79,22 @@ def _facts(raw: Raw) -> Iterator[tuple[str, object]]:
             yield "Copy locked:", until and f"{until} in bank/{copy.bank}"
     if isinstance(found, Run):
         yield from _facts_of_run(found)
+    if isinstance(found, VolumeBackupPolicy):
+        yield from _facts_of_policy(found)
     if isinstance(found, BackupBank):
         yield "Points:", catalogue_state(raw)
     if all(each.reason != found.condition("Ready").reason for each in problems(raw)):
         yield "State:", activity(raw)
+
+
+def _facts_of_policy(policy: VolumeBackupPolicy) -> Iterator[tuple[str, object]]:
+    spec = policy.spec
+    yield "Runs:", f"{schedule_in_words(spec.schedule)} ({spec.time_zone})"
+    yield "Selects:", selection_in_words(spec)
+    yield "Keeps:", retention_in_words(spec.retention)
+    yield "Managed by:", manager_of(dict(policy.raw))
+    for each in remarks(policy):
+        yield "Note:", f"{each.reason}: {each.message}"
 
 
 def _facts_of_run(run: Run) -> Iterator[tuple[str, object]]:

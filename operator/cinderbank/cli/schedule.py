@@ -7,7 +7,7 @@ import json
 import re
 import sys
 from collections.abc import Iterator
-from contextlib import redirect_stdout, suppress
+from contextlib import redirect_stdout
 from datetime import UTC, datetime
 
 import yaml
@@ -26,6 +26,7 @@ from cinderbank.cli.names import Named, resolved
 from cinderbank.cli.terminal import Verbatim
 from cinderbank.client.cluster import credentials_named, new, title
 from cinderbank.client.one_run import some
+from cinderbank.client.policy_changes import change_policy, change_warnings, with_schedule
 from cinderbank.client.policy_specs import (
     NIGHTLY,
     next_runs,
@@ -35,7 +36,9 @@ from cinderbank.client.policy_specs import (
     selector_of,
     usual_rpo,
 )
+from cinderbank.client.policy_words import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.specs import merged, with_fields
+from cinderbank.client.stateful_set_labels import labels_of_stateful_set
 from cinderbank.client.times import time_of_day
 from cinderbank.durations import duration_text
 from cinderbank.errors import InvalidSpec
@@ -57,13 +60,16 @@ def _labels(given: str) -> dict[str, str]:
 
 @options(
     Option("volumes", nargs="*", metavar="VOLUME", help="name or id of a Cinder volume, or a pattern such as 'db-*'"),
-    Option(
-        "-l",
-        "--claims",
-        type=_labels,
-        metavar="LABELS",
-        help="the volumes of the claims with these labels, such as app=db",
-    ),
+    [
+        Option(
+            "-l",
+            "--claims",
+            type=_labels,
+            metavar="LABELS",
+            help="the volumes of the claims with these labels, such as app=db",
+        ),
+        Option("--statefulset", metavar="NAME", help="the PVCs of this StatefulSet, also those of later replicas"),
+    ],
     names("--server", "all volumes of the Nova server with this name, id or pattern"),
     pairs("--property", "NAME=VALUE", "the volumes that have all of these properties in Cinder"),
     Option("--all", action="store_true", help="every volume of the project, also later ones"),
@@ -99,6 +105,7 @@ def schedule(arguments: argparse.Namespace) -> int:
 
     Examples:
       cinderbank schedule db --at 02:30 --keep-daily 7 --keep-weekly 4
+      cinderbank schedule --statefulset db --keep-daily 7 --now
       cinderbank schedule --claims app=db --cron @hourly --keep-within 2d -o yaml > policy.yaml
       cinderbank schedule --name db --set suspend=true --yes
     """
@@ -125,6 +132,7 @@ def schedule(arguments: argparse.Namespace) -> int:
         _show(body, runs, named)
         if old:
             print_labeled(_changes(old["spec"], spec), width=WIDTH)
+            print_labeled((("Warning:", each) for each in change_warnings(old, spec)), width=WIDTH)
     if missing := {label: it for label, it in named.problems.items() if it.reason == "VolumeNotFound"}:
         for label, problem in missing.items():
             print_labeled([("Not possible:", label), *problem_lines(problem)], sys.stderr)
@@ -148,7 +156,10 @@ def _selector(arguments: argparse.Namespace) -> Raw:
         others = [each for each in arguments.server if each.lower() not in ids]
         found["servers"] = {field: it for field, it in (("ids", ids), ("names", others)) if it}
     found = merged(found, {"metadata": dict(arguments.property) or None})
-    found = merged(found, {"persistentVolumeClaims": arguments.claims and {"matchLabels": arguments.claims}})
+    labels = arguments.claims
+    if stateful_set := vars(arguments).get("statefulset"):
+        labels = labels_of_stateful_set(cluster_of(arguments), stateful_set)
+    found = merged(found, {"persistentVolumeClaims": labels and {"matchLabels": labels}})
     if arguments.all and found:
         raise InvalidSpec("give --all or names, not both")
     return {"volumeNames": ["*"]} if arguments.all else found
@@ -157,6 +168,7 @@ def _selector(arguments: argparse.Namespace) -> Raw:
 def _name_for(arguments: argparse.Namespace) -> str:
     values = (*(arguments.claims or {}).values(), *(value for _, value in arguments.property))
     first = "all" if arguments.all else next(iter((*arguments.volumes, *arguments.server, *values)), None)
+    first = vars(arguments).get("statefulset") or first
     if first is None:
         raise InvalidSpec("name what to back up, or give --all; `cinderbank schedule --help` has examples")
     return str(new(VOLUME_BACKUP_POLICY, first, {})["metadata"]["generateName"]).rstrip("-")
@@ -198,9 +210,8 @@ def _changed(old: Raw, selector: Raw, backend: InCluster, arguments: argparse.Na
         spec["selector"] = merged(selector, {"exclude": before.get("selector", {}).get("exclude")})
     template = {"bankRef": arguments.bank and {"name": backend.bank_name}, "cloudCredentialsRef": arguments.credentials}
     spec = merged(spec, {"template": {"spec": {field: it for field, it in template.items() if it}}})
-    with suppress(InvalidSpec):  # the old schedule may be wrong; a wrong new one is reported later
-        if (cron := _cron(arguments)) and before.get("rpo") == usual_rpo(before):  # the user has not chosen it
-            spec = merged(spec, {"rpo": usual_rpo(spec | {"schedule": cron})})
+    if cron := _cron(arguments):
+        spec = with_schedule(spec, cron)
     if arguments.exclude:
         spec = merged(spec, {"selector": {"exclude": None}})
     return _with_options(spec, arguments)
@@ -238,17 +249,17 @@ def _show(body: Raw, runs: list[datetime], named: Named) -> None:
     if named.project and not (selector.persistent_volume_claims or selector.servers):
         found = select(named.project.volumes, pattern_of(selector), pattern_of(selector.exclude)).volumes
         volumes = some([each.name or each.id for each in found]) or "none matches now"
-    rules = {field: it for field, it in body["spec"].get("retention", {}).items() if field.startswith("keep")}
     cloud = spec.template.spec.cloud_credentials_ref
     print_labeled([
         ("Policy:", body["metadata"]["name"]),
         ("Cloud:", named.project.whereabouts if named.project else f"{cloud.cloud_name} in Secret {cloud.secret_name}"),
         ("Bank:", spec.template.spec.bank_ref.name),
-        ("Selects:", _in_a_line(body["spec"].get("selector"))),
+        ("Selects:", selection_in_words(spec)),
         ("Volumes:", volumes),
+        ("Schedule:", schedule_in_words(spec.schedule)),
         ("Next runs:", "none, as it is suspended" if spec.suspend else ", ".join(f"{it:%a %Y-%m-%d %H:%M %Z}" for it in runs)),
         ("Time zone:", spec.time_zone),
-        ("Keeps:", ", ".join(f"{field} {it}" for field, it in rules.items()) or "all backups; --keep-daily and others limit them"),
+        ("Keeps:", retention_in_words(spec.retention) + "; --keep-daily and others limit them" * (not spec.retention.has_rules)),
         ("Too old after:", spec.rpo),
     ], width=WIDTH)  # fmt: skip
 
@@ -261,13 +272,6 @@ def _changes(before: Raw, after: Raw) -> Iterator[tuple[str, str]]:
     changed = [field for field in before | after if before.get(field) != after.get(field)]
     for field in changed:
         yield "Changes:", f"{field} from {_in_a_line(before.get(field))} to {_in_a_line(after.get(field))}"
-    if "selector" in changed:
-        yield "Warning:", "volumes that only the old selector matches get no more backups"
-    if {"retention", "timeZone"} & set(changed):
-        yield (
-            "Warning:",
-            "existing backups that the new rules do not keep are deleted; `--set retention.dryRun=true` only lists them",
-        )
 
 
 def _store(backend: InCluster, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
@@ -284,8 +288,4 @@ def _store(backend: InCluster, old: Raw | None, body: Raw, arguments: argparse.N
     is_only_a_run = merged(body["spec"], {"trigger": None}) == merged(old["spec"], {"trigger": None})
     if not is_only_a_run and not asked(f"Change {title(old)}?", arguments):
         return None
-    changes = [
-        {"op": "test", "path": "/metadata/generation", "value": old["metadata"]["generation"]},
-        {"op": "replace", "path": "/spec", "value": body["spec"]},
-    ]
-    return cluster.api.json_patch(cluster.path(old), changes, "cinderbank-schedule")
+    return change_policy(cluster, old, body["spec"])

@@ -29,7 +29,7 @@ from cinderbank.api.view import (
 from cinderbank.api.volume_restore import BankSource, Resolved
 from cinderbank.client.cluster import WORDS, credentials_of
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS, reworded, without_cluster
-from cinderbank.client.reasons import Verdict, of_condition, of_outcome, of_trouble
+from cinderbank.client.reasons import BAD_IF_TRUE, Verdict, of_condition, of_outcome, of_trouble
 from cinderbank.kube.objects import Raw
 from cinderbank.restore.swap_facts import ClaimMode, SwapStage
 from cinderbank.runs.conditions import PHASE_MESSAGES
@@ -99,6 +99,16 @@ def problems(raw: Raw, now: datetime | None = None) -> list[Problem]:
     if not subject.metadata.namespace and raw.get("spec", {}).get("cloudCredentialsRef") == LOCAL_CREDENTIALS:
         return list(map(_in_a_shell, found.values()))
     return [replace(each, action=_INIT.sub(partial(_aimed_at, raw), each.action)) for each in found.values()]
+
+
+def remarks(policy: VolumeBackupPolicy) -> list[Problem]:
+    """Returns what a policy leaves undone although that is no problem, such as backups that no retention rule covers."""
+    return [
+        explained(each.reason, each.message, "policy")
+        for each in policy.status.conditions or ()
+        if each.status != "True" and each.type not in ("Ready", "Reconciling", *BAD_IF_TRUE)
+        if of_condition(each.type, each.status, each.reason) is Verdict.WELL
+    ]
 
 
 def _in_a_shell(problem: Problem) -> Problem:

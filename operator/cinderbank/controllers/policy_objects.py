@@ -21,11 +21,11 @@ from cinderbank.controllers.policy_proofs import Proofs, present
 from cinderbank.controllers.policy_proofs import holds_backup as holds_backup
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, QuotaLeft, ServerFacts, VolumeFacts, VolumeId
-from cinderbank.kube.claims import persistent_volume_facts
+from cinderbank.kube.claims import KubeClaims
 from cinderbank.kube.inventory import Project
 from cinderbank.kube.known import child_of
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
-from cinderbank.kube.paths import claim_path, collection_path, object_path, persistent_volume_path
+from cinderbank.kube.paths import claim_path, collection_path, object_path
 from cinderbank.lineage import ADOPT_ANNOTATION
 from cinderbank.model import API_VERSION, FINALIZER
 from cinderbank.policy.schedule import Run
@@ -49,7 +49,7 @@ from cinderbank.policy.selection import (
     trigger_digest,
 )
 from cinderbank.policy.together import Lines, recovery_points, relied_on
-from cinderbank.runs.claim import CSI_DRIVER
+from cinderbank.runs.claim import CSI_DRIVER, PersistentVolumeFacts
 
 MAX_AGE_SECONDS = 60.0
 """How long a list of volumes or claims is reused: five hundred policies of one project then list its volumes once a
@@ -217,8 +217,7 @@ class PolicyObjects:
                 state = claim["metadata"]["uid"], claim["metadata"]["resourceVersion"]
                 if state in known:
                     behind[state] = known[state]
-                elif (volume := self._bound_to(claim)) is not None:
-                    found = persistent_volume_facts(volume)
+                elif (found := self._bound_to(namespace, claim)) is not None:
                     if found.driver != CSI_DRIVER:
                         behind[state] = None
                     elif found.claim_uid == claim["metadata"]["uid"] and found.volume_handle:
@@ -229,12 +228,12 @@ class PolicyObjects:
 
         return self._claims.get((namespace, wanted), read, lambda _: now).claimed
 
-    def _bound_to(self, claim: Mapping[str, Any]) -> Mapping[str, Any] | None:
+    def _bound_to(self, namespace: str, claim: Mapping[str, Any]) -> PersistentVolumeFacts | None:
         """Returns the PersistentVolume of a claim; None if the claim is not bound."""
         name = (claim.get("spec") or {}).get("volumeName")
         if not name or (claim.get("status") or {}).get("phase") != "Bound":
             return None
-        return self._api.get(persistent_volume_path(name))
+        return KubeClaims(self._api, namespace, None).find_persistent_volume(name)
 
     # Backups.
 

@@ -1,0 +1,10 @@
+"""Runs the scenes of policy_commands.py."""
+
+import pytest
+
+from tests.life.processes import scenes_of
+
+
+@pytest.mark.parametrize("scene", scenes_of("policy_commands"))
+def test_policies_are_created_changed_and_described(play, scene):
+    play(scene)
