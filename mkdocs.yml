@@ -112,3 +112,4 @@ nav:
     - adr/0041-auto-attaches-whenever-it-can.md
     - adr/0042-only-the-owner-deletes.md
     - adr/0043-a-bank-in-a-directory.md
+    - adr/0044-swaps-beside-other-controllers.md

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c8d8f6bb06327462
+    cinderbank.io/schema-hash: 9277b478395ca1a2
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1615,8 +1615,8 @@ spec:
                 properties:
                   stage:
                     description: 'Reserved: the new volume is whole, and waits for the claim. Only with
-                      the mode Replace follow Committed (so are all of the set; it cannot be canceled
-                      any more), Closed (no new Pod can use the old claim) and Stopped (none uses it).'
+                      the mode Replace follow Committed (so are all of the set, and the checks have passed),
+                      Closed (no new Pod can use the old claim) and Stopped (none uses it).'
                     type: string
                     enum:
                     - Reserved
@@ -1650,6 +1650,30 @@ spec:
                       the new claim is bound.
                     type: string
                     maxLength: 253
+                  restartsPods:
+                    description: True if a Pod used the old PVC, and its controller is expected to create
+                      it again.
+                    type: boolean
+                  decision:
+                    description: 'Bound: the PVC has the new volume, and waits for its set. Confirmed:
+                      the set keeps its new volumes, and cannot be canceled. Withdrawing and Withdrawn:
+                      the set makes sure that no Pod has started on a new volume. Reverting: none has,
+                      and the PVC gets its old volume back.'
+                    type: string
+                    enum:
+                    - Bound
+                    - Confirmed
+                    - Withdrawing
+                    - Withdrawn
+                    - Reverting
+                  cause:
+                    description: Why the swap began to withdraw.
+                    type: string
+                    maxLength: 1500
+                  lastProgressTime:
+                    description: When the swap last made progress.
+                    type: string
+                    format: date-time
               sizeGiB:
                 description: Size of the new volume in GiB, if its claim needs more than spec.target.sizeGiB
                   or the backup give.

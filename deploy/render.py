@@ -76,7 +76,7 @@ def manifests(helm: str) -> dict[str, str]:
         "persistent-volumes.yaml": f"{beside} for backups and restores of PersistentVolumeClaims"
         f" (docs/kubernetes-volumes.md).\n{RENDERED}{optional.of('persistent-volumes', 'watch-claims')}",
         "replace-claims.yaml": "# Beside persistent-volumes.yaml, to replace the volumes of claims that are in use"
-        f" (docs/rollback.md).\n{RENDERED}{optional.of('replace-volumes', 'replace-claims')}",
+        f" (docs/rollback.md).\n{RENDERED}{optional.of('replace-volumes', 'swap-guard', 'replace-claims')}",
     }
 
 
@@ -101,7 +101,7 @@ def kustomize_resources(helm: str) -> dict[str, str]:
         ),
         "overlays/namespaced/replace-claims.yaml": (
             "the chart with namespaces={...} and replaceClaims=true",
-            chart.of("replace-volumes") + as_role(chart.of("replace-claims")),
+            chart.of("replace-volumes", "swap-guard") + as_role(chart.of("replace-claims")),
         ),
         # Without the watch of claims: the operator beside it may serve single namespaces.
         "persistent-volumes/operator.yaml": ("deploy/persistent-volumes.yaml", chart.of("persistent-volumes")),

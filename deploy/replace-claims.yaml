@@ -129,6 +129,40 @@ spec:
     message: cinderbank may delete only Pods that use a PersistentVolumeClaim
     reason: Forbidden
 ---
+# Source: cinderbank/templates/swap-guard.yaml
+# While a VolumeRestore replaces the volume of a PVC, only that restore may create the PVC (docs/rollback.md).
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cinderbank-swap-guard.cinderbank-system
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  # With Fail, a missing CRD would block every PVC of the cluster. The operator tests the policy before it deletes a PVC.
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: cinderbank.io/v1alpha1
+    kind: VolumeRestore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["v1"]
+      resources: ["persistentvolumeclaims"]
+      operations: ["CREATE"]
+  matchConditions:
+  - name: is-being-replaced
+    expression: >-
+      params.?status.?persistentVolumeClaim.?name.orValue('') == object.metadata.name
+      && params.spec.target.persistentVolumeClaim.?mode.orValue('') == 'Replace'
+      && !params.spec.?dryRun.orValue(false) && !has(params.status.outcome)
+  validations:
+  - expression: object.metadata.?labels[?'cinderbank.io/restore-uid'].orValue('') == dyn(params.metadata).uid
+    messageExpression: >-
+      'VolumeRestore ' + params.metadata.name + ' is replacing the volume of this PVC, and will create it. To lift this guard: kubectl -n '
+      + request.namespace + ' label volumerestore ' + params.metadata.name + ' cinderbank.io/guard=off'
+    reason: Forbidden
+---
 # Source: cinderbank/templates/replace-volumes.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -165,6 +199,23 @@ spec:
   policyName: cinderbank-replace-pods.cinderbank-system
   validationActions: ["Deny"]
 ---
+# Source: cinderbank/templates/swap-guard.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cinderbank-swap-guard.cinderbank-system
+  labels:
+    app.kubernetes.io/name: cinderbank
+    app.kubernetes.io/part-of: cinderbank
+spec:
+  policyName: cinderbank-swap-guard.cinderbank-system
+  validationActions: ["Deny"]
+  paramRef:  # the VolumeRestores in the namespace of the PVC
+    selector:
+      matchExpressions:
+      - {key: cinderbank.io/guard, operator: NotIn, values: ["off"]}
+    parameterNotFoundAction: Allow
+---
 # Source: cinderbank/templates/replace-claims.yaml
 # Admission policies limit these rights.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -181,6 +232,12 @@ rules:
 - apiGroups: [""]  # those that use the old claim
   resources: ["pods"]
   verbs: ["list", "delete"]
+- apiGroups: [""]  # whether the new PVC would be admitted once the old one is gone
+  resources: ["resourcequotas"]
+  verbs: ["list"]
+- apiGroups: ["apps"]  # whether their volumeClaimTemplates fit the new volume
+  resources: ["statefulsets"]
+  verbs: ["list"]
 - apiGroups: ["apps"]  # ends the back-off of a StatefulSet that could not create Pods on the old claims
   resources: ["statefulsets/status"]
   verbs: ["patch"]

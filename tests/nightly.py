@@ -62,6 +62,7 @@ ALONE = {
     "waits": pytest("-m", "nightly", "tests/integration/test_kubernetes_jobs.py", "tests/e2e/test_images_on_ceph.py"),
     "upgrade": pytest("tests/e2e/test_upgrade.py", "tests/integration/test_earlier_installations.py"),
     "in-cluster": pytest("-s", "tests/e2e/test_in_cluster.py"),
+    "swaps": pytest("-s", "tests/e2e/test_swap_races.py"),
     "devices": pytest(
         "-s", "tests/e2e/test_claim_life.py", "tests/e2e/test_policy_claims.py", "tests/e2e/test_devices.py"
     ),

@@ -31,6 +31,11 @@ class Application(FakeClaims):
     provisioned: list[str] = field(default_factory=list)
     mixed: bool = False
     """True once a Pod has started for the n-th time while another still ran from its start before."""
+    guarded: set[str] = field(default_factory=set)
+    """The names that the admission policy refuses."""
+    ever_bound: set[str] = field(default_factory=set)
+    unbindable: str = ""
+    """The name of a PersistentVolume that Kubernetes does not bind."""
     _ends: dict[str, datetime] = field(default_factory=dict)
 
     def install(self, **pods: tuple[str, ...]) -> None:
@@ -42,6 +47,9 @@ class Application(FakeClaims):
     def volume_of(self, claim: str) -> str:
         return self.volumes[self.claims[claim].volume_name].volume_handle
 
+    def fits(self, claim, volume) -> bool:
+        return volume.name != self.unbindable and super().fits(claim, volume)
+
     def _settle(self) -> None:
         now = self.cloud.clock.now()
         for number, (name, (pod, _)) in enumerate(sorted(self.pods.items())):
@@ -50,13 +58,14 @@ class Application(FakeClaims):
                 del self.pods[name]
         self._finish_deletions()
         for name in (claim for of in self.wanted.values() for claim in of):
-            if self.makes_claims and name not in self.claims:
+            if self.makes_claims and name not in self.claims and name not in self.guarded:
                 self.add_claim(name, requested_bytes=GIB, labels={"app": "db"}, fields='{"resources": {}}')
         super()._settle()
         for claim in [each for each in self.claims.values() if not each.volume_name and not each.wants_other_data]:
             free = [it for it in self.volumes.values() if it.claim_name == claim.name and not it.claim_uid]
             if not any(self.fits(claim, each) for each in free):
                 self._provision(claim)
+        self.ever_bound |= {each.volume_handle for each in self.volumes.values() if each.phase == "Bound"}
         for name, of in self.wanted.items():
             claims = [self.claims.get(each) for each in of]
             owner = "db" * self.makes_claims
@@ -90,6 +99,8 @@ class Swaps(RestoreSimulation):
     def __init__(self, lag: int = 0, *, makes_claims: bool = True) -> None:
         super().__init__(OLD)
         self.claims: Application = Application(self.cloud, self.faults, makes_claims=makes_claims)
+        self.has_guard = True
+        """False: it fails after the checks, as during the restart of an API server."""
         self.restores: dict[str, FakeObject] = {}
         self._jobs: dict[str, FakeTransfers] = {}
         self._due: dict[str, datetime | None] = {}
@@ -130,9 +141,11 @@ class Swaps(RestoreSimulation):
             asked, memory = stored.record.request.claim, stored.record.memory
             if not stored.gone and not stored.record.request.dry_run:
                 ended = (memory.outcome.phase, memory.outcome.final) if memory.outcome else ("", False)
-                stage = memory.swap and memory.swap.stage
+                stage, decision = (memory.swap.stage, memory.swap.decision) if memory.swap else (None, None)
                 found.append(
-                    Peer(name, f"uid-{name}", f"{number:03}", asked.name, asked.mode, asked.set, stage, *ended)
+                    Peer(
+                        name, f"uid-{name}", f"{number:03}", asked.name, asked.mode, asked.set, stage, *ended, decision
+                    )
                 )
         return found
 
@@ -142,9 +155,15 @@ class Swaps(RestoreSimulation):
             Undone(name, f"uid-{name}", memory.swap.old_volume) if memory and memory.outcome and memory.swap else None
         )
 
+    def _guard(self) -> None:
+        records = [each.record for each in self.restores.values() if self.has_guard and not each.gone]
+        swapping = (it.memory for it in records if it.request.mode is ClaimMode.REPLACE and not it.request.dry_run)
+        self.claims.guarded = {memory.claim.name for memory in swapping if memory.claim and not memory.outcome}
+
     def _tick(self, name: str) -> None:
         self.stored, self.transfers = self.restores[name], self._jobs[name]
         plain = self.world()
+        self._guard()
         given = {each.name: getattr(plain, each.name) for each in fields(plain)}
         world = SwapContext(**given, peers=lambda: self._views[0], find_undone=self._undone)
         try:
@@ -166,6 +185,7 @@ class Swaps(RestoreSimulation):
             self._views = [*self._views[1:], self._peers()]
             due = {name: at for name, at in self._due.items() if at and not self.restores[name].gone}
             if not due:
+                self._guard()
                 self.claims.pods_using("")
                 self._views = [self._peers()] * len(self._views)
                 return True

@@ -52,6 +52,10 @@ def assert_whole(site, restarts):
     app = site.claims
     assert sorted(name for name, _ in app.starts) == sorted(["db0", "db1"] * (restarts + 1))
     assert not app.mixed and app.provisioned == site.first and set(site.first) <= site.cloud.volumes.keys()
+    assert_handed_back(app)
+
+
+def assert_handed_back(app):
     for claim in app.claims.values():
         has = app.volumes[claim.volume_name]
         assert (claim.deleting, claim.finalizers, claim.labels["app"]) == (False, (), "db")
@@ -64,10 +68,27 @@ def assert_untouched(site):
     assert sorted(site.cloud.volumes) == sorted(site.claims.volumes) == sorted(site.first)
 
 
+def assert_put_back(site, had=None):
+    """All Pods run on the volumes that they `had`. Any other volume was bound once, and no new claim can get it."""
+    app, had = site.claims, had or site.first
+    assert volumes(site) == had and app.provisioned == site.first and sorted(app.pods) == ["db0", "db1"]
+    starts = [set(of) <= set(had) for _, of in app.starts]
+    assert starts == sorted(starts), "a Pod has started on a new volume"
+    assert_handed_back(app)
+    assert {each.volume_handle for each in app.volumes.values()} == site.cloud.volumes.keys() == app.ever_bound
+    others = [each for each in app.volumes.values() if each.volume_handle not in had]
+    assert all((each.phase, each.reclaim_policy) == ("Released", "Retain") for each in others)
+
+
 @pytest.mark.parametrize("lag", [0, 5])
-@pytest.mark.parametrize("makes_claims", [True, False], ids=["StatefulSet", "Deployment"])
-def test_one_restart_swaps_all_volumes_and_one_more_goes_back(lag, makes_claims):
+@pytest.mark.parametrize(
+    ("makes_claims", "has_guard"),
+    [(True, True), (True, False), (False, True)],
+    ids=["StatefulSet", "race", "Deployment"],
+)
+def test_one_restart_swaps_all_volumes_and_one_more_goes_back(lag, makes_claims, has_guard):
     site = installed(lag, makes_claims=makes_claims)
+    site.has_guard = has_guard
     back = site.swap("back", *CLAIMS)
 
     def nothing_goes_early():
@@ -139,7 +160,10 @@ def test_a_member_that_is_ended_at_any_moment_leaves_all_claims_swapped_or_none(
                 site.edit(each, cancel=True)
             assert site.run()
         seen.add(is_swapped := volumes(site) != site.first)
-        assert_swapped(site, back) if is_swapped else assert_untouched(site)
+        if is_swapped:
+            assert_swapped(site, back)
+        else:
+            assert_put_back(site) if "CloseClaim" in site.steps else assert_untouched(site)
     assert seen == {True, False}
 
 
@@ -156,12 +180,17 @@ SWAP_ERRORS = [InvalidSpec("a webhook says no"), Forbidden("no"), Unavailable("a
 
 
 @pytest.mark.parametrize(("error", "verb"), sampled(product(SWAP_ERRORS, SWAP_VERBS), 2, unpack=True))
-def test_no_refusal_ends_a_swap_that_has_begun(verb, error):
-    site = installed(makes_claims=False)
-    back = site.swap("back", *CLAIMS)
-    site.faults.fail_next(verb, error, times=200)
-    assert site.run(seconds=30 * 3600)
-    assert_swapped(site, back)
+def test_a_swap_outlasts_a_short_refusal_and_is_reverted_by_a_long_one(verb, error):
+    short = installed(makes_claims=False)
+    back = short.swap("back", *CLAIMS)
+    long = copy_of(short)
+    short.faults.fail_next(verb, error, times=8)
+    assert short.run()
+    assert_swapped(short, back)
+    long.faults.fail_next(verb, error, times=200)
+    assert long.run(seconds=30 * 3600) and outcomes(long.restores.values()) == ["SwapReverted"] * 3
+    assert any(error.message in each.record.memory.outcome.message for each in long.restores.values())
+    assert_put_back(long)
 
 
 def test_a_stateful_set_that_cannot_be_woken_is_a_warning():
@@ -184,7 +213,7 @@ def test_a_reserved_volume_that_is_deleted_during_the_swap_is_reserved_again():
 
 
 @pytest.mark.parametrize("is_taken_by_another", [False, True])
-def test_a_late_cancel_ends_a_swap_only_if_the_claim_cannot_get_its_volume(is_taken_by_another):
+def test_a_late_cancel_gives_the_old_volume_back_but_deletes_no_claim_of_another_creator(is_taken_by_another):
     site = installed(makes_claims=False)
     [back] = site.swap("back", "data-1")
     site.run(until=lambda: "ReleaseClaim" in site.steps)
@@ -192,9 +221,9 @@ def test_a_late_cancel_ends_a_swap_only_if_the_claim_cannot_get_its_volume(is_ta
     if is_taken_by_another:
         site.claims.add_bound_claim("data-1", "other")
     site.edit(back, cancel=True)
-    assert site.run() and outcomes([back]) == ["Canceled" if is_taken_by_another else "Replaced"]
-    assert site.claims.volume_of("data-1") == ("other" if is_taken_by_another else back.record.memory.created_volume_id)
-    assert f"kept as PersistentVolume {site.first[2]}" in back.record.memory.outcome.message
+    assert site.run() and outcomes([back]) == ["Canceled"]
+    assert site.claims.volume_of("data-1") == ("other" if is_taken_by_another else site.first[2])
+    assert (f"kept as PersistentVolume {site.first[2]}" in back.record.memory.outcome.message) == is_taken_by_another
 
 
 def test_an_undo_that_ends_half_way_leaves_its_volume_to_no_later_claim():
@@ -212,7 +241,7 @@ def test_an_undo_that_ends_half_way_leaves_its_volume_to_no_later_claim():
     assert (volume.phase, volume.is_reopened) == ("Released", False) and site.first[2] in site.cloud.volumes
 
 
-def test_an_undo_that_is_canceled_while_its_secret_is_missing_goes_on_later():
+def test_an_undo_that_is_canceled_while_its_secret_is_missing_is_reverted_later():
     site = installed()
     site.swap("back", *CLAIMS)
     site.run()
@@ -222,8 +251,8 @@ def test_an_undo_that_is_canceled_while_its_secret_is_missing_goes_on_later():
     for each in undone * 3:
         site.edit(each, cancel=True)
         tick_blocked(RESTORE, each.record, Offline(each.open(), site.clock), InvalidSpec("no Secret"))
-    assert site.run() and outcomes(undone) == ["Undone"] * 3
-    assert_whole(site, restarts=2)
+    assert site.run() and outcomes(undone) == ["Canceled"] * 3
+    assert_whole(site, restarts=1)
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])

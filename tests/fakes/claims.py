@@ -17,6 +17,7 @@ from cinderbank.runs.claim import (
     PersistentVolumeFacts,
     PodFacts,
     ReclaimPolicy,
+    SwapChecks,
     has_volume,
 )
 from cinderbank.runs.claim_metadata import ClaimMetadata
@@ -50,6 +51,7 @@ class FakeClaims:
     pods: dict[str, tuple[PodFacts, tuple[str, ...]]] = field(default_factory=dict)
     """The scheduled Pods, each with its claims."""
     may_replace: bool = True
+    checks: SwapChecks = field(default_factory=lambda: SwapChecks(is_guarded=True))
     backing_off: set[str] = field(default_factory=set)
     """StatefulSets that have failed to create a Pod on a deleted claim, and do not try again by themselves."""
     _together_since: dict[str, datetime] = field(default_factory=dict)
@@ -170,7 +172,7 @@ class FakeClaims:
                 self.strange_deletes.append(name)
             del self.volumes[name]
 
-    def delete_claim(self, name: str, uid: str) -> None:
+    def delete_claim(self, name: str, uid: str, version: str = "") -> None:
         with self.faults.effect("delete_claim"):
             found = self.claims.get(name)
             if found is None:
@@ -185,6 +187,10 @@ class FakeClaims:
     def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
         if not self.may_replace:
             raise Forbidden("no right to patch", reason=REPLACE_FORBIDDEN)
+
+    def check_swap(self, wanted, old, pods) -> SwapChecks:
+        self.faults.read("check_swap")
+        return self.checks
 
     def pods_using(self, claim: str) -> list[PodFacts]:
         self.faults.read("pods_using")
@@ -209,7 +215,8 @@ class FakeClaims:
                 raise Conflict(f"{claim.name} was changed")
             if is_held and claim.deleting:
                 raise Forbidden("no new finalizers can be added if the object is being deleted")
-            self.claims[claim.name] = replace(claim, finalizers=(SWAP_FINALIZER,) * is_held)
+            others = tuple(each for each in claim.finalizers if each != SWAP_FINALIZER)
+            self.claims[claim.name] = replace(claim, finalizers=others + (SWAP_FINALIZER,) * is_held)
             self._finish_deletions()
 
     def disown_claim(self, claim: ClaimFacts) -> None:

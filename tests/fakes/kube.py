@@ -63,13 +63,14 @@ class FakeKube:
         return any(self.list_all(path, labels))
 
     def create(self, path: str, body: Mapping[str, Any]) -> Object:
+        path, is_dry, _ = path.partition("?dryRun=All")
         where = f"{path}/{body['metadata']['name']}"
         if (refusal := self.refused.get(path.rpartition("/")[2])) is not None:
             raise refusal
-        self._wrote("create", where)
+        self._wrote("create", where, is_dry=bool(is_dry))
         if where in self.objects:
             raise Conflict(f"{where} already exists")
-        return self.put(where, body)
+        return deep_copy(body) if is_dry else self.put(where, body)
 
     def apply(self, path: str, body: Mapping[str, Any], field_manager: str) -> Object:
         where = path.removesuffix("/status")
@@ -115,8 +116,8 @@ class FakeKube:
         raise Unavailable(f"{pod}: no kubelet answers")
 
     def delete(self, path: str, uid: str, resource_version: str | None = None, **options: Any) -> None:
-        self._wrote("delete", path)
-        if path not in self.objects:
+        self._wrote("delete", path, is_dry="dryRun" in options)
+        if path not in self.objects or "dryRun" in options:
             return
         versions = {} if resource_version is None else {"resourceVersion": resource_version}
         found = self._changeable(path, {"uid": uid, **versions})

@@ -270,7 +270,15 @@ def test_an_uninstallation_warns_of_a_swap(operator: Installed) -> None:
 
 
 def test_the_api_server_finds_no_mistake_in_a_policy(operator: Installed) -> None:
-    for name in ("devices", "persistent-volumes", "replace-volumes", "replace-claims", "replace-pods", "running"):
+    for name in (
+        "devices",
+        "persistent-volumes",
+        "replace-volumes",
+        "replace-claims",
+        "replace-pods",
+        "swap-guard",
+        "running",
+    ):
         found = operator.home.wait(
             "validatingadmissionpolicy",
             f"cinderbank-{name}.{operator.home.name}",

@@ -15,7 +15,8 @@ import urllib3
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.client.specs import merged
-from cinderbank.errors import CinderbankError, SourceGone
+from cinderbank.errors import CinderbankError, Forbidden, SourceGone
+from cinderbank.kube.paths import collection_path
 from tests.fakes.kube import FakeKube, _has_fields, _selects
 from tests.fakes.kube_server import PLURALS
 
@@ -97,6 +98,7 @@ class Cluster(FakeKube):
         """Path and content of our objects and of claims, for the watch."""
         self.is_stirred = False
         """True if the control plane has something to look at."""
+        self.has_guard = True
         self.requests_left = math.inf
         """Then the command is killed."""
 
@@ -113,7 +115,25 @@ class Cluster(FakeKube):
         metadata.setdefault("name", f"{metadata.get('generateName')}{self.rng.getrandbits(32):08x}")
         if "/namespaces/" in path:
             metadata["namespace"] = path.split("/")[-2]
+        self.guard(path, body)
         return super().create(path, {**body, "metadata": metadata})
+
+    def guard(self, path, body):
+        """deploy/chart/templates/swap-guard.yaml, which tests/integration/test_swap_guard.py runs on a real API server."""
+        if "/persistentvolumeclaims" not in path or not self.has_guard:
+            return
+        claim = body["metadata"]
+        for restore in self.stored(collection_path("VolumeRestore", path.split("/")[-2])):
+            about, spec, status = restore["metadata"], restore["spec"], restore["status"]
+            target = spec.get("target", {}).get("persistentVolumeClaim", {})
+            if (
+                (target.get("mode"), target.get("name")) == ("Replace", claim["name"])
+                and "persistentVolumeClaim" in status
+                and not (spec.get("dryRun") or "outcome" in status)
+                and about.get("labels", {}).get("cinderbank.io/guard") != "off"
+                and claim.get("labels", {}).get("cinderbank.io/restore-uid") != about["uid"]
+            ):
+                raise Forbidden("ValidatingAdmissionPolicy 'cinderbank-swap-guard' denied request", status_code=403)
 
     def get(self, path):
         return self.objects.get(path)
@@ -131,7 +151,7 @@ class Cluster(FakeKube):
         return self._changed(where, found | {"metadata": dict(found["metadata"]), "status": body["status"]})
 
     def delete(self, path, uid, resource_version=None, **options):
-        if path not in self.objects:
+        if path not in self.objects or "dryRun" in options:
             return
         found = self._changeable(
             path, {"uid": uid} | ({"resourceVersion": resource_version} if resource_version else {})

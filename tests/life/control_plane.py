@@ -6,6 +6,7 @@ operator sees the states in between. All is in the namespace `team`, on one node
 
 import math
 
+from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import claim_path, collection_path, object_path, persistent_volume_path
 from tests.life.cluster import CLAIM_PROTECTION, VOLUME_PROTECTION
 
@@ -18,6 +19,7 @@ SELECTED_NODE = "volume.kubernetes.io/selected-node"
 PROVISIONER = "volume.kubernetes.io/storage-provisioner"
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 RETRY_SECONDS = 300
+REFUSED_SECONDS = 60
 
 
 def name_of(raw):
@@ -136,7 +138,11 @@ class ControlPlane:
         for template in spec["volumeClaimTemplates"]:
             claim = f"{name_of(template)}-{name}"
             body = template | {"metadata": template["metadata"] | {"name": claim}}
-            own[claim] = self.kube.get(claim_path("team", claim)) or self.kube.create(claim_path("team"), body)
+            try:
+                own[claim] = self.kube.get(claim_path("team", claim)) or self.kube.create(claim_path("team"), body)
+            except Forbidden:
+                self._again(REFUSED_SECONDS)
+                return
         if pod is None and not any(map(is_deleting, own.values())):
             owner = {"kind": "StatefulSet", "name": name_of(found), "uid": found["metadata"]["uid"], "controller": True}
             template = spec["template"]

@@ -143,6 +143,11 @@ class Mortal:
     def __init__(self, site):
         self.site = site
 
+    def create(self, path, body):
+        """Admission policies come before webhooks and quotas, which scenes put in front of `kube.create`."""
+        self.site.kube.guard(path, body)
+        return self.__getattr__("create")(path, body)
+
     def __getattr__(self, verb):
         request = getattr(self.site.kube, verb)
         if not self.site.kill_chance or verb not in ("create", "merge_patch", "delete", "apply"):

@@ -12,6 +12,12 @@ rules:
 - apiGroups: [""]  # those that use the old claim
   resources: ["pods"]
   verbs: ["list", "delete"]
+- apiGroups: [""]  # whether the new PVC would be admitted once the old one is gone
+  resources: ["resourcequotas"]
+  verbs: ["list"]
+- apiGroups: ["apps"]  # whether their volumeClaimTemplates fit the new volume
+  resources: ["statefulsets"]
+  verbs: ["list"]
 - apiGroups: ["apps"]  # ends the back-off of a StatefulSet that could not create Pods on the old claims
   resources: ["statefulsets/status"]
   verbs: ["patch"]

@@ -42,7 +42,7 @@ from cinderbank.model import (
 from cinderbank.restore.drill import read_back_as
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import ClaimRequest, OnDelete, RestoreMemory, RestoreRequest
-from cinderbank.restore.swap_facts import MOST_MEMBERS, ClaimMode, SwapStage, Undone
+from cinderbank.restore.swap_facts import MOST_CAUSE_CHARACTERS, MOST_MEMBERS, ClaimMode, Decision, SwapStage, Undone
 from cinderbank.runs import intents, record
 from cinderbank.runs.claim import MOST_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode, is_object_name
 
@@ -286,7 +286,7 @@ class SwapStatus(ApiModel):
 
     stage: SwapStage
     """Reserved: the new volume is whole, and waits for the claim. Only with the mode Replace follow Committed (so are all
-    of the set; it cannot be canceled any more), Closed (no new Pod can use the old claim) and Stopped (none uses it)."""
+    of the set, and the checks have passed), Closed (no new Pod can use the old claim) and Stopped (none uses it)."""
     at: Time = Field(alias="time")
     """When this stage began."""
     old_volume: Annotated[str, Field(max_length=253)] = ""
@@ -299,6 +299,16 @@ class SwapStatus(ApiModel):
     """Owners, size and data source of the old claim, as JSON. The new claim gets them."""
     stateful_set: Annotated[str, Field(max_length=253)] = ""
     """The StatefulSet whose Pod used the old claim, until it was told that the new claim is bound."""
+    restarts_pods: bool = False
+    """True if a Pod used the old PVC, and its controller is expected to create it again."""
+    decision: Decision | None = None
+    """Bound: the PVC has the new volume, and waits for its set. Confirmed: the set keeps its new volumes, and cannot be
+    canceled. Withdrawing and Withdrawn: the set makes sure that no Pod has started on a new volume. Reverting: none has,
+    and the PVC gets its old volume back."""
+    cause: Annotated[str, Field(max_length=MOST_CAUSE_CHARACTERS)] = ""
+    """Why the swap began to withdraw."""
+    changed_at: Time | None = Field(alias="lastProgressTime", default=None)
+    """When the swap last made progress."""
 
 
 class VolumeRestoreStatus(RunStatus):

@@ -21,6 +21,7 @@ from cinderbank.cli.cluster import command, print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.look import catalogue_state, named_objects, next_step, run_of
 from cinderbank.cli.progress import Progress, report
+from cinderbank.cli.restarted_pods import wait_for_pods
 from cinderbank.cli.terminal import Verbatim
 from cinderbank.client import points
 from cinderbank.client.advice import has_delivered, has_failed, is_reserved, is_stalled
@@ -159,7 +160,7 @@ class InCluster:
                 say(f"{title(raw)} is already {outcome.phase}")
             elif why is TooLate.SWAPPING:
                 undo = command(self._arguments, "restore", "--undo", title(raw))
-                say(f"{title(raw)} cannot be canceled any more, as its swap has begun. Afterwards {undo} goes back.")
+                say(f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. {undo} goes back.")
                 code = FAILED
             else:
                 say(f"{title(raw)} {'would be' if is_dry else 'is being'} canceled")
@@ -256,7 +257,7 @@ def follow(
     all_give_up: Callable[[Sequence[Raw]], bool] = lambda _: False,
 ) -> int:
     """Shows the progress, and then the results. Returns the exit code."""
-    running = objects
+    running, began = objects, time.monotonic()
     try:
         for current in _states(cluster, objects, arguments):
             objects = current
@@ -277,6 +278,8 @@ def follow(
         _say_how_to_follow(running, arguments)
     if finish:
         code = finish(objects) or code
+    elif code == OK:
+        code = wait_for_pods(cluster, objects, arguments, began)
     return TRY_AGAIN if running else code
 
 

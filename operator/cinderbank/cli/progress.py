@@ -18,15 +18,16 @@ from cinderbank.client.advice import Problem, activity, has_delivered, is_ready,
 from cinderbank.client.cluster import title
 from cinderbank.client.locks import shown_lock
 from cinderbank.kube.objects import Raw
-from cinderbank.restore.swap_facts import SwapStage
+from cinderbank.restore.swap_facts import PUTTING_BACK, SwapStage
 from cinderbank.runs.record import Phase
 
 BAR_CHARACTERS = 20
 _STAGES: dict[str, str] = {
     SwapStage.RESERVED: "the volume is whole, and reserved for its claim",
-    SwapStage.COMMITTED: "the swap cannot be canceled any more",
+    SwapStage.COMMITTED: "the checks have passed",
     SwapStage.CLOSED: "stopping the Pods that use the old volume",
     SwapStage.STOPPED: "no Pod uses the old volume",
+    **dict.fromkeys(PUTTING_BACK, "putting the old volumes back"),
 }
 """While a swap does not wait, its conditions only describe the phase."""
 
@@ -90,6 +91,8 @@ def _phase(raw: Raw) -> str:
     """The phase; while a volume is on its way to a claim, the stage."""
     run = run_of(raw)
     swap = run.status.swap if isinstance(run, VolumeRestore) and not run.status.outcome else None
+    if swap and swap.decision in PUTTING_BACK:
+        return str(swap.decision)
     return str((swap and swap.stage) or run.status.phase or "")
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import redirect_stdout, suppress
 from dataclasses import dataclass, field
@@ -17,6 +18,7 @@ from cinderbank.cli.answers import Row, print_table
 from cinderbank.cli.cluster import command, print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.in_cluster import create_once, follow, watch
+from cinderbank.cli.restarted_pods import wait_for_pods
 from cinderbank.client import live_claims
 from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster
@@ -143,16 +145,20 @@ def _begin(cluster: Cluster, arguments: argparse.Namespace, proposal: Proposal, 
 
 
 def _follow(cluster: Cluster, arguments: argparse.Namespace, restores: list[Raw]) -> int:
+    began = time.monotonic()
+
     def finish(found: Sequence[Raw]) -> int:
         _say_what_is_kept(arguments, [ClaimRestore(raw) for raw in found if is_ready(raw)])
         if all(map(is_ready, found)):
+            if code := wait_for_pods(cluster, found, arguments, began):
+                return code  # not marked as reported, so the same command looks again and does not swap again
             note = {"metadata": {"annotations": {REPORTED_ANNOTATION: "true"}}}
             with suppress(CinderbankError):  # the next command then only repeats the result
                 cluster.api.merge_patch(cluster.path(found[0]), note)
         elif not any(ClaimRestore(raw).is_given_up for raw in found):
             cancel = command(arguments, "cancel", ClaimRestore(found[0]).title)
             say("The operator swaps the volumes and restarts the Pods as soon as it can, also without this command.")
-            say(f"The same command follows it. Until the stage Committed, {cancel} stops the whole set.")
+            say(f"The same command follows it. Until a Pod starts on a new volume, {cancel} reverts the whole set.")
         return OK
 
     def gives_up(found: Sequence[Raw]) -> bool:

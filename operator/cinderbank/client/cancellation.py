@@ -8,13 +8,17 @@ from cinderbank.api.view import VolumeBackup, VolumeRestore
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.swaps import ClaimRestore
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
+from cinderbank.restore.swap_facts import Decision
+
+_NO_WAY_FORWARD = ("ClaimHasOtherVolume", "ClaimIncompatible", "SwapBroken")
+"""With these, a cancel ends even a confirmed swap."""
 
 
 class TooLate(Enum):
     ENDED = auto()
     """It has an outcome."""
     SWAPPING = auto()
-    """Its swap has begun. Only an undo goes back."""
+    """A Pod may have started on a new volume. Only an undo goes back."""
 
 
 def too_late(raw: Raw) -> TooLate | None:
@@ -23,7 +27,8 @@ def too_late(raw: Raw) -> TooLate | None:
         return TooLate.ENDED if VolumeBackup(raw).status.outcome else None
     if VolumeRestore(raw).status.outcome:
         return TooLate.ENDED
-    return TooLate.SWAPPING if ClaimRestore(raw).is_committed else None
+    is_hopeless = VolumeRestore(raw).condition("Stalled").reason in _NO_WAY_FORWARD
+    return TooLate.SWAPPING if ClaimRestore(raw).swap.decision is Decision.CONFIRMED and not is_hopeless else None
 
 
 def cancel(cluster: Cluster, raw: Raw) -> TooLate | None:

@@ -106,6 +106,33 @@ def users_of(cluster: Cluster, claims: Collection[str]) -> list[User]:
     return sorted(found)
 
 
+def pod_problems(cluster: Cluster, claims: Collection[str]) -> dict[str, str]:
+    """Returns why each Pod of these PVCs is not ready; empty for one that is. A PVC that no Pod uses has an entry of
+    its own. Raises Forbidden."""
+    found, unused = {}, set(claims)
+    with _right(cluster, "list pods"):
+        for pod in cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods"):
+            used = {at(each, "persistentVolumeClaim.claimName") for each in at(pod, "spec.volumes") or ()}
+            is_leaving = at(pod, "metadata.deletionTimestamp") or at(pod, "status.phase") == "Failed"
+            if not used.isdisjoint(claims) and not is_leaving:
+                found[f"pod/{at(pod, 'metadata.name')}"] = _why_not_ready(pod)
+                unused -= used
+    return found | {f"pvc/{name}": "no Pod uses it" for name in sorted(unused)}
+
+
+def _why_not_ready(pod: Raw) -> str:
+    phase = at(pod, "status.phase") or "Pending"
+    failing = {each["type"]: each for each in at(pod, "status.conditions") or () if each["status"] != "True"}
+    if phase == "Succeeded" or (phase == "Running" and "Ready" not in failing):
+        return ""
+    containers = [*(at(pod, "status.initContainerStatuses") or ()), *(at(pod, "status.containerStatuses") or ())]
+    reasons = [
+        *(at(each, "state.waiting.reason") for each in containers),
+        *(it.get("reason") for it in failing.values()),
+    ]
+    return ", ".join([phase, *filter(None, reasons)][:2])
+
+
 @contextmanager
 def _right(cluster: Cluster, right: str) -> Iterator[None]:
     try:

@@ -35,7 +35,7 @@ PASSING = frozenset({
     "NoCheckSlot", "NoCollectionSlot", "NoTransferSlot", "WaitingForQuota",
     "CheckRunning", "CollectionRunning", "TransferRunning", "PodEnding", "PodLost",
     "BackupNotCompleted", "CopiesMissing",
-    "Detaching", "ImageBusy", "ImageNotActive", "VolumeBusy", "WaitingForHookPods",
+    "Detaching", "ImageBusy", "ImageNotActive", "SwapBlocked", "VolumeBusy", "WaitingForHookPods",
     "Conflict", "KubernetesUnavailable", "NotConfirmed", "OutcomeUnknown", "TransientError",
 })  # fmt: skip
 """Something holds the work up, and waiting is enough."""

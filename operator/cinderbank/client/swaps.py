@@ -31,7 +31,7 @@ from cinderbank.client.specs import merged, with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.model import API_VERSION, GROUP
-from cinderbank.restore.swap_facts import ClaimMode, SwapStage
+from cinderbank.restore.swap_facts import ClaimMode, Decision, SwapStage
 from cinderbank.runs.record import TERMINAL_PHASES
 
 ORDER_LABEL = f"{GROUP}/order"
@@ -81,6 +81,8 @@ class ClaimRestore:
         outcome = self.view.status.outcome
         if outcome and outcome.phase:
             return outcome.phase != "Completed"
+        if self.swap.decision is Decision.REVERTING:
+            return True
         return (self.view.spec.cancel or self.view.is_deleting) and not self.is_committed
 
     @property

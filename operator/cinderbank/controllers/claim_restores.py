@@ -101,4 +101,5 @@ def _peer(key: Key, raw: Raw) -> Peer | None:
         stage=status.swap.stage if status.swap else None,
         outcome=status.outcome.phase if status.outcome else "",
         is_final=bool(status.outcome and status.outcome.final),
+        decision=status.swap.decision if status.swap else None,
     )

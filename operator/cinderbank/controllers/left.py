@@ -107,10 +107,11 @@ class LeftInCloud:
                 claims.hold_claim(claim, is_held=False)
             is_swapping = swap is not None and swap.stage != SwapStage.RESERVED
             is_needed = is_swapping and not is_leaving(self._api.get(namespace_path(about.namespace)))
-            if restore.spec.source.undo_ref and restore.status.claim and is_swapping and not is_needed:
-                kept = claims.find_persistent_volume(restore.status.claim.persistent_volume)
-                if kept and kept.is_reopened and kept.names_claim(about.namespace, asked.name):
-                    claims.close_volume(kept, about.uid)
+            if swap and restore.status.claim and is_swapping and not is_needed:
+                names = filter(None, (restore.status.claim.persistent_volume, swap.old_volume))
+                for kept in map(claims.find_persistent_volume, names):
+                    if kept and kept.is_reopened and kept.names_claim(about.namespace, asked.name):
+                        claims.close_volume(kept, about.uid)
             volume = claims.find_persistent_volume(intents.persistent_volume_name(about.uid))
             if volume is None or volume.restore_uid != about.uid:
                 return False

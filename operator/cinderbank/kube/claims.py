@@ -21,6 +21,7 @@ from kubernetes.utils.quantity import parse_quantity
 from cinderbank.cache import Cache
 from cinderbank.errors import BrokenInvariant, Forbidden, SourceGone, Unavailable
 from cinderbank.facts import VolumeId, size_gib
+from cinderbank.kube import swap_checks
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.driver_options import ZONE_LABEL as ZONE_LABEL
 from cinderbank.kube.driver_options import add_options, class_facts, options_of, zone_of
@@ -37,6 +38,7 @@ from cinderbank.runs.claim import (
     PersistentVolumeFacts,
     PodFacts,
     ReclaimPolicy,
+    SwapChecks,
     has_volume,
     is_object_name,
     known_file_system,
@@ -54,8 +56,8 @@ RESIZE_REQUIRED = "cinder.csi.openstack.org/resizeRequired"
 """A volume attribute. Without it the driver does not compare the size of the file system with that of the device."""
 KEPT_BY = "cinderbank.io/kept-by"
 EARLIER_POLICY = "cinderbank.io/reclaim-policy"
-CARRIED_OVER = ("resources", "selector", "dataSource", "dataSourceRef")
-"""Fields of the spec that a claim keeps in a swap. They cannot be set later, and its manifest must still apply."""
+CARRIED_OVER = ("resources", "selector", "dataSource", "dataSourceRef", "volumeAttributesClassName")
+"""Fields of the spec that a claim keeps in a swap, because its manifest must still apply."""
 
 OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
 """The annotation that was there before spec.storageClassName; where it is set, it still counts."""
@@ -155,8 +157,8 @@ class KubeClaims:
         with _rights("PersistentVolumes"):
             self._api.delete(persistent_volume_path(name), uid)
 
-    def delete_claim(self, name: str, uid: str) -> None:
-        self._api.delete(claim_path(self._namespace, name), uid)
+    def delete_claim(self, name: str, uid: str, version: str = "") -> None:
+        self._api.delete(claim_path(self._namespace, name), uid, version or None)
 
     def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
         paths = [claim_path(self._namespace, claim.name)] if claim else []
@@ -164,6 +166,18 @@ class KubeClaims:
         for path in paths:
             with _replacing(), suppress(SourceGone):
                 self._api.merge_patch(f"{path}?dryRun=All", {})
+
+    def check_swap(self, wanted: NewClaim, old: ClaimFacts | None, pods: Sequence[PodFacts]) -> SwapChecks:
+        api, namespace, body = self._api, self._namespace, claim_body(wanted)
+        named = {"metadata": {"namespace": namespace, "name": wanted.claim.name, "uid": ""}}
+        with _replacing():
+            templates = swap_checks.templates_of(api, namespace, wanted.claim.name)
+            refusal = swap_checks.creation_refusal(api, body, claim_facts(body | named), old)
+            return SwapChecks(
+                refusal=refusal or (swap_checks.deletion_refusal(api, old, pods) if old else ""),
+                templates={owner: claim_facts({**template, **named}) for owner, template in templates},
+                is_guarded=swap_checks.is_guarded(api, namespace, body),
+            )
 
     def pods_using(self, claim: str) -> Sequence[PodFacts]:
         try:
@@ -232,7 +246,15 @@ def _pod_facts(found: Mapping[str, Any]) -> PodFacts:
         (each.get("apiVersion"), each.get("kind")): each["name"] for each in metadata.get("ownerReferences") or ()
     }
     stateful_set = owners.get(("apps/v1", "StatefulSet"), "")
-    return PodFacts(metadata["name"], metadata["uid"], "deletionTimestamp" in metadata, has_controller, stateful_set)
+    return PodFacts(
+        metadata["name"],
+        metadata["uid"],
+        "deletionTimestamp" in metadata,
+        has_controller,
+        stateful_set,
+        has_ended,
+        metadata.get("deletionGracePeriodSeconds") or 0,
+    )
 
 
 def _fields(claim: Mapping[str, Any]) -> str:
@@ -375,7 +397,8 @@ def zone_affinity(zone: str) -> dict[str, Any]:
 def claim_body(wanted: NewClaim) -> dict[str, Any]:
     claim = wanted.claim
     given = claim.metadata or ClaimMetadata()
-    kept = portable(given.labels, given.annotations) or ClaimMetadata()  # they come from a status, too
+    # They come from a status, too.
+    kept = portable(given.labels, given.annotations, in_place=bool(wanted.fields)) or ClaimMetadata()
     carried = json.loads(wanted.fields or "{}")
     metadata: dict[str, Any] = {"name": claim.name, "labels": {**kept.labels, RESTORE_TAG: wanted.restore_uid}}
     if kept.annotations:
@@ -417,7 +440,7 @@ def _replacing() -> Iterator[None]:
     except Forbidden as error:
         raise Forbidden(
             "the operator may not replace the volume of a claim: a cluster administrator can set the chart's value"
-            f" replaceClaims=true, or without Helm apply deploy/replace-claims.yaml ({error.message})",
+            f" replaceClaims=true, or without Helm apply deploy/replace-claims.yaml of this release ({error.message})",
             reason=REPLACE_FORBIDDEN,
             status_code=error.status_code,
         ) from error

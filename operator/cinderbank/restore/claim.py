@@ -120,6 +120,11 @@ def with_planned_class(seen: RestoreObserved, context: TickContext) -> RestoreOb
     return seen if asked is None else with_class(seen, context, _plan(seen, asked).storage_class)
 
 
+def proposed_claim(seen: RestoreObserved) -> ClaimedVolume:
+    """What `planned_claim` returns if it has no objection."""
+    return _plan(seen, known(seen.request.claim))
+
+
 def with_claim_to_bind(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     """Once the new volume exists: adds claim and PersistentVolume, and before there is one the StorageClass, and
     whether nodes are in the zone."""
@@ -220,7 +225,7 @@ def _records_file_system(tags: Mapping[str, str]) -> bool:
 
 def _metadata(o: RestoreObserved, asked: ClaimRequest, recorded: ClaimedVolume | None) -> ClaimMetadata | None:
     if asked.mode is ClaimMode.REPLACE and o.claim is not None:
-        return portable(o.claim.labels, o.claim.annotations)
+        return portable(o.claim.labels, o.claim.annotations, in_place=True)
     if o.found is None or recorded is None or recorded.metadata is None:
         return None
     is_same = lineage.claim_of(o.found.tags, {}) == (o.identity.namespace, asked.name)

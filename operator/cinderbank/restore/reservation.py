@@ -82,8 +82,8 @@ def swap_warnings(o: RestoreObserved) -> Iterator[Warned]:
     if o.request.mode is ClaimMode.REPLACE and o.claim and o.claim.names_volume and not o.claim.restore_uid:
         yield Warned(
             "ClaimNamesVolume",
-            f'the claim "{o.claim.name}" was created with spec.volumeName. Remove that from its manifest first: a tool'
-            " that applies it during the swap would create a claim that gets no volume",
+            f'the claim "{o.claim.name}" was created with spec.volumeName. Remove that from its manifest first: the field'
+            " is immutable, so the manifest could not be applied after the swap",
         )
     if alone := [each.name for each in o.pods if not each.has_controller]:
         yield Warned("PodNotRecreated", f"nothing creates these Pods again when they are deleted: {some_of(alone)}")

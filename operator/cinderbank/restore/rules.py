@@ -113,6 +113,7 @@ from cinderbank.restore.steps import (
     target_gib,
 )
 from cinderbank.restore.swap import leaves_volume, swap_cleanup, swapping
+from cinderbank.restore.swap_checks import refuse_blocked
 from cinderbank.restore.swap_facts import ClaimMode
 from cinderbank.restore.swap_set import set_failed
 from cinderbank.restore.usable import for_claim
@@ -207,10 +208,11 @@ def ended(o: RestoreObserved) -> Step | None:
     if outcome is None or not outcome.final:
         return None
     made = outcome.phase is Phase.COMPLETED and not (request.dry_run or request.drill)
+    may_be_bound = made or o.memory.swap is not None
     if step := late(
         o,
         lambda: (
-            delete_volumes(o, _second_volumes(o) if made else o.volumes)
+            delete_volumes(o, _second_volumes(o) if may_be_bound else o.volumes)
             or delete_images(o, [*o.images, *o.drill_images])
         ),
     ):
@@ -401,6 +403,7 @@ def backup(o: RestoreObserved) -> Step | None:
     if not request.drill:
         placement = replace(placement, warnings=(*placement.warnings, *_warnings_of(found, asked)))
     if claim is not None:
+        refuse_blocked(o, claim, asked)
         placement = for_claim(o, placement, claim)
         placement = replace(placement, warnings=(*placement.warnings, *claim_warnings(o, claim), *swap_warnings(o)))
     if o.survey is None or not request.dry_run:

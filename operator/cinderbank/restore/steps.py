@@ -32,7 +32,15 @@ from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
 from cinderbank.restore.swap_facts import ClaimMode, Peer, Swap, SwapSet, Undone
 from cinderbank.runs import intents
-from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, PodFacts, ReclaimPolicy, VolumeMode
+from cinderbank.runs.claim import (
+    ClaimedVolume,
+    ClaimFacts,
+    PersistentVolumeFacts,
+    PodFacts,
+    ReclaimPolicy,
+    SwapChecks,
+    VolumeMode,
+)
 from cinderbank.runs.clean_up import is_hopeless
 from cinderbank.runs.record import Memory, Observed, Request, TransportChoice, known
 from cinderbank.runs.steps import Effect, Step, TickContext, refused_format
@@ -185,13 +193,15 @@ class RestoreObserved(Observed):
     old_volume: PersistentVolumeFacts | None = None
     """With the mode Replace: the volume that spec names as the old one, if it is of this claim."""
     pods: Sequence[PodFacts] = ()
-    """With the mode Replace: those that use the claim. Observed for the plan, and once the swap is committed."""
+    """With the mode Replace: those that use the claim. Observed for the plan, and once the set is ready to commit."""
     peers: Sequence[Peer] = ()
     undone: Undone | None = None
     kept_volume: VolumeFacts | None = None
     """For an undo: the Cinder volume of `persistent_volume`. It is not among `volumes`, which a clean-up deletes."""
     doubt: str | None = None
     """Why the bank may have a backup of the claim; empty if it has none. None if that was not asked."""
+    checks: SwapChecks | None = None
+    """With the mode Replace. Observed for the plan, and before the claim is deleted."""
 
     @property
     def new_volume_name(self) -> str:

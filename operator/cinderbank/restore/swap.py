@@ -2,14 +2,14 @@
 
 | stage | once all members of the set have reached it, each of them |
 |---|---|
-| Reserved: the new volume is whole, the old one is kept | commits |
-| Committed: it does not fail or give way to spec.cancel | puts a finalizer on its claim, and deletes the claim |
+| Reserved: the new volume is whole, the old one is kept | checks for obstacles (restore.swap_checks), and commits |
+| Committed: it ends only together with its set | checks again, puts a finalizer on its claim, and deletes the claim |
 | Closed: no new Pod can use the old claim | deletes the Pods that use it |
 | Stopped: none does | removes the finalizer, creates the claim again, and waits until it is bound |
 
 So nothing is deleted before every new volume is whole, and no Pod starts on a new volume while another runs on an old
-one. Kubernetes binds a new claim to a reserved PersistentVolume before it asks a provisioner, whoever creates the claim.
-docs/adr/0032-swapping-the-volume-of-a-claim.md has the reasons.
+one. An admission policy refuses the claim from every other creator meanwhile. A committed swap that is stuck or canceled
+goes on in restore.put_back. ADRs 32 and 44 have the reasons.
 """
 
 from __future__ import annotations
@@ -20,33 +20,49 @@ from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unav
 from cinderbank.facts import VolumeFacts
 from cinderbank.restore.claim import mismatches, name_taken
 from cinderbank.restore.handover import give_all_back, restored_outcome
+from cinderbank.restore.put_back import decide, put_back_step, unless_stuck
 from cinderbank.restore.reservation import first_stage, has_other_volume, keep_old, refuse_changed
 from cinderbank.restore.steps import RestoreObserved
-from cinderbank.restore.swap_facts import ClaimMode, Swap, SwapStage
-from cinderbank.restore.swap_set import has_reached, other_members, some_of, stage_poll_seconds, wait_for_set, who_left
+from cinderbank.restore.swap_checks import PATIENCE_SECONDS, obstacle, with_metadata_of
+from cinderbank.restore.swap_claim import (
+    has_new_volume,
+    is_reserved_for_us,
+    old_claim,
+    remove_claim,
+    return_claim,
+    stop_pods,
+)
+from cinderbank.restore.swap_claim import is_taken as is_taken
+from cinderbank.restore.swap_facts import SWAP_BLOCKED, ClaimMode, Decision, Swap, SwapStage
+from cinderbank.restore.swap_set import (
+    has_reached,
+    other_members,
+    some_of,
+    stage_poll_seconds,
+    wait_for_members,
+    wait_for_set,
+    who_left,
+)
 from cinderbank.restore.swap_steps import (
     Advance,
     CloseClaim,
     CloseVolume,
-    DisownClaim,
     HoldClaim,
     RecreateClaim,
     ReleaseClaim,
     ReopenVolume,
     ReserveAgain,
-    StopPods,
     UnkeepVolume,
-    WakeStatefulSet,
 )
 from cinderbank.restore.usable import new_persistent_volume
-from cinderbank.runs.claim import ClaimFacts, NewClaim, PersistentVolumeFacts, is_bound
-from cinderbank.runs.claim_metadata import portable
+from cinderbank.runs.claim import ClaimFacts, NewClaim, is_bound
 from cinderbank.runs.record import Outcome, Phase, known
 from cinderbank.runs.rules import USELESS_VOLUME, first_usable
 from cinderbank.runs.steps import BackOff, Conclude, Step, Wait
 
 LONGEST_CLAIM_POLL_SECONDS = 300.0
 """Thousands of restores may wait for a sync. The watch of claims wakes them earlier."""
+CHECK_SECONDS = 5.0
 
 
 def swapping(o: RestoreObserved) -> Step | None:
@@ -56,7 +72,9 @@ def swapping(o: RestoreObserved) -> Step | None:
         return first_stage(o) if o.memory.claim and o.request.undoes is None and is_taken(o) else None
     if o.request.mode is ClaimMode.RESERVE:
         return _wait_for_claim(o, swap)
-    return _STAGES[swap.stage](o, swap)
+    if swap.stage is SwapStage.RESERVED:
+        return _reserved(o, swap)
+    return put_back_step(o, swap) or unless_stuck(o, swap, _STAGES[swap.stage](o, swap))
 
 
 def _wait_for_claim(o: RestoreObserved, swap: Swap) -> Step | None:
@@ -83,65 +101,85 @@ def _reserved(o: RestoreObserved, swap: Swap) -> Step | None:
     _require_reserved(o)
     _require_whole(o)
     refuse_changed(o)
-    _require_fitting(o)
+    if misfit := _misfit(o):
+        raise misfit
     if step := keep_old(o):
         return step
     if waiting := wait_for_set(o, swap):
         return give_all_back(o) or waiting
-    claim, plan = o.claim, known(o.memory.claim)
-    if claim is None or not swap.old_volume or claim.volume_name != swap.old_volume:
-        return Advance(replace(swap, stage=SwapStage.COMMITTED, at=o.now))
-    committed = replace(swap, stage=SwapStage.COMMITTED, at=o.now, claim_uid=claim.uid, claim_fields=claim.fields)
-    return Advance(committed, replace(plan, metadata=portable(claim.labels, claim.annotations)))
+    if found := _obstacle(o):
+        # The transfer may have taken hours, and a finalizer often goes within minutes.
+        if o.memory.delay is None or o.memory.delay.held_seconds < PATIENCE_SECONDS:
+            return Wait(CHECK_SECONDS, SWAP_BLOCKED, found.message)
+        raise InvalidSpec(f"nothing was replaced, as {found.message}", reason=found.reason)
+    is_old = o.claim is not None and swap.old_volume and o.claim.volume_name == swap.old_volume
+    return _advance(o, swap, SwapStage.COMMITTED, o.claim if is_old else None)
 
 
 def _committed(o: RestoreObserved, swap: Swap) -> Step:
-    claim = _old_claim(o, swap)
+    claim = old_claim(o, swap)
     has_begun = bool(claim and claim.is_held) or any(has_reached(each, SwapStage.CLOSED) for each in other_members(o))
     if not has_begun:
-        if (left := who_left(o)) and is_taken(o):
-            return _complete(o)
-        if left:
-            raise left
+        if left := who_left(o):
+            return BackOff(Unavailable(left.message, reason=left.reason))
         if waiting := wait_for_set(o, swap):
             return waiting
-    if claim is not None and not claim.is_held:
-        _require_whole(o)
     if step := keep_old(o) or _reserve_again(o):
         return step
-    if claim is not None and not (claim.is_held or claim.deleting):
-        return HoldClaim(claim)
-    if step := _reopen(o):
-        return step
     if claim is not None and not claim.deleting:
-        return CloseClaim(claim)
-    owner = max((each.stateful_set for each in o.pods), default="")
-    return Advance(replace(swap, stage=SwapStage.CLOSED, at=o.now, stateful_set=owner))
+        if found := _misfit(o) or _obstacle(o):
+            return Wait(CHECK_SECONDS, SWAP_BLOCKED, found.message)
+        return _reopen(o) or (CloseClaim(claim) if claim.is_held else HoldClaim(claim))
+    return _reopen(o) or _advance(o, swap, SwapStage.CLOSED, claim)
+
+
+def _advance(o: RestoreObserved, swap: Swap, stage: SwapStage, claim: ClaimFacts | None) -> Advance:
+    """Also remembers the old PVC and its users as they are now."""
+    owners = [*(o.checks.templates if o.checks else ()), *(each.stateful_set for each in o.pods)]
+    swap = replace(
+        swap,
+        stage=stage,
+        at=o.now,
+        stateful_set=max([swap.stateful_set, *owners]),
+        restarts_pods=swap.restarts_pods or any(each.has_controller and not each.has_ended for each in o.pods),
+    )
+    if claim is not None:
+        swap = replace(swap, claim_uid=claim.uid, claim_fields=claim.fields)
+    return Advance(swap, with_metadata_of(claim, known(o.memory.claim)))
+
+
+def _obstacle(o: RestoreObserved) -> InvalidSpec | None:
+    if is_taken(o):
+        return None  # this PVC is not deleted
+    return obstacle(o, known(o.memory.claim), known(o.persistent_volume).size_gib)
+
+
+def needs_checks(o: RestoreObserved) -> bool:
+    """True if the next step may commit the swap or delete its PVC."""
+    swap = known(o.memory.swap)
+    if swap.stage is SwapStage.RESERVED:
+        return wait_for_set(o, swap) is None
+    claim = old_claim(o, swap)
+    return claim is not None and not claim.deleting
 
 
 def _closed(o: RestoreObserved, swap: Swap) -> Step:
-    return wait_for_set(o, swap) or _stop_pods(o, swap) or Advance(replace(swap, stage=SwapStage.STOPPED, at=o.now))
+    stopping = stop_pods(o, swap) if old_claim(o, swap) else None
+    return wait_for_set(o, swap) or stopping or Advance(replace(swap, stage=SwapStage.STOPPED, at=o.now))
 
 
 def _stopped(o: RestoreObserved, swap: Swap) -> Step:
-    if step := wait_for_set(o, swap) or _stop_pods(o, swap):
-        return step
-    if old := _old_claim(o, swap):
-        if step := keep_old(o) or _reserve_again(o) or _reopen(o):
-            return step
-        if old.is_held:
-            return ReleaseClaim(old)
-        held_by = ", ".join(old.finalizers)
-        return Wait(
-            stage_poll_seconds(o, swap),
-            "BindingClaim",
-            f'the old claim "{old.name}" still has the finalizers {held_by}',
-        )
-    if is_taken(o):
-        return _complete(o)
+    if waiting := wait_for_set(o, swap):
+        return waiting
+    if old := old_claim(o, swap):
+        return keep_old(o) or _reserve_again(o) or _reopen(o) or remove_claim(o, swap, old)
+    if has_new_volume(o):
+        return _confirm(o, swap) or _complete(o)
+    if o.claim is not None and o.claim.deleting and o.claim.restore_uid == o.identity.uid:
+        return remove_claim(o, swap, o.claim)  # a put-back had begun when a Pod was scheduled
     problem = _problem_of_claim(o)
     step = _reserve_again(o) or _reopen(o) or (BackOff(problem) if problem else None)
-    if isinstance(step, BackOff) and _is_canceled(o):
+    if isinstance(step, BackOff) and _is_canceled(o) and swap.decision is Decision.CONFIRMED:
         # Not after a failed request: without the reserved volume the next claim would get an empty one.
         kept = f"; its old volume is kept as PersistentVolume {swap.old_volume}" if swap.old_volume else ""
         message = f'canceled, as the claim "{known(o.memory.claim).name}" could not get the new volume{kept}'
@@ -149,7 +187,7 @@ def _stopped(o: RestoreObserved, swap: Swap) -> Step:
     if step:
         return step
     plan = known(o.memory.claim)
-    if o.claim is None:
+    if o.claim is None and not known(o.persistent_volume).claim_uid:
         size_gib = known(o.persistent_volume).size_gib
         return RecreateClaim(NewClaim(plan, size_gib, o.identity.uid, swap.claim_fields))
     return Wait(
@@ -159,12 +197,18 @@ def _stopped(o: RestoreObserved, swap: Swap) -> Step:
     )
 
 
-_STAGES = {
-    SwapStage.RESERVED: _reserved,
-    SwapStage.COMMITTED: _committed,
-    SwapStage.CLOSED: _closed,
-    SwapStage.STOPPED: _stopped,
-}
+def _confirm(o: RestoreObserved, swap: Swap) -> Step | None:
+    if swap.decision is Decision.CONFIRMED:
+        return None
+    if _new_volume(o) is None:
+        return _broken(o)
+    behind = [each for each in other_members(o) if not each.outcome and each.decision is not Decision.BOUND]
+    if behind and swap.decision is None:
+        return decide(o, swap, Decision.BOUND)
+    return wait_for_members(o, swap, behind, Decision.BOUND) or decide(o, swap, Decision.CONFIRMED)
+
+
+_STAGES = {SwapStage.COMMITTED: _committed, SwapStage.CLOSED: _closed, SwapStage.STOPPED: _stopped}
 
 
 def _is_canceled(o: RestoreObserved) -> bool:
@@ -174,27 +218,12 @@ def _is_canceled(o: RestoreObserved) -> bool:
 # The claim and its volumes.
 
 
-def is_taken(o: RestoreObserved) -> bool:
-    """True once a claim is, or was, bound to the reserved volume. From then on it is the user's."""
-    volume, claim = o.persistent_volume, o.claim
-    if volume is None or o.request.mode is ClaimMode.CREATE or not _is_reserved_for_us(o, volume):
-        return False
-    if claim is not None and volume.claim_uid == claim.uid:
-        return o.memory.outcome is not None or (claim.phase == "Bound" and is_bound(claim, volume))
-    return bool(volume.claim_uid) and o.request.undoes is None  # a kept volume names its last claim
-
-
-def _is_reserved_for_us(o: RestoreObserved, volume: PersistentVolumeFacts) -> bool:
-    is_ours = o.request.undoes is not None or volume.restore_uid == o.identity.uid
-    return is_ours and volume.names_claim(o.identity.namespace, known(o.request.claim).name)
-
-
 def _require_reserved(o: RestoreObserved) -> None:
     """Raises ResourceFailed if the PersistentVolume is gone, or was changed."""
     volume = o.persistent_volume
     if volume is None or volume.deleting:
         raise ResourceFailed(f"PersistentVolume {o.new_volume_name} was deleted", reason="PersistentVolumeGone")
-    if not _is_reserved_for_us(o, volume):
+    if not is_reserved_for_us(o, volume):
         raise name_taken(volume.name)
 
 
@@ -203,16 +232,17 @@ def _require_whole(o: RestoreObserved) -> None:
         raise ResourceFailed("the volume for the claim was deleted in Cinder, or has failed", reason="VolumeFailed")
 
 
-def _require_fitting(o: RestoreObserved) -> None:
+def _misfit(o: RestoreObserved) -> InvalidSpec | None:
     """The claim may have grown since the plan. Created again, it would then get no volume, or an empty one."""
     if o.claim is None or is_taken(o):
-        return
+        return None
     if wrong := mismatches(o.claim, known(o.memory.claim), known(o.persistent_volume).size_gib):
-        raise InvalidSpec(
+        return InvalidSpec(
             f'nothing was replaced, as PersistentVolumeClaim "{o.claim.name}" does not fit the new volume:'
             f" {'; '.join(wrong)}. Begin a new restore",
             reason="ClaimIncompatible",
         )
+    return None
 
 
 def _new_volume(o: RestoreObserved) -> VolumeFacts | None:
@@ -226,36 +256,24 @@ def _new_volume(o: RestoreObserved) -> VolumeFacts | None:
 def _reserve_again(o: RestoreObserved) -> Step | None:
     """Without the PersistentVolume a new claim would get an empty volume, so the swap does not go on."""
     persistent, volume = o.persistent_volume, _new_volume(o)
-    if is_taken(o) or (volume and persistent and not persistent.deleting and _is_reserved_for_us(o, persistent)):
+    if is_taken(o) or (volume and persistent and not persistent.deleting and is_reserved_for_us(o, persistent)):
         return None
     if persistent is None and volume is not None and o.request.undoes is None:
         return ReserveAgain(new_persistent_volume(o, known(o.memory.claim), volume))
-    message = (
-        f"PersistentVolume {o.new_volume_name} or its volume was deleted or changed during the swap. The old volume is"
-        " kept; docs/kubernetes-volumes.md says how to give it back to the claim"
-    )
+    return _broken(o)
+
+
+def _broken(o: RestoreObserved) -> BackOff:
+    message = f"PersistentVolume {o.new_volume_name} or its volume was deleted or changed during the swap"
     return BackOff(Unavailable(message, reason="SwapBroken"))
 
 
 def _reopen(o: RestoreObserved) -> ReopenVolume | None:
-    """For an undo: lets the kept volume forget its last claim, so that the next one gets it."""
+    """Lets a kept volume forget its last claim, so that the next one gets it."""
     volume = o.persistent_volume
-    if o.request.undoes is None or volume is None or volume.claim_uid in ("", o.claim and o.claim.uid):
+    if volume is None or not volume.kept_by or not volume.claim_uid or volume.phase != "Released":
         return None
-    return ReopenVolume(volume)
-
-
-def _old_claim(o: RestoreObserved, swap: Swap) -> ClaimFacts | None:
-    return o.claim if o.claim is not None and o.claim.uid == swap.claim_uid else None
-
-
-def _stop_pods(o: RestoreObserved, swap: Swap) -> Step | None:
-    if _old_claim(o, swap) is None or not o.pods:
-        return None
-    if running := tuple(each for each in o.pods if not each.deleting):
-        return StopPods(running)
-    message = f"waiting until these Pods have ended: {some_of([each.name for each in o.pods])}"
-    return Wait(max(stage_poll_seconds(o, swap), 1.0), "StoppingPods", message)
+    return None if o.claim and o.claim.uid == volume.claim_uid else ReopenVolume(volume)
 
 
 def _problem_of_claim(o: RestoreObserved) -> CinderbankError | None:
@@ -277,15 +295,15 @@ def _problem_of_claim(o: RestoreObserved) -> CinderbankError | None:
 def _complete(o: RestoreObserved) -> Step:
     _require_whole(o)
     volume, swap, name = known(o.persistent_volume), known(o.memory.swap), known(o.memory.claim).name
-    if swap.stateful_set:
-        return WakeStatefulSet(swap)
-    if o.request.undoes is not None and volume.kept_by:
+    if step := return_claim(o, swap):
+        return step
+    if volume.kept_by and (o.request.undoes is not None or volume.kept_by == o.identity.uid):
         return UnkeepVolume(volume)
-    if o.claim is not None and o.claim.restore_uid == o.identity.uid and o.claim.is_managed_by_restore:
-        return DisownClaim(o.claim)
     more = f"; its old volume is kept as PersistentVolume {swap.old_volume}" if swap.old_volume else ""
     if failed := [each.name for each in other_members(o) if each.outcome not in ("", Phase.COMPLETED)]:
         more += f"; but these claims of its set were not swapped: {some_of(failed)}"
+    if o.request.cancel and swap.decision:
+        more += "; it was too late to cancel, as a Pod may have started on a new volume"
     if o.request.undoes is not None:
         message = f'the claim "{name}" has its volume {volume.volume_handle} ({volume.name}) again{more}'
         return Conclude(Outcome(Phase.COMPLETED, "Undone", message, o.now))
@@ -312,16 +330,22 @@ def swap_cleanup(o: RestoreObserved) -> Step | None:
 
 
 def _close(o: RestoreObserved) -> CloseVolume | None:
-    """For an undo that has ended half-way: a later namespace of this name must not get the kept volume."""
-    volume, swap = o.persistent_volume, o.memory.swap
-    if o.request.undoes is None or volume is None or swap is None or swap.stage is SwapStage.RESERVED:
+    """After a swap that has ended half-way: a later namespace of this name must not get a kept volume."""
+    volume, old, swap = o.persistent_volume, o.old_volume, o.memory.swap
+    if swap is None or swap.stage is SwapStage.RESERVED:
         return None
-    is_open = volume.is_reopened and _is_reserved_for_us(o, volume)
-    return CloseVolume(volume, o.identity.uid) if is_open and not leaves_volume(o) else None
+    if old is not None and old.is_reopened and old.kept_by == o.identity.uid:
+        return CloseVolume(old, o.identity.uid)
+    if volume is None or not volume.is_reopened or not is_reserved_for_us(o, volume) or leaves_volume(o):
+        return None
+    was_bound = o.request.undoes is not None or swap.decision is Decision.CONFIRMED
+    return CloseVolume(volume, o.identity.uid) if was_bound else None
 
 
 def leaves_volume(o: RestoreObserved) -> bool:
     """True if the clean-up of a failed restore must not delete its volume: a claim has it, or would get an empty one."""
     swap, outcome = o.memory.swap, o.memory.outcome
-    is_half_swapped = swap is not None and swap.stage.has_reached(SwapStage.CLOSED)
+    is_half_swapped = (
+        swap is not None and swap.stage.has_reached(SwapStage.CLOSED) and swap.decision is not Decision.REVERTING
+    )
     return is_taken(o) or (is_half_swapped and outcome is not None and outcome.phase is Phase.FAILED)

@@ -7,6 +7,8 @@ from datetime import datetime
 from enum import StrEnum
 
 MOST_MEMBERS = 256
+MOST_CAUSE_CHARACTERS = 1500
+SWAP_BLOCKED = "SwapBlocked"
 
 
 class ClaimMode(StrEnum):
@@ -28,6 +30,19 @@ class SwapStage(StrEnum):
     def has_reached(self, other: SwapStage) -> bool:
         order = list(SwapStage)
         return order.index(self) >= order.index(other)
+
+
+class Decision(StrEnum):
+    """Whether a committed swap keeps its new volume. restore.put_back has the transitions."""
+
+    BOUND = "Bound"
+    CONFIRMED = "Confirmed"
+    WITHDRAWING = "Withdrawing"
+    WITHDRAWN = "Withdrawn"
+    REVERTING = "Reverting"
+
+
+PUTTING_BACK = (Decision.WITHDRAWING, Decision.WITHDRAWN, Decision.REVERTING)
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +68,12 @@ class Swap:
     """`ClaimFacts.fields` of the old claim."""
     stateful_set: str = ""
     """The StatefulSet whose Pod used the old claim, until it was woken."""
+    restarts_pods: bool = False
+    decision: Decision | None = None
+    cause: str = ""
+    """Why a put-back was begun."""
+    changed_at: datetime | None = None
+    """When the swap last made progress."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +91,11 @@ class Peer:
     outcome: str = ""
     """Completed, Failed or Canceled, once that is decided."""
     is_final: bool = False
+    decision: Decision | None = None
+
+    @property
+    def gives_up(self) -> bool:
+        return self.decision in PUTTING_BACK or self.outcome in ("Failed", "Canceled")
 
 
 @dataclass(frozen=True, slots=True)

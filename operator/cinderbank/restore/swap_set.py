@@ -41,7 +41,7 @@ def who_left(o: RestoreObserved) -> CinderbankError | None:
     ours, others, swap = known(o.request.claim).set, other_members(o), o.memory.swap
     if ours is None:
         return None
-    ended = [f"{each.name} is {each.outcome}" for each in others if each.outcome]
+    ended = [f"{each.name} is {each.outcome or each.decision}" for each in others if each.outcome or each.gives_up]
     if len(others) >= ours.size or any(each.set != ours for each in others):
         why = f"it has {len(others) + 1} VolumeRestores, and not all of them say that this is its size. Use a new name"
     elif ended:
@@ -60,17 +60,21 @@ def wait_for_set(o: RestoreObserved, swap: Swap) -> Wait | None:
     if ours is not None and swap.stage is SwapStage.RESERVED and len(others) + 1 < ours.size:
         message = f'only {len(others) + 1} of the {ours.size} VolumeRestores of the set "{ours.name}" exist'
         return Wait(stage_poll_seconds(o, swap), "WaitingForSet", message, lacks_timeout=True)
-    behind = [each.name for each in others if not each.outcome and not has_reached(each, swap.stage)]
+    behind = [each for each in others if not each.outcome and not has_reached(each, swap.stage)]
+    return wait_for_members(o, swap, behind, swap.stage)
+
+
+def wait_for_members(o: RestoreObserved, swap: Swap, behind: Sequence[Peer], state: str) -> Wait | None:
     if not behind:
         return None
-    message = f"waiting until these VolumeRestores are {swap.stage}, too: {some_of(behind)}"
+    message = f"waiting until these VolumeRestores are {state}, too: {some_of([each.name for each in behind])}"
     return Wait(
         stage_poll_seconds(o, swap), "WaitingForSet", message, lacks_timeout=swap.stage is not SwapStage.RESERVED
     )
 
 
 def stage_poll_seconds(o: RestoreObserved, swap: Swap) -> float:
-    return max(poll_seconds((o.now - swap.at).total_seconds()), 0.5)
+    return max(poll_seconds((o.now - (swap.changed_at or swap.at)).total_seconds()), 0.5)
 
 
 def some_of(names: Sequence[str]) -> str:

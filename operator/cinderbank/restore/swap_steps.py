@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from abc import abstractmethod
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import Conflict, Permanent, SourceGone, Unavailable
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
-from cinderbank.restore.swap_facts import Swap
+from cinderbank.restore.swap_facts import SWAP_BLOCKED, Swap, SwapStage
 from cinderbank.runs.claim import (
     REPLACE_FORBIDDEN,
     ClaimedVolume,
@@ -30,7 +31,8 @@ class Advance(Step):
 
     def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
         # The back-off of an earlier stage must not keep an application down.
-        return replace(memory, swap=self.swap, claim=self.claim or memory.claim, failures=0, next_try_at=None)
+        swap = replace(self.swap, changed_at=o.now)
+        return replace(memory, swap=swap, claim=self.claim or memory.claim, failures=0, next_try_at=None)
 
 
 class Change(Effect):
@@ -44,8 +46,11 @@ class Change(Effect):
         except SourceGone as error:
             raise Conflict(error.message) from error
         except Permanent as error:
-            raise Unavailable(error.message, reason=REPLACE_FORBIDDEN) from error
-        return memory
+            if memory.swap is None or memory.swap.stage is SwapStage.RESERVED:
+                raise Unavailable(error.message, reason=REPLACE_FORBIDDEN) from error
+            # The application may be down, and a quota counts a deleted PVC for a moment longer: try again soon.
+            raise Conflict(error.message, reason=SWAP_BLOCKED) from error
+        return replace(memory, swap=replace(memory.swap, changed_at=o.now)) if memory.swap else memory
 
     @abstractmethod
     def change(self, claims: Claims) -> None: ...
@@ -119,12 +124,12 @@ class DisownClaim(Change):
 
 @dataclass(frozen=True, slots=True)
 class CloseClaim(Change):
-    """Deletes the claim. It stays while it is held, but no new Pod can use it."""
+    """Deletes the claim, unless it has changed since it was checked. It stays while it is held, but no new Pod can use it."""
 
     claim: ClaimFacts
 
     def change(self, claims: Claims) -> None:
-        claims.delete_claim(self.claim.name, self.claim.uid)
+        claims.delete_claim(self.claim.name, self.claim.uid, self.claim.version)
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,7 +146,8 @@ class RecreateClaim(Change):
     wanted: NewClaim
 
     def change(self, claims: Claims) -> None:
-        claims.create_claim(self.wanted)
+        with suppress(Conflict):  # the next tick looks at the claim that exists
+            claims.create_claim(self.wanted)
 
 
 @dataclass(frozen=True, slots=True)

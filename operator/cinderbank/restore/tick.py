@@ -7,8 +7,15 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, Unavailable
-from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded
-from cinderbank.restore.claim import claim_temporaries, with_claim, with_claim_to_bind, with_planned_class, with_pods
+from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
+from cinderbank.restore.claim import (
+    claim_temporaries,
+    proposed_claim,
+    with_claim,
+    with_claim_to_bind,
+    with_planned_class,
+    with_pods,
+)
 from cinderbank.restore.device import with_own_volumes
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import mark_of, with_secrets
@@ -18,17 +25,19 @@ from cinderbank.restore.placement import Offered, Survey
 from cinderbank.restore.room import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
-from cinderbank.restore.swap import is_taken, leaves_volume
+from cinderbank.restore.swap import is_taken, leaves_volume, needs_checks
+from cinderbank.restore.swap_checks import with_checks
 from cinderbank.restore.swap_facts import ClaimMode, SwapStage
 from cinderbank.restore.swap_set import with_peers
 from cinderbank.restore.usable import with_nodes
 from cinderbank.restore.without_backup import observe_empty, observe_undo, with_doubt, with_kept
 from cinderbank.runs import intents
+from cinderbank.runs.claim import SwapChecks
 from cinderbank.runs.clean_up import if_readable
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
 from cinderbank.runs.device import device_temporaries, may_have_image, with_check, with_device
 from cinderbank.runs.failure import PERMANENT_FAILURES, messages_about
-from cinderbank.runs.record import Phase, Temporary, Transport
+from cinderbank.runs.record import Phase, Temporary, Transport, known
 from cinderbank.runs.room import with_turn
 from cinderbank.runs.rules import still_there
 from cinderbank.runs.steps import TickContext
@@ -97,9 +106,16 @@ def _observe_swap(seen: RestoreObserved, context: TickContext, stage: SwapStage)
     if seen.request.mode is ClaimMode.RESERVE:
         seen = with_claim(seen, context)
         return _with_new_volume(seen, context) if is_taken(seen) else seen
-    seen = _with_new_volume(with_pods(seen, context) if stage.has_reached(SwapStage.COMMITTED) else seen, context)
+    needs_pods = stage.has_reached(SwapStage.COMMITTED) or needs_checks(seen)
+    seen = _with_new_volume(with_pods(seen, context) if needs_pods else seen, context)
     seen = with_claim_to_bind(seen, context) if seen.volumes else with_claim(seen, context)
-    return seen if seen.request.undoes is None else with_kept(seen, context)
+    seen = seen if seen.request.undoes is None else with_kept(seen, context)
+    if seen.persistent_volume is None or not needs_checks(seen):
+        return seen
+    try:
+        return with_checks(seen, context, known(memory.claim), seen.persistent_volume.size_gib)
+    except CinderbankError as error:  # a webhook that is down must not prevent a cancel or a put-back
+        return replace(seen, checks=SwapChecks(refusal=error.message))
 
 
 def _observe_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
@@ -109,7 +125,8 @@ def _observe_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserve
         return seen
     if seen.request.mode is ClaimMode.REPLACE:
         context.claims.check_replacing(seen.claim, seen.old_volume)
-        seen = with_pods(seen, context)
+        gib = seen.request.size_gib or size_gib(known(seen.found).size_bytes)
+        seen = with_checks(with_pods(seen, context), context, proposed_claim(seen), gib)
     return with_nodes(with_planned_class(seen, context), context)
 
 

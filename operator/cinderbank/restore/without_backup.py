@@ -11,10 +11,11 @@ from cinderbank.restore.claim import claim_names, planned_claim, with_claim, wit
 from cinderbank.restore.placement import Offered, Placement, place
 from cinderbank.restore.reservation import refuse_changed, refuse_taken, reserve_stage, swap_warnings
 from cinderbank.restore.steps import BEING_MADE, CreateVolume, RestoreMemory, RestoreObserved, SwapContext
+from cinderbank.restore.swap_checks import refuse_blocked, with_checks, with_metadata_of
 from cinderbank.restore.swap_facts import ClaimMode
 from cinderbank.restore.usable import for_claim, with_class, with_nodes
 from cinderbank.runs import intents
-from cinderbank.runs.claim import CSI_DRIVER, ClaimedVolume, VolumeMode, claimed
+from cinderbank.runs.claim import CSI_DRIVER, ClaimedVolume, PersistentVolumeFacts, VolumeMode
 from cinderbank.runs.failure import poll_seconds
 from cinderbank.runs.record import Outcome, Phase, known
 from cinderbank.runs.rules import USELESS_VOLUME, age_seconds, before_fresh_try, first_usable, guarded, settling
@@ -67,7 +68,14 @@ def observe_undo(seen: RestoreObserved, context: TickContext) -> RestoreObserved
         seen = replace(seen, undone=context.find_undone(known(seen.request.undoes).name))
     seen = with_kept(with_claim(with_pods(seen, context), context), context)
     context.claims.check_replacing(seen.claim, seen.old_volume)
-    return seen
+    kept = seen.persistent_volume
+    if kept is None or seen.kept_volume is None or seen.memory.claim is not None:
+        return seen
+    return with_checks(seen, context, _claim_of(kept), kept.size_gib)
+
+
+def _claim_of(kept: PersistentVolumeFacts) -> ClaimedVolume:
+    return ClaimedVolume(kept.claim_name, kept.name, kept.storage_class, kept.access_modes, kept.volume_mode)
 
 
 def unseen_undo(o: RestoreObserved) -> Step | None:
@@ -110,14 +118,12 @@ def undo(o: RestoreObserved) -> Step | None:
             " would not be bound to it. Back that volume up, and restore it with --replace",
             reason="ClaimIncompatible",
         )
+    refuse_blocked(o, _claim_of(kept), kept.size_gib)
     if o.request.dry_run:
         return _dry_run(o, f"the claim would get its volume {kept.volume_handle} ({kept.name}) back")
     if o.memory.claim is not None:
         return guarded(o) or reserve_stage(o, None)
-    like = ClaimedVolume(asked.name, kept.name, kept.storage_class, kept.access_modes, kept.volume_mode)
-    if o.claim is not None:
-        like = replace(like, metadata=claimed(o.claim, kept).metadata)
-    return guarded(o) or PlanClaim(like)
+    return guarded(o) or PlanClaim(with_metadata_of(o.claim, _claim_of(kept)))
 
 
 # An empty volume.

@@ -32,6 +32,8 @@ UNKNOWN_FILE_SYSTEM = "unknown"
 
 SWAP_FINALIZER = "cinderbank.io/swap"
 """On a claim whose volume is replaced, until no Pod uses any old claim of its set."""
+SWAP_GUARD = "cinderbank-swap-guard"
+"""The ValidatingAdmissionPolicy that lets only the operator create a PVC while its volume is replaced."""
 REPLACE_FORBIDDEN = "ReplaceForbidden"
 
 MOST_FIELDS_CHARACTERS = 8192
@@ -105,6 +107,21 @@ class PodFacts:
     has_controller: bool = True
     stateful_set: str = ""
     """The name of the StatefulSet that owns it, if one does."""
+    has_ended: bool = False
+    grace_seconds: int = 0
+    """How long it may take to end, once it is being deleted."""
+
+
+@dataclass(frozen=True, slots=True)
+class SwapChecks:
+    """What would happen if a PVC were deleted and created again now."""
+
+    refusal: str = ""
+    """Why admission or a quota would refuse a part of that."""
+    templates: Mapping[str, ClaimFacts] = field(default_factory=dict)
+    """The PVC of this name as each StatefulSet would create it."""
+    is_guarded: bool = False
+    """True if SWAP_GUARD refuses the PVC from other creators."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -344,13 +361,16 @@ class Claims(Protocol):
 
     def delete_persistent_volume(self, name: str, uid: str) -> None: ...
 
-    def delete_claim(self, name: str, uid: str) -> None: ...
+    def delete_claim(self, name: str, uid: str, version: str = "") -> None: ...
 
     # To replace the volume of a claim. A missing right is Forbidden with the reason ReplaceForbidden. A change raises
     # Conflict if the object is not the given version any more.
 
     def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
         """Raise Forbidden unless these may be changed. Changes nothing."""
+
+    def check_swap(self, wanted: NewClaim, old: ClaimFacts | None, pods: Sequence[PodFacts]) -> SwapChecks:
+        """Changes nothing."""
 
     def pods_using(self, claim: str) -> Sequence[PodFacts]: ...
 

@@ -35,6 +35,8 @@ _OF_THE_CLUSTER = re.compile(
 )
 """Binding, provisioner, node, zone, resizer, and copies of the old object."""
 
+_OF_THE_BINDING = re.compile(r"(pv|volume|control-plane)(\.alpha|\.beta)?\.kubernetes\.io/")
+
 _OF_AN_OWNER = re.compile(
     r"(app\.kubernetes\.io/(instance|managed-by)|heritage|argocd\.argoproj\.io/(instance|tracking-id|installation-id)"
     r"|(kustomize|helm)\.toolkit\.fluxcd\.io/(name|namespace)|config\.k8s\.io/owning-inventory)$"
@@ -52,9 +54,12 @@ class ClaimMetadata:
     """Keys that would have been kept, but are too large or invalid."""
 
 
-def portable(labels: Mapping[str, object], annotations: Mapping[str, object]) -> ClaimMetadata | None:
+def portable(
+    labels: Mapping[str, object], annotations: Mapping[str, object], *, in_place: bool = False
+) -> ClaimMetadata | None:
     """What is valid and does not belong to the cluster, as far as it fits: labels first, short ones first. None if
-    there is nothing."""
+    there is nothing. A PVC that is recreated `in_place` loses only what describes its old binding."""
+    dropped = _OF_THE_BINDING if in_place else _OF_THE_CLUSTER
     room, left_out = MOST_CHARACTERS, []
     kept: tuple[dict[str, str], dict[str, str]] = {}, {}
     for given, into, valid in zip((labels, annotations), kept, (_LABEL_VALUE, _ANNOTATION_VALUE), strict=True):
@@ -62,7 +67,7 @@ def portable(labels: Mapping[str, object], annotations: Mapping[str, object]) ->
             value = given[key]
             if not _is_key(key, any_case=valid is _ANNOTATION_VALUE):
                 left_out.append(OTHERS)
-            elif key in MARKS or _OF_THE_CLUSTER.match(key):
+            elif key in MARKS or dropped.match(key):
                 continue
             elif isinstance(value, str) and size <= room and len(into) < MOST_ENTRIES and valid.fullmatch(value):
                 into[key] = value

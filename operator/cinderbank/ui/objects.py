@@ -88,7 +88,11 @@ class Cancel(_OfObject):
             return done(f"{title(raw)} is being canceled.")
 
         is_swap = self.kind == VOLUME_RESTORE and ClaimRestore(raw).is_swap
-        warnings = ["This stops its whole set. The claims keep their present volumes."] if is_swap else []
+        warnings = (
+            ["This stops its whole set. Unless a Pod has started on a new volume, the PVCs keep their old ones."]
+            if is_swap
+            else []
+        )
         effect = "It stops, and the operator deletes what it has created in the cloud."
         return Plan(_about(raw) | {"Phase": item_of(raw).phase}, effect, start, warnings)
 
@@ -98,7 +102,7 @@ def _refuse(raw: Raw, why: TooLate | None) -> None:
         raise InvalidSpec(f"{title(raw)} has ended, so it cannot be canceled any more")
     if why is TooLate.SWAPPING:
         raise InvalidSpec(
-            f"{title(raw)} cannot be canceled any more, as its swap has begun. Afterwards `cinderbank restore --undo"
+            f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. Afterwards `cinderbank restore --undo"
             f" {title(raw)} -n {raw['metadata']['namespace']}` goes back"
         )
 

@@ -1,0 +1,171 @@
+"""A swap that is stuck or canceled gives its whole set the old volumes back, unless a Pod has started on a new one."""
+
+from dataclasses import replace
+from datetime import timedelta
+from itertools import count, product
+
+import pytest
+
+from cinderbank.errors import Unavailable
+from cinderbank.restore.swap_facts import Decision
+from cinderbank.runs.claim import PodFacts, SwapChecks
+from tests.crash.swaps import outcomes
+from tests.crash.test_swap import (
+    CLAIMS,
+    assert_handed_back,
+    assert_put_back,
+    assert_swapped,
+    assert_untouched,
+    copy_of,
+    installed,
+    volumes,
+)
+from tests.sweeps import sample_and_all, sampled
+
+
+def begun(undoes=False, lag=1, **options):
+    site = installed(lag, **options)
+    if undoes:
+        site.swap("back", *CLAIMS)
+        site.run()
+        site.steps.clear()
+    site.had = volumes(site)
+    site.swap("swap", *CLAIMS, undoes="back" * undoes)
+    site.run(until=lambda: "HoldClaim" in site.steps)
+    return site
+
+
+def members(site):
+    return list(site.restores.values())[-3:]
+
+
+def new_volume(member):
+    return member.record.memory.claim.persistent_volume
+
+
+def decisions(site):
+    return {each.record.memory.swap.decision for each in members(site)}
+
+
+@pytest.mark.parametrize("undoes", [False, True], ids=["replace", "undo"])
+@pytest.mark.parametrize("stride", sample_and_all(13, 1))
+def test_a_claim_that_is_not_bound_in_time_reverts_its_set_despite_a_kill_at_any_effect(undoes, stride):
+    before = begun(undoes)
+    before.claims.unbindable = new_volume(members(before)[1])
+    before.run(until=lambda: Decision.WITHDRAWING in decisions(before))
+    for number in count(stride // 2, stride):
+        site = copy_of(before)
+        site.faults.crashes = {(site.faults.begun + number, "after")}
+        assert site.run() and outcomes(members(site)) == ["SwapReverted"] * 3, number
+        assert_put_back(site, site.had)
+        if not site.crashes:
+            break
+    assert number > 20
+    site.claims.unbindable = ""
+    again = site.swap("again", *CLAIMS, undoes="back" * undoes)
+    assert site.run() and outcomes(again) == ["Undone" if undoes else "Replaced"] * 3
+
+
+@pytest.mark.parametrize(("undoes", "lag", "makes_claims"), sampled(product([0, 1], [0, 6], [0, 1]), 1, unpack=True))
+def test_a_cancel_at_any_step_ends_with_all_old_volumes_or_all_new_ones(undoes, lag, makes_claims):
+    going, seen = begun(undoes, lag, makes_claims=makes_claims), set()
+    while not members(going)[1].record.memory.outcome:
+        site = copy_of(going)
+        site.edit(members(site)[1], cancel=True)
+        assert site.run()
+        seen.add(decision := decisions(site).pop())
+        assert decisions(site) == {decision}
+        if decision is Decision.REVERTING:
+            assert outcomes(members(site)) == ["SwapReverted", "Canceled", "SwapReverted"]
+            assert_put_back(site, site.had)
+        else:
+            assert [site.claims.claims[each].volume_name for each in CLAIMS] == [*map(new_volume, members(site))]
+            assert len(site.cloud.volumes) == 6 and len(site.claims.pods) == 2 and not site.claims.mixed
+            assert_handed_back(site.claims)
+        going.run(until=lambda: going.steps[-1] != "Wait")
+    assert seen == {Decision.REVERTING, Decision.CONFIRMED}
+
+
+def test_nothing_is_put_back_once_a_pod_has_started_on_a_new_volume():
+    site = begun(makes_claims=False)
+    site.claims.unbindable = new_volume(members(site)[1])
+    assert not site.run(seconds=900) and list(site.claims.pods) == ["db1"]
+    site.edit(members(site)[1], cancel=True)
+    assert not site.run(seconds=900) and decisions(site) == {Decision.CONFIRMED}
+    site.claims.unbindable = ""
+    assert site.run()
+    assert_swapped(site, members(site))
+    assert "too late to cancel" in members(site)[1].record.memory.outcome.message
+
+
+def test_a_pod_that_is_scheduled_just_before_its_new_claim_is_deleted_turns_the_set_forward():
+    site = begun()
+    app, delete = site.claims, site.claims.delete_claim
+    app.unbindable = new_volume(members(site)[1])
+    site.run(until=lambda: Decision.WITHDRAWING in decisions(site))
+
+    def schedule_first(name, *more):
+        if name == "data-1":
+            app.pods["db1"], app.unbindable = (PodFacts("db1", "late"), (name,)), ""
+        delete(name, *more)
+
+    app.delete_claim = schedule_first
+    assert site.run() and "ReopenVolume" in site.steps and outcomes(members(site)) == ["Replaced"] * 3
+    new = [each.record.memory.created_volume_id for each in members(site)]
+    assert volumes(site) == new == [each for _, of in sorted(app.starts[2:]) for each in of]
+    assert_handed_back(app)
+
+
+def test_a_new_volume_that_is_deleted_in_cinder_reverts_the_set():
+    site = begun()
+    site.run(until=lambda: "StopPods" in site.steps)
+    del site.cloud.volumes[members(site)[2].record.memory.created_volume_id]
+    assert site.run() and outcomes(members(site)) == ["SwapReverted"] * 3
+    assert_put_back(site)
+
+
+@pytest.mark.parametrize(("grace_seconds", "reason"), [(30, "SwapReverted"), (1800, "Replaced")])
+def test_a_pod_may_use_its_grace_period_and_after_that_keeps_no_other_pod_down(grace_seconds, reason):
+    site = begun(makes_claims=False)
+    pod, claims = site.claims.pods["db1"]
+    site.claims.pods["db1"] = replace(pod, grace_seconds=grace_seconds), claims
+    site.claims._ends[pod.uid] = site.clock.now() + timedelta(seconds=1200)
+    assert not site.run(seconds=900) and ("db0" in site.claims.pods) == (reason == "SwapReverted")
+    assert site.run() and outcomes(members(site)) == [reason] * 3
+
+
+def test_an_outage_of_the_operator_is_no_reason_to_revert():
+    site = begun()
+    site.run(until=lambda: "StopPods" in site.steps)
+    site.claims.pods_using("")
+    site.clock.advance(3600)
+    assert site.run()
+    assert_swapped(site, members(site))
+
+
+def test_a_finalizer_that_appears_after_the_commit_keeps_its_claim_from_being_deleted():
+    site = begun()
+    app = site.claims
+    uid, theirs = app.claims["data-1"].uid, ("example.org/keep",)
+    app.claims["data-1"] = replace(app.claims["data-1"], finalizers=theirs)
+    assert site.run() and outcomes(members(site)) == ["SwapReverted"] * 3
+    assert (app.claims["data-1"].uid, app.claims["data-1"].finalizers) == (uid, theirs)
+    app.claims["data-1"] = replace(app.claims["data-1"], finalizers=())
+    assert_put_back(site)
+
+
+@pytest.mark.parametrize("is_brief", [True, False])
+@pytest.mark.parametrize("trouble", ["SwapBlocked", "ReplaceForbidden"], ids=["webhook-down", "no-guard"])
+def test_an_obstacle_after_the_transfer_delays_the_swap_and_then_fails_it(trouble, is_brief):
+    site = installed()
+    [back], usual = site.swap("back", "data-1"), site.claims.checks
+    site.run(until=lambda: "StartTransfer" in site.steps)
+    if trouble == "SwapBlocked":
+        site.faults.fail_next("check_swap", Unavailable("failed calling webhook"), times=10 if is_brief else 1000)
+    else:
+        site.claims.checks = SwapChecks(is_guarded=False)
+        site.run(seconds=200 if is_brief else 3600)
+        site.claims.checks = usual
+    assert site.run() and outcomes([back]) == ["Replaced" if is_brief else trouble]
+    if not is_brief:
+        assert_untouched(site)

@@ -1,0 +1,181 @@
+"""Swaps beside other controllers, with the real operator and commands."""
+
+from contextlib import suppress
+
+from cinderbank.client.specs import merged
+from cinderbank.client.swaps import named, replacing
+from cinderbank.errors import Conflict, Forbidden, InvalidSpec
+from cinderbank.kube.paths import claim_path, collection_path
+from tests.life import claim_commands
+from tests.life.claim_commands import REPLACE, UNDO
+from tests.life.clock import MINUTE
+from tests.life.control_plane import PODS, STATEFUL_SETS, is_deleting, name_of
+
+CLAIM = claim_path("team", "data-db-0")
+FINALIZER = "snapshot.storage.kubernetes.io/pvc-as-source-protection"
+LARGER = {"spec": {"resources": {"requests": {"storage": "5Gi"}}}}
+prepare = claim_commands.prepare
+
+
+def _says(shop, words, code=0):
+    return " ".join(shop.runs(words, code).split())
+
+
+def _is_refused(shop, why, words=REPLACE):
+    before = list(shop.site.plane.history)
+    assert why in _says(shop, words, 1)
+    shop.site.run(MINUTE)
+    assert shop.site.plane.history == before and not any(map(is_deleting, shop.kube.stored(claim_path("team"))))
+
+
+def _before_each_new_claim(shop, act):
+    create = shop.kube.create
+
+    def creating(path, body):
+        if path.startswith(claim_path("team")):
+            act(create, body, "dryRun" in path)
+        return create(path, body)
+
+    shop.kube.create = creating
+
+
+def _template(shop):
+    return shop.kube.get(f"{STATEFUL_SETS}/db")["spec"]["volumeClaimTemplates"][0]
+
+
+def _add_finalizer(shop):
+    if FINALIZER not in (has := shop.kube.get(CLAIM)["metadata"]["finalizers"]):
+        shop.kube.merge_patch(CLAIM, {"metadata": {"finalizers": [*has, FINALIZER]}})
+
+
+def a_controller_that_is_always_first_does_not_get_the_name(shop):
+    own = {
+        "labels": {"backup": "nightly", "topology.kubernetes.io/zone": "a"},
+        "annotations": {"argocd.argoproj.io/sync-options": "Delete=false", "kapp.k14s.io/original": "{}"},
+    }
+    shop.kube.merge_patch(CLAIM, {"metadata": own, "spec": {"volumeAttributesClassName": "gold"}})
+    manifest, tries = merged(_template(shop), LARGER | {"metadata": {"name": "data-db-0"}}), []
+
+    def sync(create, body, is_dry):
+        with suppress(Forbidden, Conflict):
+            tries.append(shop.kube.get(CLAIM))
+            create(claim_path("team"), manifest)
+
+    _before_each_new_claim(shop, sync)
+    for words, data in ((REPLACE, "second"), (UNDO, "live")):
+        said = _says(shop, words)
+        assert "The Pods are ready again: pod/db-0" in said and "Kubernetes API" not in said
+        shop.has(data)
+        claim = shop.kube.get(CLAIM)
+        assert all(pairs.items() <= claim["metadata"][part].items() for part, pairs in own.items())
+        assert claim["spec"]["volumeAttributesClassName"] == "gold"
+    assert None in tries
+
+
+def a_fitting_claim_that_passes_a_failed_guard_is_no_error(shop):
+    def sync(create, body, is_dry):
+        if not is_dry and body["metadata"]["name"] == "data-db-0" and "volumeName" in body["spec"]:
+            shop.kube.has_guard = False
+            create(claim_path("team"), merged(_template(shop), {"metadata": {"name": "data-db-0"}}))
+
+    _before_each_new_claim(shop, sync)
+    assert "already exists" not in _says(shop, REPLACE) and not shop.kube.has_guard
+    shop.has("second")
+
+
+def a_template_that_does_not_fit_is_refused_in_every_mode(shop):
+    shop.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"volumeClaimTemplates": [merged(_template(shop), LARGER)]}})
+    for how in ("--statefulset db", "--claim data-db-0", "-l app=db"):
+        _is_refused(shop, "--size-gib 5", f"restore {how} --replace --yes")
+    shop.runs(f"{REPLACE} --size-gib 5")
+    _is_refused(shop, "--cascade=orphan", UNDO)
+
+
+def a_foreign_finalizer_stops_the_plan_and_a_manifest(shop):
+    _add_finalizer(shop)
+    [*_, backup] = (each for each in shop.site.all("VolumeBackup") if "data-db-0" in str(each["status"]))
+    spec = {
+        "source": {"backupRef": {"name": name_of(backup)}},
+        "cloudCredentialsRef": backup["spec"]["cloudCredentialsRef"],
+    }
+    spec = replacing(spec, "data-db-0", shop.kube.get(CLAIM)["spec"]["volumeName"])
+    shop.kube.create(collection_path("VolumeRestore", "team"), named("data-db-0", "manifest", spec))
+    shop.site.run(MINUTE)
+    [restore] = shop.restores()
+    assert restore["status"]["outcome"]["reason"] == "SwapBlocked" and "volumeID" not in restore["status"]
+    _is_refused(shop, FINALIZER)
+
+
+def a_finalizer_that_appears_during_the_transfer_leaves_the_application_alone(shop):
+    shop.site.on_tick = lambda key: (
+        any(it["status"].get("phase") == "Transferring" for it in shop.restores()) and _add_finalizer(shop)
+    )
+    _is_refused(shop, FINALIZER)
+    assert shop.phases() == ["Failed"] * 2
+
+
+def a_webhook_that_refuses_the_new_claim_stops_the_plan(shop):
+    def admit(create, body, is_dry):
+        raise InvalidSpec('admission webhook "labels.example.org" denied the request: no cost-center', status_code=400)
+
+    _before_each_new_claim(shop, admit)
+    _is_refused(shop, "no cost-center")
+
+
+def a_webhook_that_protects_the_pod_stops_the_plan(shop):
+    delete = shop.kube.delete
+
+    def deleting(path, *more, **options):
+        if path.startswith(PODS):
+            raise Forbidden("the primary must not be deleted", status_code=403)
+        delete(path, *more, **options)
+
+    shop.kube.delete = deleting
+    _is_refused(shop, "the primary must not be deleted")
+
+
+def a_full_quota_is_enough_but_an_exceeded_one_is_not(shop):
+    def admit(create, body, is_dry):
+        if (used := len(shop.kube.stored(claim_path("team")))) >= limit:
+            key = "persistentvolumeclaims"
+            raise Forbidden(f"exceeded quota: count, requested: {key}=1, used: {key}={used}, limited: {key}={limit}")
+
+    _before_each_new_claim(shop, admit)
+    limit = len(shop.kube.stored(claim_path("team"))) - 1
+    _is_refused(shop, f"the quota count limits persistentvolumeclaims to {limit}")
+    limit += 1
+    path, key = "/api/v1/namespaces/team/resourcequotas/size", "fast.storageclass.storage.k8s.io/requests.storage"
+    shop.kube.put(path, {"metadata": {"name": "size"}, "spec": {"hard": {key: "2G"}}, "status": {"used": {key: "2Gi"}}})
+    _is_refused(shop, "the quota size limits")
+    shop.kube.merge_patch(path, {"spec": {"hard": {key: "2048Mi"}}})
+    shop.runs(REPLACE)
+    shop.has("second")
+
+
+def nothing_is_deleted_without_the_guard(shop):
+    shop.kube.has_guard = False
+    _is_refused(shop, "cinderbank-swap-guard")
+
+
+def a_swap_that_cannot_bind_is_reverted_by_cancel_and_by_time(shop):
+    plane, bind = shop.site.plane, shop.site.plane._bind
+    plane._bind = lambda path, claim: claim["spec"].get("volumeName", "").startswith("restored-") or bind(path, claim)
+    volumes = set(shop.site.cloud.volumes)
+    shop.runs(f"{REPLACE} --timeout 4m", 75)
+    assert "db-0" not in plane.mounted
+    shop.runs(f"cancel {shop.names()[0]}")
+    shop.site.run(3 * MINUTE)
+    assert shop.phases() == ["Canceled", "Failed"] and "db-0" in plane.mounted
+    assert "SwapReverted" in _says(shop, REPLACE, 1)
+    shop.site.run(3 * MINUTE)
+    shop.has("live")
+    assert "db-0" in plane.mounted and set(shop.site.cloud.volumes) == volumes
+
+
+def the_command_tells_that_a_pod_does_not_start_and_its_repetition_swaps_nothing(shop):
+    plane, run = shop.site.plane, shop.site.plane._run
+    plane._run = lambda path, pod: is_deleting(pod) and run(path, pod)
+    assert "the Pods are not ready: pod/db-0 (Pending)" in _says(shop, f"{REPLACE} --timeout 5m", 75)
+    assert "not ready" in _says(shop, f"wait {shop.names()[0]} --timeout 5s", 75)
+    plane._run, shop.kube.is_stirred = run, True
+    assert "The Pods are ready again" in _says(shop, REPLACE) and shop.phases() == ["Completed"] * 2
