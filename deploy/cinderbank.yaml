@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 07e2aa5d9ee9ef69
+    cinderbank.io/schema-hash: 56b43d2ddae3acfd
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1362,6 +1362,11 @@ spec:
                     description: The same in words, with the way out.
                     type: string
                     maxLength: 1024
+                  observedRequest:
+                    description: The annotation cinderbank.io/sync-request when the last sync began; empty
+                      if there was none. A new value of the annotation starts a sync at once.
+                    type: string
+                    maxLength: 64
               copies:
                 description: State of the copies in the bank of spec.copyTo; unset without it.
                 type: object

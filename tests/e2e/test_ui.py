@@ -7,6 +7,7 @@ import os
 import re
 import signal
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from selenium.webdriver.common.keys import Keys
@@ -20,6 +21,7 @@ from tests.rig.rig import Rig
 from tests.stage.bucket import Bucket
 from tests.stage.cloud import Content, until
 from tests.stage.namespace import GROUP, Object
+from tests.stage.person import Person
 from tests.stage.site import Stage, backup
 from tests.ui import samples
 from tests.ui.api_server import API_SERVER, api_server
@@ -92,7 +94,7 @@ def test_a_reader_of_one_namespace_sees_its_state_change(browser: Browser, clust
         browser.press(Keys.ENTER)
         browser.wait("You may not create restores in namespace shop", "dialog")
         browser.press(Keys.ESCAPE)
-        for label in ("Back up", "Protect", "Retry", "Cancel", "Delete"):
+        for label in ("Back up", "Protect", "Retry", "Cancel", "Delete", "Run now", "Suspend", "Edit"):
             browser.click(label)
             browser.wait("You may not", "dialog")
             assert browser.text("dialog footer") == "Close"
@@ -273,6 +275,64 @@ def test_a_volume_is_backed_up_protected_and_its_backup_deleted(browser: Browser
         assert tomb("site-a", backup_id) in bucket.keys(namespace.name)
         assert browser.complaints() == []
     namespace.run("delete", "namespace", namespace.name)
+    a.site.cloud.delete_volume(volume_id)
+
+
+@pytest.mark.nightly
+def test_a_policy_is_changed_and_another_site_plans_from_the_bank(
+    browser: Browser, a: Running, b: Running, tmp_path: Path
+) -> None:
+    here = Person(a.site, a.namespace("policy"), tmp_path / "a")
+    there = Person(b.site, b.namespace(prefix := here.namespace.name), tmp_path / "b")
+    a.site.furnish(here.namespace, prefix=prefix)
+    volume_id = a.site.make_volume("journal", Content(size_gib=1, used_mib=2))
+    here.runs("schedule", volume_id, "--name=journal", "--cron=@yearly", "--keep-daily=7")
+    [first] = here.items("backup", volume_id, "--wait")
+    b.site.furnish(there.namespace, prefix=prefix, accessMode="ReadOnly", catalog={"interval": "24h"})
+    until(lambda: there.items("get", "points"), 240, "the first sync")
+    roles = "cinderbank-view", "cinderbank-edit"
+
+    with command(user(a.site.cluster, prefix, *roles)) as ui:
+        browser.driver.get(ui.link())
+        for label in ("Suspend", "Suspend policy", "Edit"):
+            browser.click(label)
+        browser.wait("Show plan", "dialog")
+        for name, text in {"schedule": "0 3 29 2 *", "keepDaily": "", "keepLast": "3"}.items():
+            browser.fill(name, text)
+        browser.click("Show plan")
+        browser.wait("Keeps the last 3 (was: 7 daily)", "dialog")
+        browser.click("Save policy")
+        browser.wait("on day 29 of February at 03:00", "#policies")
+        for label in ("Resume", "Resume policy", "Run now", "Run policy"):
+            browser.click(label)
+        policy = here.namespace.wait("vbp", "journal", lambda it: it["status"].get("volumesCovered"), seconds=600)
+        assert not policy["spec"]["suspend"] and "keepDaily" not in policy["spec"]["retention"]
+        assert browser.complaints() == []
+        browser.driver.get("about:blank")
+
+    here.runs("delete", f"backup/{first['metadata']['name']}", "--yes")
+    here.namespace.wait_gone("vbk", first["metadata"]["name"], seconds=600)
+    [second], deleted = here.items("get", "backups"), first["status"]["backupID"]
+    assert [each["spec"]["backupID"] for each in there.items("get", "points")] == [deleted]
+    with command(user(b.site.cluster, there.namespace.name, *roles)) as ui:
+        listed = {"namespace": there.namespace.name, "bank": "main", "site": "site-a", "backupID": deleted}
+        form = {"backup": listed, "credentials": ui.call("prepare", **listed)["credentials"]}
+        assert ui.call("plan", **form)["problem"]
+        planned = ui.call("plan", **form, newestOf=volume_id)
+        assert planned["plan"]["backupID"] == second["status"]["backupID"]
+        assert "The list showed another backup" in planned["warnings"][-1]
+
+        browser.driver.get(ui.link())
+        browser.wait("Backups in the banks as of", "#volumes")
+        browser.driver.find_element("link text", "Backups").click()
+        browser.wait(second["status"]["backupID"], "#backups")
+        assert deleted not in browser.text("#backups")
+        [third] = here.items("backup", volume_id, "--wait")
+        browser.click("Refresh")
+        browser.wait(third["status"]["backupID"], "#backups")
+        assert browser.complaints() == []
+    for each in (here, there):
+        each.namespace.run("delete", "namespace", each.namespace.name)
     a.site.cloud.delete_volume(volume_id)
 
 

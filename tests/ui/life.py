@@ -16,6 +16,7 @@ from tests.life.clock import MINUTE, ProcessClock
 clock = ProcessClock(1)
 
 from cinderbank.client.cluster import Cluster  # noqa: E402
+from cinderbank.client.specs import merged  # noqa: E402
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable  # noqa: E402
 from cinderbank.facts import JobFailed  # noqa: E402
 from cinderbank.kube.client import connect_as_user  # noqa: E402
@@ -241,6 +242,88 @@ def a_failed_rollback_is_retried_as_a_whole(page):
     assert plan["lines"]["Pods that restart"] == "db-0, wal-0" and len(page.new) == 2
     page.site.run(10 * MINUTE)
     assert page.contents() == ["second"] * 2
+
+
+@scene
+def a_policy_is_suspended_run_and_resumed(page):
+    page.do("suspend", "patch", name="nightly")
+    assert page.rows("policies", name="nightly", suspended=True)
+    with pytest.raises(InvalidSpec, match="already suspended"):
+        page.plan("suspend", name="nightly")
+    for runs in (1, 2):
+        assert "stays suspended" in page.do("run", "patch", name="nightly")[0]["effect"]
+        page.site.run(3 * MINUTE)
+        assert len(page.rows("backups", policy="nightly", volume="files")) == runs
+    assert len(page.do("resume", "patch", name="nightly")[0]["lines"]["Next runs"]) == 3
+    assert page.rows("policies", name="nightly", suspended=False)
+
+
+@scene
+def an_edit_changes_only_its_fields_and_counts_the_deletions(page):
+    for wrong, said in (
+        ({}, "no changes"),
+        ({"schedule": "nightly"}, "schedule"),
+        ({"timeZone": "Paris"}, "Paris"),
+        ({"keepLast": "-1"}, "keepLast"),
+        ({"keepLast": "0", "keepDaily": ""}, "all keep rules are 0"),
+        ({"rpo": "soon"}, "rpo"),
+        ({"labels": "db"}, "LABEL=VALUE"),
+        ({"labels": ""}, "select nothing"),
+        ({"volumeIDs": "db"}, "volumeIDs"),
+        ({"template": ""}, "request.form"),
+    ):
+        with pytest.raises(InvalidSpec, match=said):
+            page.plan("edit", name="db", form=wrong)
+    page.change("VolumeBackupPolicy", "nightly", selector={"volumeNames": ["a, b"]})
+    form = page.deeds.offer({"deed": "edit", "namespace": "team", "name": "nightly"})["values"]["form"]
+    assert "volumeNames" not in form
+    before, count = page.team.policy("nightly")["spec"], len(page.rows("backups", policy="nightly"))
+    plan, _ = page.do("edit", "patch", name="nightly", form=form | {"keepLast": "1", "labels": "a=b"})
+    assert f"About {count // 2} of the {count} backups" in plan["warnings"][-1], plan
+    page.do("edit", "patch", name="nightly", form={"labels": "c=d", "schedule": "0 4 * * SUN", "rpo": ""})
+    selector = {"persistentVolumeClaims": {"matchLabels": {"c": "d"}}}
+    changes = {"retention": {"keepLast": 1}, "selector": selector, "schedule": "0 4 * * SUN", "rpo": None}
+    assert page.team.policy("nightly")["spec"] == merged(before, changes)
+    page.site.run(MINUTE)
+    assert len(page.rows("backups", policy="nightly")) == count // 2
+    assert page.rows("policies", name="nightly", runs="on Sunday at 04:00")
+
+
+@scene
+def a_change_of_a_policy_respects_git_and_other_users(page):
+    path, request = (
+        object_path("VolumeBackupPolicy", "team", "web"),
+        {"deed": "edit", "namespace": "team", "name": "web"},
+    )
+    opened, planned = page.deeds.offer(request)["values"], page.plan("edit", name="web", form={"keepLast": "7"})
+    page.change("VolumeBackupPolicy", "web", retention={"keepLast": 30})
+    with pytest.raises(InvalidSpec, match="after you opened this form"):
+        page.deeds.propose(request | opened)
+    with pytest.raises(InvalidSpec, match="changed by somebody else"):
+        page.deeds.confirm(planned)
+    assert page.team.policy("web")["spec"]["retention"]["keepLast"] == 30
+
+    page.kube.merge_patch(path, {"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "apps"}}})
+    planned = page.plan("suspend", name="web")
+    assert "managed by Flux Kustomization apps" in planned["warnings"][0]
+    assert not page.plan("run", name="web")["warnings"]
+    page.site.run(MINUTE)  # a new status is no change
+    page.deeds.confirm(planned)
+
+    page.change("BackupBank", "main", accessMode="ReadOnly")
+    with pytest.raises(InvalidSpec, match="read-only"):
+        page.plan("run", name="web")
+    page.change("BackupBank", "main", accessMode="ReadWrite")
+
+
+@scene
+def a_restored_volume_is_marked_before_and_after_its_first_backup(page):
+    original, restored = page.team.disks["wal"].volume.id, page.team.volume_of(page.team.disks["wal"]).id
+    assert page.rows("volumes", volumeID=original, origin="")
+    assert page.rows("volumes", volumeID=restored, origin=f"restored from {original[:8]}")
+    assert page.site.command("backup", "--claim=wal", "--wait").code == 0
+    for name in ("volumes", "backups"):
+        assert page.rows(name, volumeID=restored)[0]["origin"].endswith(f"Z from {original[:8]}")
 
 
 @scene

@@ -8,6 +8,9 @@ from pydantic import Field
 
 from cinderbank.model import ApiModel, BackupULID, Conditions, Count, ObjectName, Time
 
+SYNC_ANNOTATION = "cinderbank.io/sync-request"
+"""On a BackupBank: each new value makes the operator sync the catalog at once."""
+
 
 class CatalogStatus(ApiModel):
     """Result of the last sync of the bank's RecoveryPoints."""
@@ -41,6 +44,9 @@ class CatalogStatus(ApiModel):
     """Why the last sync failed; unset if it succeeded."""
     message: Annotated[str, Field(max_length=1024)] | None = None
     """The same in words, with the way out."""
+    observed_request: Annotated[str, Field(max_length=64)] | None = None
+    """The annotation cinderbank.io/sync-request when the last sync began; empty if there was none. A new value of the
+    annotation starts a sync at once."""
 
 
 COPIED = "Copied"

@@ -18,6 +18,7 @@ from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.look import names_of, needs_attention
 from cinderbank.cli.where import TIMEOUT
 from cinderbank.client.advice import problems
+from cinderbank.client.catalog_sync import synced
 from cinderbank.client.cluster import KINDS, Cluster, kind_and_name, title
 from cinderbank.client.deletion import Deletion, begin, deletion_of, forget_points, namespace_of, withdrawn
 from cinderbank.client.points import point_of
@@ -89,6 +90,11 @@ def _named(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
     words = arguments.objects
     if len(words) > 1 and words[0].lower() in KINDS and not arguments.all:
         words = [name if is_backup_id(name) else f"{words[0]}/{name}" for name in words[1:]]
+    if arguments.all or any(map(is_backup_id, words)):
+        for bank in list(cluster.all(BACKUP_BANK)):
+            if arguments.bank in (None, bank["metadata"]["name"]):
+                for each in synced(cluster, bank).warnings:
+                    say(f"Warning: {each.message}")
     found = []
     for given in words:
         if arguments.all or is_backup_id(given):

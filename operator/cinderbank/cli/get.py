@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from contextlib import suppress
 
 from cinderbank.api.view import typed
 from cinderbank.cli.answers import print_json, print_table
@@ -13,8 +14,9 @@ from cinderbank.cli.look import NEWEST, catalogue_state, cells_of, moment_of, na
 from cinderbank.cli.volumes import get_volumes
 from cinderbank.cli.where import CLOUD
 from cinderbank.client.cluster import WORDS, kind_named, title
-from cinderbank.client.points import claim_in
-from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.client.points import claim_in, point_of
+from cinderbank.client.restored import restored_text
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 
 _KINDS = (*WORDS.values(), "volume")
@@ -62,8 +64,9 @@ def get(arguments: argparse.Namespace) -> int:
         if (not names or names & names_of(raw)) and (not arguments.problems or needs_attention(raw))
     ]
     if kinds == [RECOVERY_POINT]:
-        for bank in cluster.all(BACKUP_BANK):
-            say(catalogue_state(bank))
+        with suppress(Forbidden):
+            for bank in cluster.all(BACKUP_BANK, everywhere=arguments.all_namespaces):
+                say(f"{typed(bank).metadata.namespace}: " * arguments.all_namespaces + catalogue_state(bank))
     if missing := names.difference(*map(names_of, found)):
         raise SourceGone(f"no {WORDS[kinds[0]]} matches {', '.join(sorted(missing))}")
     if arguments.output == "json":
@@ -99,4 +102,8 @@ def _row(raw: Raw, arguments: argparse.Namespace) -> dict[str, object]:
     row: dict[str, object] = {"namespace": typed(raw).metadata.namespace if arguments.all_namespaces else ""}
     cells = cells_of(raw, wide=arguments.output == "wide")
     row |= {"name": title(raw)} | {name.lower(): cell for name, cell in cells.items()}
-    return row | ({"claim": claim_in(raw).partition("/")[2]} if raw["kind"] == VOLUME_BACKUP else {})
+    if raw["kind"] == VOLUME_BACKUP:
+        row["claim"] = claim_in(raw).partition("/")[2]
+    if raw["kind"] in (VOLUME_BACKUP, RECOVERY_POINT):
+        row["origin"] = restored_text(point.metadata) if (point := point_of(raw)) else ""
+    return row

@@ -25,7 +25,9 @@ from cinderbank.cli.restarted_pods import wait_for_pods
 from cinderbank.cli.terminal import Verbatim
 from cinderbank.client import points
 from cinderbank.client.advice import has_delivered, has_failed, is_reserved, is_stalled
+from cinderbank.client.bank_points import Listed
 from cinderbank.client.cancellation import TooLate, cancel, too_late
+from cinderbank.client.catalog_sync import Synced, synced
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.creation import create_once as create_once
 from cinderbank.client.plan import Planned, plan, volumes_in, with_lost
@@ -55,6 +57,17 @@ class InCluster:
     @cached_property
     def _bank(self) -> Raw:
         return self.cluster.bank(self._arguments.bank)
+
+    @cached_property
+    def _synced(self) -> Synced:
+        """The bank after a new sync of its catalog. `get` changes nothing, and says how old the catalog is instead."""
+        return Synced(self._bank) if "kind" in vars(self._arguments) else synced(self.cluster, self._bank)
+
+    def _listed(self) -> list[Listed]:
+        return points.in_cluster(self.cluster, BackupBank(self._synced.bank).metadata.name)
+
+    def catalog_state(self) -> str:
+        return catalogue_state(self._synced.bank)
 
     @property
     def bank_name(self) -> str:
@@ -91,14 +104,14 @@ class InCluster:
         return server_backups(names, self.cloud())
 
     def volumes(self, site: str | None) -> list[tuple[str, str]]:
-        say(catalogue_state(self._bank))
-        return volumes_in(self.cluster, self._bank, site)
+        say(self.catalog_state())
+        return volumes_in(self.cluster, self._synced.bank, site)
 
     def history(self) -> list[Point]:
-        return [each.point for each in points.in_cluster(self.cluster, self.bank_name)]
+        return [each.point for each in self._listed()]
 
     def catalogue(self) -> Catalogue:
-        return Catalogue(points.in_cluster(self.cluster, self.bank_name), self._made_elsewhere(), may_lag=True)
+        return Catalogue(self._listed(), self._made_elsewhere(), may_lag=True)
 
     def _made_elsewhere(self) -> list[Point]:
         wanted = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
@@ -107,7 +120,8 @@ class InCluster:
     def gaps(self) -> list[Warned]:
         asked = vars(self._arguments)
         needs_only_volumes = "kind" in asked or asked.get("claims") or (asked.get("all") and not asked.get("as_of"))
-        return points.catalogue_gaps(self._bank, newest_only=bool(needs_only_volumes))
+        bank, outdated = self._synced
+        return [*points.catalogue_gaps(bank, newest_only=bool(needs_only_volumes)), *outdated]
 
     def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
         return plan(self.cluster, {label: self._in_own_project(spec) for label, spec in specs.items()})

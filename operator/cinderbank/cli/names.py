@@ -10,6 +10,7 @@ from cinderbank.bank.layout import is_uuid
 from cinderbank.cli.backend import Backend, Project
 from cinderbank.cli.cluster import say
 from cinderbank.client.advice import Problem
+from cinderbank.client.restored import restored_text
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import VolumeFacts
 
@@ -65,7 +66,8 @@ def matching(volumes: Sequence[VolumeFacts], name: str) -> list[VolumeFacts]:
 
 def _problem(name: str, found: Sequence[VolumeFacts], known: Sequence[str]) -> Problem:
     if found:
-        message = f"{len(found)} volumes have the name {name!r}: {', '.join(each.id for each in found[:5])}"
+        ids = (f"{it.id} ({origin})" if (origin := restored_text(it.metadata)) else it.id for it in found[:5])
+        message = f"{len(found)} volumes have the name {name!r}: {', '.join(ids)}"
         return Problem("VolumeNameAmbiguous", message, "", "Give the id of the volume.")
     alike = "".join(f" Did you mean {each!r}?" for each in difflib.get_close_matches(name[:255], known, 1))
     action = f"Check the name, and that this is the project of the volume.{alike}"

@@ -29,6 +29,7 @@ from cinderbank.client.one_run import some
 from cinderbank.client.policy_changes import change_policy, change_warnings, with_schedule
 from cinderbank.client.policy_specs import (
     NIGHTLY,
+    labels_in,
     next_runs,
     pattern_of,
     policy_body,
@@ -49,22 +50,13 @@ WIDTH = 15
 _NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", given)), "name: use a-z, 0-9 and -")
 
 
-def _labels(given: str) -> dict[str, str]:
-    found = [re.fullmatch(r"\s*([\w./-]+)==?([\w.-]*)\s*", each) for each in given.split(",")]
-    if not all(found):
-        raise argparse.ArgumentTypeError(
-            f"{given!r} is not LABEL=VALUE. A policy selects claims by labels: kubectl label pvc NAME backup=nightly"
-        )
-    return {each[1]: each[2] for each in found if each}
-
-
 @options(
     Option("volumes", nargs="*", metavar="VOLUME", help="name or id of a Cinder volume, or a pattern such as 'db-*'"),
     [
         Option(
             "-l",
             "--claims",
-            type=_labels,
+            type=typed_by(labels_in),
             metavar="LABELS",
             help="the volumes of the claims with these labels, such as app=db",
         ),

@@ -38,7 +38,7 @@ def ui(arguments: argparse.Namespace) -> int:
     page = Actions(cluster_of(arguments), everywhere=not arguments.namespace)
     machine, downloads = Machine(partial(open_volume, arguments)), Downloads()
     files = Browsing(machine, downloads)
-    offered = page.view, page.prepare, page.plan, page.start, page.offer, page.propose, page.confirm
+    offered = page.view, page.refresh, page.prepare, page.plan, page.start, page.offer, page.propose, page.confirm
     of_files = files.open_files, files.list_files, files.download, files.downloaded, files.close_files
     actions = {each.__name__: each for each in (*offered, *of_files)}
     for number in (signal.SIGTERM, signal.SIGHUP):

@@ -10,14 +10,16 @@ from cinderbank.cli.answers import Row, print_json, print_table
 from cinderbank.cli.backend import Backend
 from cinderbank.cli.cluster import say
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.in_cluster import InCluster
 from cinderbank.cli.names import project_if_reachable
 from cinderbank.cli.where import backend_of
+from cinderbank.client.restored import restored_text
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.lineage import claim_of
 from cinderbank.runs.intents import is_temporary
 
-COLUMNS = "name claim volumeID sizeBytes status policies site newestAt"
+COLUMNS = "name claim volumeID sizeBytes status policies site newestAt origin"
 
 
 def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
@@ -28,6 +30,8 @@ def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
         project = project_if_reachable(backend)
         present = [each for each in project.volumes if not is_temporary(each)] if project else []
         rows = _rows(backend, present, is_complete=project is not None)
+        if isinstance(backend, InCluster):
+            say(backend.catalog_state())
         for each in backend.gaps():
             say(f"Warning: {each.message}")
     rows = [row for row in rows if not names or names & _names(row)]
@@ -40,7 +44,7 @@ def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
         return OK
     if project:
         say(f"Cloud: {project.whereabouts}")
-    unused = [name for name in ("claim", "policies") if not any(row[name] for row in rows)]
+    unused = [name for name in ("claim", "policies", "origin") if not any(row[name] for row in rows)]
     if not print_table(" ".join(name for name in COLUMNS.split() if name not in unused), rows):
         say("Nothing was found.")
     return OK
@@ -60,6 +64,7 @@ def _rows(backend: Backend, present: Sequence[VolumeFacts], *, is_complete: bool
             "sizeBytes": each.size_gib * GIB,
             "status": each.status,
             "policies": policies.get(each.id, []),
+            "origin": restored_text(each.metadata),
         }
         for each in sorted(present, key=lambda it: (it.name, it.id))
     ]
@@ -90,4 +95,5 @@ def _row(backups: Sequence[Point], name: str, created_for: tuple[str, str] | Non
         "site": backups[0].key.site if backups else "",
         "newestAt": newest and newest.at,
         "backupID": newest and newest.key.backup_id,
+        "origin": next(filter(None, (restored_text(each.metadata) for each in backups)), ""),
     }

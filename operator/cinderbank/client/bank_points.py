@@ -47,7 +47,8 @@ def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]
         return own
     found = {each: own for each in sites if (own := volumes(each))}
     if site or len(found) != 1:
-        raise InvalidSpec(f"choose a site with --site; the bank has backups of: {', '.join(found) or 'none'}")
+        problem = f"site {site} has no backups" if site else "choose a site with --site"
+        raise InvalidSpec(f"{problem}; the bank has backups of: {', '.join(found) or 'none'}")
     return found.popitem()[1]
 
 

@@ -196,6 +196,12 @@ def volumes_in(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str,
         if backup.spec.bank_ref.name == name and (is_ready(raw) or point_of(raw)):
             found.add((backup.status.site or "", or_empty(backup.status.source, SourceVolume).id))
     sites = sorted({each for each, _ in found})
-    if site not in sites and (site or len(sites) != 1):
-        raise InvalidSpec(f"choose a site with --site; {title(bank)} has backups of: {', '.join(sites) or 'none'}")
+    if not sites or (site and site not in sites):
+        raise InvalidSpec(
+            f"the catalog of {title(bank)} has no backups{f' of site {site}' if site else ''}; it has backups of:"
+            f" {', '.join(sites) or 'none'}. It may lack those made after {catalog.last_sync_time:%Y-%m-%dT%H:%M:%SZ};"
+            f" `cinderbank bank ls --bank {name}` reads the bank itself"
+        )
+    if not site and len(sites) > 1:
+        raise InvalidSpec(f"choose a site with --site; {title(bank)} has backups of: {', '.join(sites)}")
     return sorted(each for each in found if site in (None, each[0]))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
@@ -12,6 +13,7 @@ from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
 from cinderbank.bank.layout import is_uuid
 from cinderbank.durations import duration_text
+from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
 from cinderbank.model import API_VERSION, parse_duration
@@ -27,6 +29,16 @@ def selector_of(volumes: Sequence[str], *, are_patterns: bool = True) -> Raw:
     ids = [each.lower() for each in volumes if is_uuid(each.lower())]
     names = [each if are_patterns else escape(each) for each in volumes if not is_uuid(each.lower())]
     return {field: found for field, found in (("volumeIDs", ids), ("volumeNames", names)) if found}
+
+
+def labels_in(given: str) -> dict[str, str]:
+    """Reads LABEL=VALUE,... Raises InvalidSpec."""
+    found = [re.fullmatch(r"\s*([\w./-]+)==?([\w.-]*)\s*", each) for each in given.split(",")]
+    if not all(found):
+        raise InvalidSpec(
+            f"{given!r} is not LABEL=VALUE. A policy selects PVCs by labels: kubectl label pvc NAME backup=nightly"
+        )
+    return {each[1]: each[2] for each in found if each}
 
 
 def policy_spec(

@@ -40,6 +40,7 @@ from cinderbank.controllers.recovery_points import Catalogue, owner_reference
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, Retryable, StoreFull, Unavailable
 from cinderbank.facts import BackupCount, JobAbsent, JobFailed, JobRunning, StoreCapabilities
 from cinderbank.kube.client import KubeApi
+from cinderbank.kube.known import sync_request_of
 from cinderbank.kube.objects import BANK_CHECK, Key, Raw
 from cinderbank.kube.paths import collection_path, object_path
 from cinderbank.model import API_VERSION, Condition, condition_of, parse_duration, seconds_left
@@ -108,7 +109,7 @@ class BankReconciler:
         generation = raw["metadata"].get("generation", 0)
         dues = (
             maintenance_due_seconds(spec, before, self._context.clock.now()),
-            self._catalogue.due_seconds(spec, before, generation),
+            self._catalogue.due_seconds(spec, before, generation, sync_request_of(raw)),
         )
         return min([seconds, self._follow(key, raw, spec), *map(_soon, dues)])
 
@@ -120,12 +121,12 @@ class BankReconciler:
             interval = parse_duration(spec.catalog.interval, "spec.catalog.interval")
         except InvalidSpec:  # the catalogue reports it, unless it is suspended
             interval = parse_duration(spec.validation.interval, "spec.validation.interval")
-        return self._losses.follow(key, raw["metadata"].get("generation", 0), interval, why_gone)
+        return self._losses.follow(key, raw["metadata"].get("generation", 0), interval, why_gone, sync_request_of(raw))
 
     def _maintain_or_sync(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
         """Does one of the two per tick, as each writes the status that the tick has read. They take turns, as the sync
         of RecoveryPoints may never run out of work."""
-        due = self._catalogue.due_seconds(spec, before, raw["metadata"].get("generation", 0))
+        due = self._catalogue.due_seconds(spec, before, raw["metadata"].get("generation", 0), sync_request_of(raw))
         maintenance_due = maintenance_due_seconds(spec, before, self._context.clock.now())
         if due == 0.0 and not (maintenance_due == 0.0 and key.uid in self._synced):
             self._synced.add(key.uid)

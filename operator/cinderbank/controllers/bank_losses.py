@@ -55,8 +55,8 @@ class _Backup:
 class _Round:
     """One comparison of a bank with its VolumeBackups. It works in slices, as the catalogue does."""
 
-    basis: tuple[int, str]
-    """The generation of the BackupBank, and why its bank is gone. When they change, a new round begins."""
+    basis: tuple[int, str, str]
+    """The generation of the BackupBank, why its bank is gone, and the request for a sync. A change begins a new round."""
     next_at: datetime
     doubted: deque[_Backup] = field(default_factory=deque)
     damaged: Set[SessionRef] = frozenset()
@@ -72,10 +72,10 @@ class Losses:
     def forget(self, key: Key) -> None:
         self._rounds.pop(key.uid, None)
 
-    def follow(self, key: Key, generation: int, interval: timedelta, why_gone: str = "") -> float:
+    def follow(self, key: Key, generation: int, interval: timedelta, why_gone: str = "", request: str = "") -> float:
         """Runs a slice if one is due, and returns the seconds until the next one. `why_gone` is the message of a
         validation that has found no bank, or another one. Raises no CinderbankError."""
-        now, basis = self._context.clock.now(), (generation, why_gone)
+        now, basis = self._context.clock.now(), (generation, why_gone, request)
         known = self._rounds.get(key.uid)
         if known is None or known.basis != basis:
             known = self._rounds[key.uid] = _Round(basis, now)

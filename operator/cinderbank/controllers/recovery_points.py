@@ -22,6 +22,7 @@ from cinderbank.api.recovery_point import (
     Present,
     labels_of,
     plan,
+    point_name,
     shown_tags,
     status_of,
 )
@@ -30,6 +31,7 @@ from cinderbank.controllers.context import Context
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from cinderbank.kube.client import KubeApi
+from cinderbank.kube.known import sync_request_of
 from cinderbank.kube.objects import RECOVERY_POINT, Key, Raw, time_of
 from cinderbank.kube.paths import collection_path, object_path
 from cinderbank.kube.records import apply_status
@@ -70,14 +72,16 @@ class Catalogue:
         self._syncing: dict[str, object] = {}
         self._skipped: dict[str, _Skipped] = {}
 
-    def due_seconds(self, spec: BackupBankSpec, status: BackupBankStatus, generation: int) -> float | None:
+    def due_seconds(
+        self, spec: BackupBankSpec, status: BackupBankStatus, generation: int, request: str = ""
+    ) -> float | None:
         """Returns the seconds until the next slice; None if the sync is suspended."""
         if spec.catalog.suspend:
             return None
         before = status.catalog
         if before is None or before.last_try_time is None:
             return 0.0
-        if before.observed_generation != generation:
+        if before.observed_generation != generation or request not in ("", before.observed_request):
             return 0.0
         interval = parse_duration(spec.catalog.interval, "spec.catalog.interval")
         if before.reason is not None:
@@ -108,6 +112,7 @@ class Catalogue:
     def _try(self, key: Key, raw: Raw, spec: BackupBankSpec, before: CatalogStatus) -> CatalogStatus:
         now, generation = self._context.clock.now(), raw["metadata"].get("generation", 0)
         tried: dict[str, Any] = {"observed_generation": generation, "last_try_time": now.replace(microsecond=0)}
+        tried["observed_request"] = sync_request_of(raw)
         try:
             skipped = self._skipped_of(key, generation)
             choice = spec.catalog.to_choice(now)
@@ -365,6 +370,14 @@ class KubeRecoveryPoints:
             # One backup with unexpected content must never stop the RecoveryPoints of the others.
             message = f"the API server rejects the content of its manifest: {error.message}"
             self._write(raw, Unreadable("DataCorrupt", message), degraded)
+
+
+def forget_point(api: KubeApi, namespace: str, bank: str, key: PointKey) -> None:
+    """Deletes the RecoveryPoint of a backup that was just deleted. After an error, the next sync does it."""
+    path = object_path(RECOVERY_POINT, namespace, point_name(bank, key))
+    with suppress(CinderbankError):
+        if (raw := api.get(path)) and _key(raw.get("spec") or {}) == key:
+            api.delete(path, raw["metadata"]["uid"])
 
 
 def owner_reference(bank: str, uid: str) -> dict[str, Any]:

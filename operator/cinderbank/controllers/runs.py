@@ -29,6 +29,7 @@ from cinderbank.controllers.context import Cloud, Context, OpenBank, claims_refu
 from cinderbank.controllers.devices import KubeDevices
 from cinderbank.controllers.left import PATIENCE
 from cinderbank.controllers.ownership import Ownership, asks_to_adopt
+from cinderbank.controllers.recovery_points import forget_point
 from cinderbank.controllers.sets import SetOf
 from cinderbank.controllers.without_bank import ClosedBank, works_without_bank
 from cinderbank.errors import (
@@ -42,7 +43,7 @@ from cinderbank.errors import (
     SourceGone,
     Unavailable,
 )
-from cinderbank.facts import BackupId, Named, VolumeId
+from cinderbank.facts import BackupId, Named, PointKey, VolumeId
 from cinderbank.kube.claims import KubeClaims, VolumeHandles
 from cinderbank.kube.client import is_torn_down
 from cinderbank.kube.hooks import PodHooks
@@ -205,6 +206,9 @@ class Reconciler(ABC):
         has_bank = not isinstance(world.bank, ClosedBank)
         record = Record(identity, replace(request(), **recalled), self._resumed(key, memory, has_bank))
         result = tick(self.kind, record, world)
+        if result.step == "DeleteFromBank" and result.error is None and memory.source:
+            deleted = PointKey(memory.site, memory.backup_id, memory.source.id)
+            forget_point(self._context.api, key.namespace, named.bank_name, deleted)
         after = result.memory.last_error
         self._reserve(key, raw, record.request, result.memory, world.project)
         self._line_up(key, raw, result.memory, result.error)

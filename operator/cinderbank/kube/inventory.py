@@ -87,7 +87,8 @@ class Inventory:
             self._objects[key] = known
             # Users change these two. The rest is written by the operator.
             changed = before is None or (before.generation, before.deleting) != (known.generation, known.deleting)
-            must_run = changed and not known.finished
+            is_asked = before is not None and before.sync_request != known.sync_request
+            must_run = (changed or is_asked) and not known.finished
             changed = changed or (before is not None and (before.ready, before.version) != (known.ready, known.version))
             if before is None or before.references != known.references:
                 self._unlink(key, before)

@@ -14,7 +14,7 @@ from functools import lru_cache
 from typing import Any
 
 from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
-from cinderbank.api.bank_status import COPIED
+from cinderbank.api.bank_status import COPIED, SYNC_ANNOTATION
 from cinderbank.api.run_status import ClaimStatus, Outcome, SourceVolume
 from cinderbank.api.view import (
     EPOCH,
@@ -86,6 +86,7 @@ class Known:
     version: str = ""
     """Only for a BackupBank: changes with its spec and its keys."""
     is_read_only: bool = field(default=False, kw_only=True)
+    sync_request: str = field(default="", kw_only=True)
     committed: tuple[str, BackupId, str] | None = None
     """Only for a VolumeBackup that was committed and is not being deleted: site, id, and the reason of status.loss."""
 
@@ -106,10 +107,15 @@ def known_of(raw: Mapping[str, Any]) -> Known:
         figures=_figures(found) if isinstance(found, VolumeBackupPolicy) else {},
         version=_bank_version(found) if isinstance(found, BackupBank) else "",
         is_read_only=isinstance(found, BackupBank) and is_read_only(found.spec),
+        sync_request=sync_request_of(raw) if isinstance(found, BackupBank) else "",
         uncopied_since=_uncopied_since(found) if isinstance(found, BackupBank) else None,
         committed=_committed(found.status) if isinstance(found, VolumeBackup) and not deleting else None,
         intact=_intact(found) if isinstance(found, BankCheck) else None,
     )
+
+
+def sync_request_of(bank: Mapping[str, Any]) -> str:
+    return BackupBank(bank).metadata.annotations.get(SYNC_ANNOTATION, "")[:64]
 
 
 def next_try_at(raw: Mapping[str, Any]) -> datetime | None:

@@ -2,26 +2,32 @@
 
 from __future__ import annotations
 
+import math
 import threading
 import time
+from contextlib import suppress
 from dataclasses import asdict, replace
 from typing import Annotated, Literal
 
 from pydantic import Field
 
+from cinderbank.client.catalog_sync import request_sync, synced
 from cinderbank.client.cluster import Cluster, credentials_named
 from cinderbank.client.creation import create_once, with_name
 from cinderbank.client.plan import plan
-from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.errors import Forbidden
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.model import ApiModel, ObjectName
 from cinderbank.ui.deeds import Deeds
-from cinderbank.ui.lists import Lists, lists_of
+from cinderbank.ui.lists import Lists, Row, lists_of
 from cinderbank.ui.mirror import Mirror
 from cinderbank.ui.nights import DAY_SECONDS
 from cinderbank.ui.plans import Plans, refusal, suggested_credentials
 
 FRESH_SECONDS = 10
 """Lists are computed again after this time even without a change: backups grow old."""
+MOST_SYNCS = 20
+"""One refresh makes the operator list at most this many banks."""
 
 
 class View(ApiModel):
@@ -55,6 +61,8 @@ class Form(ApiModel):
     volume_type: str = ""
     zone: str = ""
     salvage: bool = False
+    newest_of: str = ""
+    """The id of a volume. The operator then takes its newest backup in the bank, instead of the one that was listed."""
 
     def to_spec(self) -> Raw:
         backup = self.backup
@@ -64,8 +72,11 @@ class Form(ApiModel):
             "availabilityZone": self.zone,
             "persistentVolumeClaim": self.claim and {"name": self.claim},
         }
+        which: Raw = {"backupID": backup.backup_id, "site": backup.site}
+        if self.newest_of:
+            which = {"selector": {"volumeID": self.newest_of, "site": backup.site}}
         return {
-            "source": {"bank": {"bankRef": {"name": backup.bank}, "backupID": backup.backup_id, "site": backup.site}},
+            "source": {"bank": {"bankRef": {"name": backup.bank}, **which}},
             "cloudCredentialsRef": credentials_named(self.credentials),
             "target": {field: value for field, value in target.items() if value},
             "salvage": self.salvage,
@@ -74,6 +85,11 @@ class Form(ApiModel):
 
 class Start(ApiModel):
     restore: str
+
+
+class Refresh(ApiModel):
+    namespace: ObjectName | None = None
+    older_than_seconds: Annotated[int, Field(ge=0, le=DAY_SECONDS)] = 0
 
 
 class Actions:
@@ -98,7 +114,28 @@ class Actions:
             page["rows"] = [row | {"nights": lists.nights(row, noon, view.nights)} for row in page["rows"]]
         if page := pages.get("backups"):
             page["rows"] = [row | {"proofs": lists.proofs.of(row)} for row in page["rows"]]
-        return {**state, "counts": lists.counts, "notes": lists.notes, "lists": pages}
+        oldest = next(iter(self._banks(view.volume[0] if view.volume else None)), None)
+        return {**state, "counts": lists.counts, "notes": lists.notes, "lists": pages, "oldestCatalog": oldest}
+
+    def _banks(self, namespace: str | None) -> list[Row]:
+        """Those with the oldest catalogs come first."""
+        rows = (row for row in self._lists().rows["banks"] if namespace in (None, row["namespace"]))
+        return sorted(rows, key=lambda row: row["syncedAt"])
+
+    def refresh(self, request: object) -> Raw:
+        """Asks the operator to sync the oldest catalogs, and does not wait. The lists follow by themselves."""
+        asked = Refresh.read(request, "request")
+        since = time.time() - asked.older_than_seconds if asked.older_than_seconds else math.inf
+        due = [row for row in self._banks(asked.namespace) if row["canSync"] and row["syncedAt"] < since]
+        requested, refused = 0, ""
+        for row in due[:MOST_SYNCS]:
+            cluster = replace(self._cluster, namespace=row["namespace"])
+            if lacking := refusal(cluster, [("patch", BACKUP_BANK)]):
+                refused = lacking
+            elif bank := cluster.get(BACKUP_BANK, row["name"]):
+                request_sync(cluster, bank)
+                requested += 1
+        return {"requested": requested, "refusal": refused}
 
     def _lists(self) -> Lists:
         with self._lock:
@@ -119,18 +156,27 @@ class Actions:
         """Waits for the operator's plan. If the restore is possible, the answer has its name for `start`."""
         form = Form.read(request, "request")
         cluster = replace(self._cluster, namespace=form.backup.namespace)
+        outdated = _sync_catalog(cluster, form.backup.bank) if form.newest_of else []
         [planned] = plan(cluster, {form.name: form.to_spec()})
         if planned.problem:
             return {"problem": asdict(planned.problem)}
-        backup = form.backup
-        planned = planned.noting(
-            self._lists().warnings.get((backup.namespace, backup.bank, backup.site, backup.backup_id), ())
-        )
+        backup, chosen = form.backup, planned.resolved.backup_id
+        planned = planned.noting(self._lists().warnings.get((backup.namespace, backup.bank, backup.site, chosen), ()))
         body = with_name(planned.body)
         name = body["metadata"]["name"]
         self._restores.keep(lambda: {"restore": create_once(cluster, body)["metadata"]["name"]}, name)
-        return {"restore": name, "plan": planned.row, "warnings": planned.warnings}
+        if chosen != backup.backup_id:
+            outdated.append("The list showed another backup. This is the newest usable one that the bank has now.")
+        return {"restore": name, "plan": planned.row, "warnings": [*planned.warnings, *outdated]}
 
     def start(self, request: object) -> Raw:
         """Creates the restore of a plan. Its name is fixed, so a second click creates no second volume."""
         return self._restores.start(Start.read(request, "request").restore)
+
+
+def _sync_catalog(cluster: Cluster, name: str) -> list[str]:
+    """Only the catalog tells that another volume has replaced the chosen one. Returns warnings."""
+    with suppress(Forbidden):
+        if bank := cluster.get(BACKUP_BANK, name):
+            return [each.message for each in synced(cluster, bank).warnings]
+    return []

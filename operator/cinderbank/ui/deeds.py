@@ -13,6 +13,7 @@ from cinderbank.model import ApiModel, shown
 from cinderbank.ui.lists import Lists
 from cinderbank.ui.objects import Cancel, Delete, Retry
 from cinderbank.ui.plans import Deed, Plans, refusal
+from cinderbank.ui.policies import Edit, Resume, RunNow, Suspend
 from cinderbank.ui.protection import BackUp, Protect
 from cinderbank.ui.rollback import RollBack
 
@@ -23,6 +24,10 @@ DEEDS: Mapping[str, type[Deed]] = {
     "cancel": Cancel,
     "delete": Delete,
     "rollback": RollBack,
+    "run": RunNow,
+    "suspend": Suspend,
+    "resume": Resume,
+    "edit": Edit,
 }
 
 

@@ -25,8 +25,12 @@ from cinderbank.api.view import (
 from cinderbank.api.volume_backup_policy import Unprotected
 from cinderbank.bank.choice import Point, bounded, passed_over, superseded
 from cinderbank.client.advice import activity, problems, word_for
+from cinderbank.client.catalog_sync import takes_requests
 from cinderbank.client.cluster import WORDS
 from cinderbank.client.locks import shown_setting
+from cinderbank.client.policy_changes import manager_of
+from cinderbank.client.policy_words import retention_in_words, schedule_in_words, selection_in_words
+from cinderbank.client.restored import restored_text
 from cinderbank.facts import Warned
 from cinderbank.kube.known import rpo_seconds
 from cinderbank.kube.objects import (
@@ -38,6 +42,7 @@ from cinderbank.kube.objects import (
     VOLUME_RESTORE,
     Name,
 )
+from cinderbank.lineage import RESTORED_FROM
 from cinderbank.runs.record import TERMINAL_PHASES
 from cinderbank.ui.mirror import Item, unix_time
 from cinderbank.ui.nights import Proofs, nights_of
@@ -176,6 +181,7 @@ def _backups(of: Mapping[str, list[Item]], now: float) -> tuple[list[Row], dict[
                 "lockedUntil": locked_until or None,
                 "locked": locked_until > now,
                 "past": (item.namespace, item.bank) in past,
+                "origin": restored_text(shown.metadata) if shown else "",
                 "inBankAt": item.ended_at if key in made else item.created_at,
             }
         )
@@ -225,6 +231,8 @@ class Volume:
     """Kind and name of an object that has the credentials for it."""
     cinder_name: str = ""
     """Empty unless it is known exactly. `name` may be that of a claim."""
+    origin: str = ""
+    """Empty unless a restore made it."""
 
     @property
     def is_own(self) -> bool:
@@ -253,6 +261,7 @@ def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row], now: float) -
     for row in backups:
         volume = volumes[row["namespace"], row["volumeID"]]
         volume.name = volume.name or row["volume"]
+        volume.origin = volume.origin or row["origin"]
         volume.backups.append(row)
     for policy in of[VOLUME_BACKUP_POLICY]:
         for each in (*VolumeBackupPolicy(policy.raw).status.volumes, *_unprotected(policy).volumes):
@@ -264,6 +273,10 @@ def _volumes(of: Mapping[str, list[Item]], backups: Sequence[Row], now: float) -
         for key in _selected(policy, volumes):
             volumes[key].policies.append(promise)
             volumes[key].known_by = policy.kind, volumes[key].policies[0].name
+    for item in of[VOLUME_RESTORE]:  # until a restored volume has a backup, only its restore tells
+        restore = VolumeRestore(item.raw)
+        if item.backup_id and (made := volumes.get((item.namespace, restore.status.created_volume_id or ""))):
+            made.origin = made.origin or restored_text({RESTORED_FROM: item.volume_id})
     return volumes
 
 
@@ -312,6 +325,7 @@ def _volume_row(key: Name, volume: Volume, now: float) -> Row:
         "site": newest["site"] if newest else "",
         "backups": len({row["backupID"] for row in good}),
         "newest": newest,
+        "origin": volume.origin,
     }
 
 
@@ -461,6 +475,11 @@ def _policy_row(item: Item, now: float) -> Row:
         "nextRun": next_run,
         "selected": status.volumes_selected,
         "covered": status.volumes_covered,
+        "suspended": spec.suspend,
+        "runs": schedule_in_words(spec.schedule),
+        "selects": selection_in_words(spec),
+        "keeps": retention_in_words(spec.retention),
+        "manager": manager_of(item.raw or {}),
     }
 
 
@@ -483,4 +502,6 @@ def _bank_row(item: Item) -> Row:
         "stored": counts.stored if counts else None,
         "copyTo": copy_to.name if copy_to else None,
         "uncopied": copies.missing if copies else None,
+        "syncedAt": unix_time(or_empty(bank.status.catalog, CatalogStatus).last_sync_time),
+        "canSync": takes_requests(item.raw or {}),
     }

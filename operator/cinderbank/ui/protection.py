@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
 from itertools import islice
 from typing import Annotated
 
@@ -17,12 +16,14 @@ from cinderbank.api.volume_backup_policy import Keep, VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
 from cinderbank.client.cluster import Cluster, credentials_named, credentials_of, credentials_text, new, title
 from cinderbank.client.creation import create_once, with_name
-from cinderbank.client.policy_specs import NIGHTLY, next_runs, policy_body, policy_spec, selector_of, usual_rpo
+from cinderbank.client.policy_specs import NIGHTLY, policy_body, policy_spec, selector_of, usual_rpo
+from cinderbank.client.policy_words import schedule_in_words
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.client import LIST_CHUNK
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.ui.lists import Lists, Volume
 from cinderbank.ui.plans import Deed, Plan, Right, done
+from cinderbank.ui.policies import shown_runs
 
 
 class _OfVolume(Deed):
@@ -143,7 +144,7 @@ class Protect(_OfVolume):
         spec = policy_spec(selector, self.schedule, self.time_zone, retention, self.bank, credentials)
         spec |= {"rpo": rpo} if (rpo := usual_rpo(spec)) else {}
         spec |= {"trigger": "first"} if self.at_once else {}
-        runs = [f"{each:%a %d %b %Y, %H:%M %Z}" for each in next_runs(spec, datetime.now(UTC))]
+        runs = shown_runs(spec)
         taken = InvalidSpec(f"namespace {self.namespace} has a policy {name!r} already; choose another name")
         if cluster.get(VOLUME_BACKUP_POLICY, name):
             raise taken
@@ -158,6 +159,7 @@ class Protect(_OfVolume):
         named = self.known(lists).cinder_name or self.volume
         lines = {"Policy": name, **lines} | {
             "Selects": f"each volume named {named}" if "volumeNames" in selector else "the volume with this id",
+            "Schedule": schedule_in_words(self.schedule),
             "Next runs": ["now"] * self.at_once + runs,
             "Keeps": kept or "all backups",
             "Too old after": rpo,

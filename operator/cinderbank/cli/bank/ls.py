@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 from functools import partial
+from itertools import chain, islice
 from operator import attrgetter
 
 from cinderbank.bank import catalog, scrub
@@ -21,6 +22,7 @@ from cinderbank.cli.bank_file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.moments import AT
+from cinderbank.client.restored import restored_text
 from cinderbank.facts import PointKey
 from cinderbank.lineage import claim_of
 from cinderbank.ports.bank import Described
@@ -62,10 +64,9 @@ def ls(arguments: argparse.Namespace) -> int:
             answers.print_json({"backups": list(rows), "more": more})
             return OK
         locks = " lockedUntil" if bank.lock or (not arguments.all and any(it.locked_until for it in found)) else ""
-        if (
-            answers.print_table("backupID begun site volumeID sizeBytes storedBytes state name claim" + locks, rows)
-            == 0
-        ):
+        first = list(islice(rows, answers.ROWS_AT_ONCE))
+        columns = "backupID begun site volumeID sizeBytes storedBytes state name claim" + locks
+        if not answers.print_table(columns + " origin" * any(row["origin"] for row in first), chain(first, rows)):
             print("no backups", file=sys.stderr)
         if more:
             print(f"only the newest {arguments.limit} are shown; use --limit N for more", file=sys.stderr)
@@ -95,6 +96,7 @@ def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> 
             "name": about and about.volume_name,
             "claim": claim and "/".join(claim),
             "lockedUntil": entry.locked_until,
+            "origin": about and restored_text(about.volume_metadata),
         }
 
     with closing(side_by_side((partial(row, each) for each in entries), catalog.READERS)) as reading:

@@ -40,8 +40,41 @@ function ofObject(deed, verb, isGrave) {
   };
 }
 
+function ofPolicy(deed, { namespace, name }, verb, looks, form) {
+  return asking({ deed, namespace, name }, { title: `${verb} policy ${name}`, subject: `Namespace ${namespace}`, button: `${verb} policy`, ...looks }, form);
+}
+
+function edit(row) {
+  let offered;
+  const input = (label, name, attributes) =>
+    name in offered.form && field(label, name, offered.form[name], { maxlength: 1000, placeholder: "none", ...attributes });
+  const deed = ofPolicy("edit", row, "Edit", { button: "Save policy", isGrave: true }, (values) => {
+    offered = values;
+    return {
+      fields: [
+        el("div.fields", input("Schedule, as for cron", "schedule", REQUIRED), input("Time zone", "timeZone", REQUIRED)),
+        el("div.fields.counts", ["Last", "Hourly", "Daily", "Weekly", "Monthly", "Yearly"].map((it) => input(`Keep ${it.toLowerCase()}`, `keep${it}`, COUNT))),
+        more(false, [
+          input("Keep all within, such as 3d", "keepWithin"),
+          input("Too old after (RPO), such as 26h", "rpo"),
+          input("PVC labels, such as app=db", "labels"),
+          input("Volume names, such as db-*, logs", "volumeNames"),
+          input("Volume ids", "volumeIDs"),
+        ]),
+      ],
+    };
+  });
+  // The dialog leaves out empty fields. Here they remove a setting.
+  const form = (values) => Object.fromEntries(Object.keys(offered.form).map((name) => [name, values[name] ?? ""]));
+  return { ...deed, plan: (values) => deed.plan({ version: offered.version, form: form(values) }) };
+}
+
 export const DEEDS = {
   restore,
+  edit,
+  run: (row) => ofPolicy("run", row, "Run"),
+  suspend: (row) => ofPolicy("suspend", row, "Suspend", { isGrave: true }),
+  resume: (row) => ofPolicy("resume", row, "Resume"),
   retry: (row) => ofObject("retry", "Retry", row.what === "restore")(row), // it may swap the volumes of live claims
   cancel: ofObject("cancel", "Cancel", true),
   delete: ofObject("delete", "Delete", true),

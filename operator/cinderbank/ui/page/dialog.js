@@ -26,6 +26,13 @@ export const credentials = (value) => field("Cloud credentials", "credentials", 
 export const more = (isOpen, fields, ...rest) =>
   el("details", isOpen && { open: "" }, el("summary", "More options"), el("div.fields", fields), rest);
 
+/** Shows a message for a few seconds. */
+export function announce(severity, text) {
+  find("#done").replaceChildren(notice(severity, text));
+  clearTimeout(doneTimer);
+  doneTimer = setTimeout(() => find("#done").replaceChildren(), DONE_MS);
+}
+
 /** Shows the contents below the form, and the button with this id. */
 function show(button, ...contents) {
   step += 1;
@@ -102,9 +109,7 @@ find("#start").addEventListener("click", async () => {
   fieldset.disabled = false;
   if (!answer) return;
   dialog.close();
-  find("#done").replaceChildren(notice("good", answer.done));
-  clearTimeout(doneTimer);
-  doneTimer = setTimeout(() => find("#done").replaceChildren(), DONE_MS);
+  announce("good", answer.done);
   if (answer.view) location.hash = new URLSearchParams({ view: answer.view, search: answer.search });
 });
 

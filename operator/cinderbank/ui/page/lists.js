@@ -12,6 +12,7 @@ const when = (unixTime) => lines(age(unixTime), unixTime && date(unixTime));
 const claim = (row) => row.claim && `claim ${row.claim}`;
 const health = (fault, good) => (fault ? badge("bad", fault) : badge("good", good));
 const named = (row) => row.volume || row.volumeID;
+const origin = (row) => row.origin && el("small.origin", row.origin);
 const volumeLink = (row, key) => el("a", {
   href: address({ view: "volume", namespace: row.namespace, id: row.volumeID }),
   "data-key": joined(row.namespace, row.volumeID, key),
@@ -29,8 +30,8 @@ function button(text, deed, subject, about) {
 const buttons = (...all) => all.flat().some(Boolean) && el("div.buttons", all);
 
 function backupButton(text, deed, backup) {
-  const { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault } = backup;
-  const subject = { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault };
+  const { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest } = backup;
+  const subject = { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest };
   return button(text, deed, subject, `${named(backup)} as of ${date(time)}`);
 }
 
@@ -42,7 +43,16 @@ function volumeButtons(row) {
   return buttons(
     row.own && !row.policy && button("Protect", "protect", subject, named(row)),
     row.own && button("Back up", "backup", subject, named(row)),
-    row.newest && backupButton("Restore", "restore", row.newest));
+    row.newest && backupButton("Restore", "restore", { ...row.newest, isNewest: true }));
+}
+
+function policyButtons({ namespace, name, suspended }) {
+  const change = (text, deed) => button(text, deed, { namespace, name }, `policy ${name}`);
+  return buttons(
+    change("Run now", "run"),
+    suspended ? change("Resume", "resume") : change("Suspend", "suspend"),
+    change("Edit", "edit"),
+    objectButton("Delete", { namespace, name, what: "policy" }));
 }
 
 /** Returns a function that shows rows. `columns` has a function for each heading. */
@@ -95,7 +105,7 @@ export function volume(row) {
   return el("section", { id: "volume" },
     el("header",
       el("div", el("h2", named(row), " ", badge(row.severity, row.state)),
-        el("small", joined(claim(row), `namespace ${row.namespace}`, row.volumeID, backedUpBy(row))), newer(row.warnings)),
+        el("small", joined(claim(row), `namespace ${row.namespace}`, row.volumeID, backedUpBy(row))), origin(row), newer(row.warnings)),
       volumeButtons(row)),
     el("div.card", history(row.nights)),
     legend("Stored is what the backups of a night added to the bank."));
@@ -110,7 +120,7 @@ export const LISTS = {
     title: "Volumes",
     empty: "No volume is known yet. Choose Back up or Protect beside a bank in the overview.",
     show: table({
-      Volume: (row) => [lines(volumeLink(row), whereItIs(row)), newer(row.warnings)],
+      Volume: (row) => [lines(volumeLink(row), whereItIs(row)), origin(row), newer(row.warnings)],
       State: (row) => lines(badge(row.severity, row.state), backedUpBy(row)),
       "Newest backup": (row) => row.newest && [when(row.newest.time), row.warnings.length > 0 && badge("warning", "Not the newest")],
       Nights: (row) => strip(row.nights),
@@ -123,7 +133,7 @@ export const LISTS = {
     title: "Backups",
     empty: "There are no backups yet.",
     show: table({
-      Volume: (row) => lines(volumeLink(row, joined(row.bank, row.backupID)), joined(claim(row), row.namespace, row.backupID)),
+      Volume: (row) => [lines(volumeLink(row, joined(row.bank, row.backupID)), joined(claim(row), row.namespace, row.backupID)), origin(row)],
       State: (row) => lines(health(row.fault, "Ready"), inWords(row.proofs)),
       Snapshot: (row) => [when(row.time), el("div", lock(row))],
       Bank: (row) => lines(joined(row.bank, row.site),
@@ -139,11 +149,14 @@ export const LISTS = {
     title: "Policies",
     empty: "There is no policy. Choose Protect beside a volume.",
     show: table({
-      Policy: (row) => lines(el("b", row.name), joined(row.namespace, `bank ${row.bank}`)),
+      Policy: (row) => [
+        lines(el("b", row.name), joined(row.namespace, `bank ${row.bank}`, row.manager && `managed by ${row.manager}`)),
+        el("small", `Selects ${row.selects}`),
+      ],
       State: (row) => lines(badge(row.severity, row.state), `${number(row.covered)} of ${number(row.selected)} volumes backed up`),
       "Next run": (row) => (row.nextRun ? lines(due(row.nextRun), date(row.nextRun)) : "–"),
-      Schedule: (row) => lines(el("code", row.schedule), row.timeZone),
-      Action: (row) => buttons(objectButton("Delete", { ...row, what: "policy" })),
+      Schedule: (row) => [lines(el("span", { title: row.schedule }, row.runs), row.timeZone), el("small", `Keeps ${row.keeps}`)],
+      Action: policyButtons,
     }),
   },
   banks: {
@@ -152,7 +165,7 @@ export const LISTS = {
     show: table({
       Bank: (row) => lines(el("b", row.name), joined(row.namespace, row.site)),
       State: (row) => lines(health(row.fault, "Ready"), access(row)),
-      Backups: (row) => lines(number(row.backups), row.stored),
+      Backups: (row) => lines(number(row.backups), joined(row.stored, row.syncedAt && `listed ${age(row.syncedAt)}`)),
       "Copies in": (row) => lines(row.copyTo ?? "–", row.uncopied && `${number(row.uncopied)} not copied yet`),
       Action: ({ namespace, name, readOnly }) => !readOnly && buttons(
         button("Protect…", "protect", { namespace, bank: name }, `a volume with bank ${name}`),

@@ -1,13 +1,14 @@
 // Shows the lists and keeps them current. View, search and position are in the address.
 
 import { DEEDS } from "./deeds.js";
-import { openDialog } from "./dialog.js";
+import { announce, openDialog } from "./dialog.js";
 import { openFiles } from "./files.js";
 import { LISTS, address, link, volume } from "./lists.js";
-import { call, date, el, find, joined, notice, number, prose } from "./parts.js";
+import { age, call, date, el, find, joined, notice, number, prose } from "./parts.js";
 
 const REFRESH_MS = 1000;
 const FIRST_ROWS_MS = 50;
+const OLD_CATALOG_SECONDS = 60;
 const ROWS = 50;
 const ROWS_IN_OVERVIEW = 6;
 const PROBLEMS_IN_OVERVIEW = 2;
@@ -36,6 +37,21 @@ function pager(name, { total, start, rows }, place) {
     start + ROWS < total && step("Next", start + ROWS));
 }
 
+function catalogAge({ namespace, name, syncedAt }) {
+  const text = syncedAt ? `Backups in the banks as of ${date(syncedAt)} (${age(syncedAt)}).` : `Bank ${namespace}/${name} has not been listed yet.`;
+  return el("p.muted.catalog", text, " ", el("button.plain", { "data-key": "sync" }, "Refresh"));
+}
+
+async function syncCatalogs() {
+  try {
+    const { requested, refusal } = await call("refresh", { namespace: currentPlace().namespace });
+    if (requested && !refusal) announce("good", `Asked the operator to list ${requested} bank${requested === 1 ? "" : "s"} again.`);
+    else announce("warning", prose(refusal || "No catalog can be refreshed now. `cinderbank describe bank/NAME` shows its state."));
+  } catch (error) {
+    announce("bad", error.message);
+  }
+}
+
 function section(name, data, place) {
   const { title, empty, show: whole, early = whole, legend } = LISTS[name];
   const page = data.lists[name];
@@ -43,12 +59,14 @@ function section(name, data, place) {
   if (isHead && data.complete && page.total) return volume(page.rows[0]);
   const show = data.complete ? whole : page.total > 0 && !isHead && early;
   if (!show) return el("section", el("header", el("h2", title)), el("div.card", el("p.muted", "Not known yet.")));
+  const hasBackups = ["volumes", "backups"].includes(name);
   const nothing = place.search || isHead ? "Nothing matches the search." : prose(empty);
   return el("section", { id: name },
     el("header", el("h2", title, " ", el("span.muted", number(page.total))), pager(name, page, place)),
+    hasBackups && data.oldestCatalog && catalogAge(data.oldestCatalog),
     el("div.card", page.total ? show(page.rows) : el("p.muted", nothing)),
     data.complete && page.total > 0 && legend?.(),
-    ["volumes", "backups"].includes(name) && data.notes.map((text) => el("p.muted", prose(text))));
+    hasBackups && data.notes.map((text) => el("p.muted", prose(text))));
 }
 
 function notices({ outage, currentAt, loading, objects, forbidden }) {
@@ -104,6 +122,7 @@ function wantedFor({ view, search, namespace, id }, start) {
 
 let timer;
 let isBusy = false;
+let isNewView = true;
 
 /** Only one request runs at a time. If the address has changed meanwhile, the next one follows at once. */
 async function refresh() {
@@ -116,6 +135,11 @@ async function refresh() {
   try {
     const data = await call("view", wantedFor(place, start));
     if (asked === location.hash) draw(data, place);
+    if (isNewView && data.complete && (data.lists.volumes || data.lists.backups)) {
+      isNewView = false;
+      // If this fails, the list still says how old it is.
+      call("refresh", { namespace: place.namespace, olderThanSeconds: OLD_CATALOG_SECONDS }).catch(() => {});
+    }
     if (data.loading && data.objects < ROWS) pause = FIRST_ROWS_MS;
   } catch (error) {
     update(find("#notices"), [notice("bad", prose(error.message))]);
@@ -137,6 +161,7 @@ async function navigate() {
   const current = address({ view: view === "volume" ? "volumes" : view });
   for (const tab of document.querySelectorAll("nav a")) tab.ariaCurrent = tab.hash === current ? "page" : null;
   scrollTo(0, 0);
+  isNewView = true;
   refresh();
 }
 
@@ -147,7 +172,8 @@ find("#search").addEventListener("input", ({ target }) => {
   refresh();
 });
 find("main").addEventListener("click", ({ target }) => {
-  if (target.dataset.deed === "files") openFiles(JSON.parse(target.dataset.subject));
+  if (target.dataset.key === "sync") syncCatalogs();
+  else if (target.dataset.deed === "files") openFiles(JSON.parse(target.dataset.subject));
   else if (target.dataset.deed) openDialog(DEEDS[target.dataset.deed](JSON.parse(target.dataset.subject)));
 });
 addEventListener("keydown", (event) => {

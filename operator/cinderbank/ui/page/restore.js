@@ -12,7 +12,7 @@ export function restore(row) {
   const backup = { namespace, bank, site, backupID, name };
   return {
     title: `Restore ${row.volume || row.volumeID}`,
-    subject: ofBackup(row),
+    subject: row.isNewest ? joined("Its newest backup", `site ${site}`, `bank ${namespace}/${bank}`) : ofBackup(row),
     button: "Start restore",
     waiting: "The operator checks the backup and the cloud …",
 
@@ -35,7 +35,7 @@ export function restore(row) {
     },
 
     async plan(values) {
-      const { problem, restore, plan, warnings } = await call("plan", { ...values, backup });
+      const { problem, restore, plan, warnings } = await call("plan", { ...values, backup, newestOf: row.isNewest ? row.volumeID : "" });
       if (problem) return { problem };
       return {
         lines: {

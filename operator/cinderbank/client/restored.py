@@ -1,0 +1,16 @@
+"""Tells a restored volume from the original, which often has the same name."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from cinderbank.api.view import time_of
+from cinderbank.lineage import RESTORE_UID, RESTORED_AT, RESTORED_FROM
+
+
+def restored_text(metadata: Mapping[str, str]) -> str:
+    """Takes the metadata of a volume. Empty unless a restore made it. Earlier releases recorded neither time nor source."""
+    if RESTORE_UID not in metadata and RESTORED_FROM not in metadata:
+        return ""
+    at, source = time_of(metadata.get(RESTORED_AT)), metadata.get(RESTORED_FROM, "")
+    return "restored" + (f" {at:%Y-%m-%d %H:%M}Z" if at else "") + (source and f" from {source[:8]}")

@@ -1,0 +1,142 @@
+"""What the web UI does to an existing policy: run it now, suspend it, resume it, edit it."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from pydantic import Field
+
+from cinderbank.api.view import VolumeBackupPolicy, view
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.policy_changes import change_policy, change_warnings
+from cinderbank.client.policy_specs import next_runs
+from cinderbank.client.policy_words import described
+from cinderbank.errors import Conflict, InvalidSpec, SourceGone
+from cinderbank.kube.known import child_of
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.model import ObjectName
+from cinderbank.policy.retention import Why, judge, needed_together
+from cinderbank.policy.selection import POLICY_LABEL, ChildState
+from cinderbank.ui.lists import Lists
+from cinderbank.ui.plans import Deed, Plan, Right, done
+from cinderbank.ui.policy_form import form_of, with_form
+
+_OPEN_AGAIN = "Close this dialog and open it again."
+
+
+class _OfPolicy(Deed):
+    name: ObjectName
+
+    def rights(self) -> Sequence[Right]:
+        return [("patch", VOLUME_BACKUP_POLICY)]
+
+    def found(self, cluster: Cluster) -> Raw:
+        if (raw := cluster.get(VOLUME_BACKUP_POLICY, self.name)) is None:
+            raise SourceGone(f"namespace {self.namespace} has no policy {self.name!r} any more")
+        return raw
+
+
+def _plan(
+    cluster: Cluster, raw: Raw, spec: Raw, lines: Mapping[str, object], effect: str, verb: str, warnings: Iterable[str]
+) -> Plan:
+    def start() -> Raw:
+        try:
+            change_policy(cluster, raw, spec)
+        except Conflict as error:  # to repeat this plan is of no use
+            raise InvalidSpec(f"{error.message}. {_OPEN_AGAIN}") from None
+        return done(f"{verb} {title(raw)}.")
+
+    return Plan(lines, effect, start, [*change_warnings(raw, spec), *warnings])
+
+
+def _lines(spec: Raw) -> dict[str, str]:
+    found = view(VolumeBackupPolicySpec, spec)
+    return described(found) | {"Too old after": found.rpo or "no limit", "Bank": found.template.spec.bank_ref.name}
+
+
+def shown_runs(spec: Raw) -> list[str]:
+    """Raises InvalidSpec for a spec with which the policy would not work."""
+    runs = [f"{each:%a %d %b %Y, %H:%M %Z}" for each in next_runs(spec, datetime.now(UTC))]
+    return ["none while it is suspended"] if spec.get("suspend") else runs
+
+
+def _obstacles(policy: VolumeBackupPolicy) -> Iterator[str]:
+    if (ready := policy.condition("Ready")).status == "False" and ready.reason != "Suspended":
+        yield f"The policy is not Ready ({ready.reason}): {ready.message}"
+
+
+class RunNow(_OfPolicy):
+    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
+        policy = VolumeBackupPolicy(raw := self.found(cluster))
+        cluster.require_writable([raw["spec"]["template"]["spec"]])
+        spec = raw["spec"] | {"trigger": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}-{secrets.token_hex(2)}"}
+        lines = {**_lines(spec), "Hooks that run": [each.name for each in policy.spec.template.spec.hooks or ()]}
+        warnings = [*_obstacles(policy)]
+        if policy.spec.trigger and policy.spec.trigger != policy.status.last_trigger:
+            warnings.append("The run that was requested before has not created its backups yet.")
+        effect = "The policy backs up its volumes now, and then applies its retention rules."
+        effect += " It stays suspended." * policy.spec.suspend
+        return _plan(cluster, raw, spec, lines, effect, "Requested a run of", warnings)
+
+
+class Suspend(_OfPolicy):
+    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
+        if VolumeBackupPolicy(raw := self.found(cluster)).spec.suspend:
+            raise InvalidSpec(f"{title(raw)} is already suspended")
+        effect = "No scheduled run starts until you resume the policy. Running backups finish, and retention continues."
+        return _plan(cluster, raw, raw["spec"] | {"suspend": True}, _lines(raw["spec"]), effect, "Suspended", ())
+
+
+class Resume(_OfPolicy):
+    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
+        policy = VolumeBackupPolicy(raw := self.found(cluster))
+        if not policy.spec.suspend:
+            raise InvalidSpec(f"{title(raw)} is not suspended")
+        spec = raw["spec"] | {"suspend": False}
+        lines = {**_lines(spec), "Next runs": shown_runs(spec)}
+        effect = "The policy runs on its schedule again. It does not make up for the runs that it has skipped."
+        return _plan(cluster, raw, spec, lines, effect, "Resumed", _obstacles(policy))
+
+
+class Edit(_OfPolicy):
+    version: str = ""
+    """Of the policy that the form was filled from."""
+    form: dict[str, str] = Field(default_factory=dict)
+
+    def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
+        raw = self.found(cluster)
+        return {"version": _version(raw), "form": form_of(raw["spec"])}
+
+    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
+        if self.version != _version(raw := self.found(cluster)):
+            raise InvalidSpec(f"{title(raw)} was changed by somebody else after you opened this form. {_OPEN_AGAIN}")
+        if (spec := with_form(raw["spec"], self.form)) == raw["spec"]:
+            raise InvalidSpec("The form has no changes.")
+        runs, before = shown_runs(spec), _lines(raw["spec"])
+        lines = {
+            label: [text] if text == before[label] else [text, f"(was: {before[label]})"]
+            for label, text in _lines(spec).items()
+        }
+        effect = "The change applies at once. All other settings of the policy stay as they are."
+        return _plan(cluster, raw, spec, lines | {"Next runs": runs}, effect, "Changed", self._deletions(cluster, spec))
+
+    def _deletions(self, cluster: Cluster, spec: Raw) -> Iterator[str]:
+        """An estimate: only the operator knows which volumes are selected, and which backups the bank still has."""
+        read = VolumeBackupPolicySpec.read(spec, "spec")
+        if read.retention.dry_run:
+            return
+        children = list(filter(None, map(child_of, cluster.all(VOLUME_BACKUP, f"{POLICY_LABEL}={self.name}"))))
+        rules = replace(read.retention.to_domain(), prunes_adopted=read.retention.adopt == "Prune")
+        zone, lines = read.to_rules("").timetable.zone, {each.volume_id: each.volume_id for each in children}
+        verdicts = judge(rules, children, zone, needed=needed_together(rules, children, zone, lines))
+        good = [each for each in verdicts if each.child.state is ChildState.GOOD]
+        if going := sum(not each.kept or Why.DELETES_LIMITED in each.why for each in good):
+            yield f"About {going} of the {len(good)} backups of this policy will be deleted from the bank."
+
+
+def _version(raw: Raw) -> str:
+    return f"{raw['metadata']['uid']}/{raw['metadata']['generation']}"

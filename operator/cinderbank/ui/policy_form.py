@@ -1,0 +1,85 @@
+"""Converts between the spec of a policy and the text fields that edit it. Pure functions."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Any
+
+from cinderbank.client.cluster import at
+from cinderbank.client.policy_changes import with_schedule
+from cinderbank.client.policy_specs import labels_in
+from cinderbank.client.policy_words import labels_text
+from cinderbank.client.specs import merged
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.objects import Raw
+from cinderbank.model import shown
+
+LONGEST_FIELD = 1000
+
+
+def _count(text: str) -> int | str:
+    """The validation of the spec reports a text that is no number."""
+    return int(text) if re.fullmatch("[0-9]{1,9}", text) else text
+
+
+def _names(text: str) -> list[str] | None:
+    return [name for each in text.split(",") if (name := each.strip())] or None
+
+
+_FIELDS: Mapping[str, tuple[str, Callable[[str], object]]] = {
+    "schedule": ("schedule", str),
+    "timeZone": ("timeZone", str),
+    "rpo": ("rpo", str),
+    **{
+        f"keep{each}": (f"retention.keep{each}", _count)
+        for each in ("Last", "Hourly", "Daily", "Weekly", "Monthly", "Yearly")
+    },
+    "keepWithin": ("retention.keepWithin", str),
+    "labels": ("selector.persistentVolumeClaims", lambda text: {"matchLabels": labels_in(text)}),
+    "volumeNames": ("selector.volumeNames", _names),
+    "volumeIDs": ("selector.volumeIDs", _names),
+}
+"""The path of each field in the spec, and what reads its text."""
+
+
+def form_of(spec: Raw) -> dict[str, str]:
+    """Leaves out a field whose value would not survive as text, such as a volume name with a comma."""
+    form = {}
+    for name, (path, read) in _FIELDS.items():
+        text = _text(value := at(spec, path))
+        with suppress(InvalidSpec):
+            survives = not text or (read(text) == value and text.isprintable() and len(text) <= LONGEST_FIELD)
+            if survives and not (path.startswith("selector.") and "group" in spec):
+                form[name] = text
+    return form
+
+
+def _text(value: Any) -> str:
+    if isinstance(value, dict):
+        return labels_text(value.get("matchLabels", {}))
+    return ", ".join(value) if isinstance(value, list) else "" if value is None else str(value)
+
+
+def with_form(spec: Raw, form: Mapping[str, str]) -> Raw:
+    """Changes only the fields whose text differs from that of `form_of`. An empty one is unset. Raises InvalidSpec."""
+    before = form_of(spec)
+    if unknown := form.keys() - before.keys():
+        raise InvalidSpec(f"request.form has the field {shown(min(unknown))}; there are: {', '.join(before)}")
+    changed = {name: text.strip() for name, text in form.items() if text != before[name]}
+    if "schedule" in changed:
+        spec = with_schedule(spec, changed["schedule"])
+    for name, text in changed.items():
+        path, read = _FIELDS[name]
+        spec = merged(spec, _nested(path, None))  # old labels must not be merged with the new ones
+        if text:
+            spec = merged(spec, _nested(path, read(text)))
+    if "selector" in spec and not any(value for field, value in spec["selector"].items() if field != "exclude"):
+        raise InvalidSpec("the policy would select nothing; give PVC labels, volume names or volume ids")
+    return spec
+
+
+def _nested(path: str, value: object) -> Raw:
+    first, _, rest = path.partition(".")
+    return {first: _nested(rest, value) if rest else value}

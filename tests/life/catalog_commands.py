@@ -1,0 +1,89 @@
+"""Plans and lists while the bank has changed since the last sync of its catalog, with the real operator."""
+
+import json
+
+from cinderbank.errors import Forbidden, Unavailable
+from cinderbank.kube.paths import object_path
+from tests.life.clock import MINUTE
+from tests.life.policy_commands import Scene
+
+PLAN_ALL = "restore --all --site site-a --dry-run"
+
+
+def _backup_without_object(scene):
+    """Like one that another cluster has just made. Returns its id."""
+    [made] = json.loads(scene.site.command("backup", "files", "--wait", "-ojson").out)["items"]
+    scene.kube.drop(object_path("VolumeBackup", "team", made["metadata"]["name"]))
+    assert made["status"]["backupID"] not in _points(scene)
+    return made["status"]["backupID"]
+
+
+def _points(scene):
+    found = (each for each in scene.site.all("RecoveryPoint") if each["metadata"]["namespace"] == "team")
+    return {each["spec"]["backupID"] for each in found if each["spec"]["bankRef"]["name"] == "main"}
+
+
+def a_plan_has_what_the_bank_has_now(scene):
+    backup_id = _backup_without_object(scene)
+    assert "backups that bank/main had" in scene.runs("get volumes") and backup_id not in _points(scene)
+    said = scene.runs(PLAN_ALL)
+    assert backup_id in said and "may lack" not in said, said
+    scene.team.bank().delete("site-a", backup_id)
+    assert "files" not in scene.runs(PLAN_ALL)
+    said = scene.runs("restore --all --site site-b", 64)
+    assert "no backups of site site-b" in said and "choose a site" not in said, said
+
+
+def a_deletion_finds_a_backup_that_is_not_listed_yet(scene):
+    backup_id = _backup_without_object(scene)
+    assert backup_id in scene.runs("delete files --all --bank main --dry-run")
+
+
+def a_plan_warns_if_the_user_may_not_request_a_sync(scene):
+    answer = scene.kube.answer
+
+    def refusing(verb, path, query, body):
+        if verb == "PATCH" and "/backupbanks/" in path:
+            raise Forbidden("cannot patch backupbanks")
+        return answer(verb, path, query, body)
+
+    scene.kube.answer = refusing
+    said = scene.runs(PLAN_ALL)
+    assert "may lack backups made after" in said and "cannot patch backupbanks" in said, said
+
+
+def a_failed_sync_is_not_taken_for_a_complete_list(scene):
+    scene.site.faults.lasting["store"] = lambda: Unavailable("the store is down")
+    assert "is not complete" in scene.runs(PLAN_ALL, 64)
+
+
+def a_command_does_not_wait_for_ever_for_the_operator(scene):
+    scene.site.clock.on_sleep = scene.site.clock.advance
+    assert "has not finished within 60 seconds" in scene.runs("delete wal --all --bank main --dry-run")
+
+
+def retention_removes_recovery_points_without_a_sync(scene):
+    scene.run_policy()
+    scene.runs(PLAN_ALL)
+    assert len(_points(scene)) == 4
+    scene.change("VolumeBackupPolicy", "db", retention={"keepLast": 1, "keepDaily": None})
+    scene.site.run(MINUTE)
+    assert _points(scene) == {each["status"]["backupID"] for each in scene.site.all("VolumeBackup")}
+    assert len(_points(scene)) == 2
+
+
+def lists_show_which_volume_is_the_restored_one(scene):
+    old = scene.team.disks["files"].volume.id
+    scene.runs("backup files --wait")
+    [restore] = json.loads(scene.site.command("restore", "files", "--yes", "--wait", "-ojson").out)["items"]
+    scene.runs(f"backup {restore['status']['volumeID']} --wait")
+    scene.runs(PLAN_ALL)
+    rows = json.loads(scene.site.command("get", "volumes", "files", "-ojson").out)["volumes"]
+    assert {row["volumeID"]: row["origin"][-8:] for row in rows} == {old: "", restore["status"]["volumeID"]: old[:8]}, (
+        rows
+    )
+    for words in ("get volumes", "get backups", "get points -l cinderbank.io/bank=main"):
+        assert scene.runs(words).count(f"Z from {old[:8]}") == 1
+
+
+prepare = Scene
