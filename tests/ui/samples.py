@@ -145,7 +145,7 @@ def shop() -> list[Object]:
     ]
     others = [(volume, hours) for volume, hours in ages.items() if volume != "orders-db"]
     return [
-        bank(counts={"backups": 45, "stored": "1.2 TiB"}),
+        bank(counts={"backups": 45, "stored": "1.2 TiB"}, catalog={"lastSyncTime": ago(0.05)}),
         policy({**ages}, unprotected={"count": 1, "volumes": listed({"invoices": None})}, volumesCovered=4),
         *orders,
         *(made(volume, hours + 24 * day, 300) for volume, hours in others for day in range(7)),

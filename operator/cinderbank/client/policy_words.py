@@ -23,7 +23,7 @@ _MONTHS = (
 
 
 def described(spec: VolumeBackupPolicySpec) -> dict[str, str]:
-    """Returns the lines that the CLI and the web UI show of a policy, by their labels."""
+    """Returns the lines that a plan shows of a policy, by their labels."""
     return {
         "Schedule": f"{schedule_in_words(spec.schedule)} ({spec.time_zone})",
         "Selects": selection_in_words(spec),

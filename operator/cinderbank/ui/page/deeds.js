@@ -52,7 +52,7 @@ function edit(row) {
     offered = values;
     return {
       fields: [
-        el("div.fields", input("Schedule, as for cron", "schedule", REQUIRED), input("Time zone", "timeZone", REQUIRED)),
+        el("div.fields", input("Schedule, as for cron", "schedule", REQUIRED), input("Time zone", "timeZone", { placeholder: "Etc/UTC" })),
         el("div.fields.counts", ["Last", "Hourly", "Daily", "Weekly", "Monthly", "Yearly"].map((it) => input(`Keep ${it.toLowerCase()}`, `keep${it}`, COUNT))),
         more(false, [
           input("Keep all within, such as 3d", "keepWithin"),
