@@ -37,6 +37,7 @@ def a_plan_has_what_the_bank_has_now(scene):
 def a_deletion_finds_a_backup_that_is_not_listed_yet(scene):
     backup_id = _backup_without_object(scene)
     assert backup_id in scene.runs("delete files --all --bank main --dry-run")
+    scene.runs(f"delete {_backup_without_object(scene)} --bank main --dry-run")
 
 
 def a_plan_warns_if_the_user_may_not_request_a_sync(scene):

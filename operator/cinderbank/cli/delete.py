@@ -90,7 +90,8 @@ def _named(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
     words = arguments.objects
     if len(words) > 1 and words[0].lower() in KINDS and not arguments.all:
         words = [name if is_backup_id(name) else f"{words[0]}/{name}" for name in words[1:]]
-    if arguments.all or any(map(is_backup_id, words)):
+    ids = set(filter(is_backup_id, words))
+    if arguments.all or (ids and ids - {it.key.backup_id for it in map(point_of, _all_backups(cluster)) if it}):
         for bank in list(cluster.all(BACKUP_BANK)):
             if arguments.bank in (None, bank["metadata"]["name"]):
                 for each in synced(cluster, bank).warnings:
