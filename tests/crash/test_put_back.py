@@ -1,15 +1,15 @@
 """A swap that is stuck or canceled gives its whole set the old volumes back, unless a Pod has started on a new one."""
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from itertools import count, product
 
 import pytest
 
-from cinderbank.errors import Unavailable
+from cinderbank.errors import AuthRefused, Conflict, Forbidden, Unavailable
 from cinderbank.restore.swap_facts import Decision
 from cinderbank.runs.claim import PodFacts, SwapChecks
-from tests.crash.swaps import outcomes
+from tests.crash.swaps import condition, outcomes
 from tests.crash.test_swap import (
     CLAIMS,
     assert_handed_back,
@@ -169,3 +169,74 @@ def test_an_obstacle_after_the_transfer_delays_the_swap_and_then_fails_it(troubl
     assert site.run() and outcomes([back]) == ["Replaced" if is_brief else trouble]
     if not is_brief:
         assert_untouched(site)
+
+
+@pytest.mark.parametrize("loss", ["guard", "RBAC", "old volume"])
+def test_a_set_that_has_lost_its_way_back_goes_forward_despite_a_cancel(loss):
+    site = begun()
+    site.run(until=lambda: ("ReleaseClaim" if loss == "old volume" else "CloseClaim") in site.steps)
+    if loss == "old volume":
+        del site.claims.volumes[site.first[2]]
+    else:
+        site.has_guard, site.claims.checks, site.claims.bind_seconds = False, SwapChecks(), 0
+    if loss == "RBAC":
+        site.faults.fail_next("check_swap", Forbidden("no list", reason="ReplaceForbidden"), times=1000)
+    site.edit(members(site)[2], cancel=True)
+    assert site.run() and outcomes(members(site)) == ["Replaced"] * 3
+    assert len(site.claims.pods) == 2 and not site.claims.mixed and site.claims.provisioned == site.first
+
+
+def test_a_claim_that_is_deleted_while_it_waits_for_its_set_is_created_by_the_swap():
+    site = installed()
+    [first] = site.swap("back", "data-1", size=3)
+    site.run(seconds=300)
+    del site.claims.pods["db1"]
+    site.claims.delete_claim("data-1", site.claims.claims["data-1"].uid)
+    site.run(seconds=300)
+    others = site.swap("back", *CLAIMS[:2], size=3)
+    assert site.run()
+    assert_swapped(site, [*others, first])
+    assert site.claims.claims["data-1"].fields == '{"resources": {}}'
+
+
+def test_a_cancel_does_not_lift_the_guard_of_a_claim_that_would_get_an_empty_volume():
+    site = begun()
+    site.run(until=lambda: "data-1" not in site.claims.claims)
+    broken = members(site)[2]
+    del site.claims.volumes[site.first[2]], site.cloud.volumes[broken.record.memory.created_volume_id]
+    site.edit(broken, cancel=True)
+    assert not site.run(seconds=900) and condition(broken, "Stalled").reason == "SwapBroken"
+    assert "data-1" not in site.claims.claims
+
+
+def test_one_conflict_after_a_long_wait_for_the_set_reverts_nothing():
+    site = begun()
+    pod, claims = site.claims.pods["db1"]
+    site.claims.pods["db1"] = replace(pod, grace_seconds=1800), claims
+    site.claims._ends[pod.uid] = site.clock.now() + timedelta(seconds=400)
+    site.run(seconds=350)
+    site.faults.fail_next("hold_claim", Conflict("changed"), times=3)
+    assert site.run()
+    assert_swapped(site, members(site))
+
+
+@pytest.mark.parametrize(
+    "change", [{"finalizers": ("example.org/keep",)}, {"ends_at": datetime(2020, 1, 1, tzinfo=UTC)}]
+)
+def test_a_pod_that_may_never_end_stops_the_plan(change):
+    site = installed()
+    pod, claims = site.claims.pods["db1"]
+    site.claims.pods["db1"] = replace(pod, **change), claims
+    back = site.swap("back", "data-1")
+    assert site.run() and outcomes(back) == ["SwapBlocked"]
+    assert_untouched(site)
+
+
+@pytest.mark.parametrize("cancels", [True, False])
+def test_a_put_back_needs_no_cloud(cancels):
+    site = begun()
+    site.run(until=lambda: "StopPods" in site.steps)
+    site.faults.fail_next("volumes_tagged", AuthRefused("401"), times=1000)
+    site.edit(members(site)[0], cancel=cancels)
+    site.run(seconds=120 if cancels else 1800)
+    assert volumes(site) == site.first and len(site.claims.pods) == 2

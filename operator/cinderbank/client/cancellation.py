@@ -10,7 +10,7 @@ from cinderbank.client.swaps import ClaimRestore
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.restore.swap_facts import Decision
 
-_NO_WAY_FORWARD = ("ClaimHasOtherVolume", "ClaimIncompatible", "SwapBroken")
+_NO_WAY_FORWARD = ("ClaimHasOtherVolume", "ClaimIncompatible")
 """With these, a cancel ends even a confirmed swap."""
 
 

@@ -106,10 +106,10 @@ def users_of(cluster: Cluster, claims: Collection[str]) -> list[User]:
     return sorted(found)
 
 
-def pod_problems(cluster: Cluster, claims: Collection[str]) -> dict[str, str]:
-    """Returns why each Pod of these PVCs is not ready; empty for one that is. A PVC that no Pod uses has an entry of
-    its own. Raises Forbidden."""
-    found, unused = {}, set(claims)
+def pod_problems(cluster: Cluster, claims: Collection[str], needing_pods: Iterable[str]) -> dict[str, str]:
+    """Returns why each Pod of these PVCs is not ready; empty for one that is. A PVC of `needing_pods` that no Pod
+    uses has an entry of its own. Raises Forbidden."""
+    found, unused = {}, set(needing_pods)
     with _right(cluster, "list pods"):
         for pod in cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods"):
             used = {at(each, "persistentVolumeClaim.claimName") for each in at(pod, "spec.volumes") or ()}

@@ -25,6 +25,7 @@ from cinderbank.kube import swap_checks
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.driver_options import ZONE_LABEL as ZONE_LABEL
 from cinderbank.kube.driver_options import add_options, class_facts, options_of, zone_of
+from cinderbank.kube.objects import time_of
 from cinderbank.kube.paths import claim_path, namespace_path, persistent_volume_path
 from cinderbank.runs.claim import (
     CSI_DRIVER,
@@ -254,6 +255,8 @@ def _pod_facts(found: Mapping[str, Any]) -> PodFacts:
         stateful_set,
         has_ended,
         metadata.get("deletionGracePeriodSeconds") or 0,
+        time_of(metadata.get("deletionTimestamp")),
+        tuple(metadata.get("finalizers") or ()),
     )
 
 

@@ -19,18 +19,44 @@ from dataclasses import replace
 from cinderbank.errors import Unavailable
 from cinderbank.restore.steps import RestoreObserved
 from cinderbank.restore.swap_checks import PATIENCE_SECONDS
-from cinderbank.restore.swap_claim import has_new_volume, is_taken, old_claim, remove_claim, return_claim
-from cinderbank.restore.swap_facts import MOST_CAUSE_CHARACTERS, Decision, Peer, Swap, SwapStage
+from cinderbank.restore.swap_claim import (
+    has_new_volume,
+    is_abandoned,
+    is_taken,
+    kept_note,
+    old_claim,
+    remove_claim,
+    return_claim,
+)
+from cinderbank.restore.swap_facts import MOST_CAUSE_CHARACTERS, PUTTING_BACK, Decision, Peer, Swap, SwapStage
 from cinderbank.restore.swap_set import has_reached, other_members, stage_poll_seconds, wait_for_members
 from cinderbank.restore.swap_steps import Advance, CloseClaim, KeepVolume, RecreateClaim, ReleaseClaim, ReopenVolume
 from cinderbank.runs.claim import NewClaim, PersistentVolumeFacts, is_bound
-from cinderbank.runs.record import Outcome, Phase, known
+from cinderbank.runs.record import DelayState, Outcome, Phase, known
 from cinderbank.runs.steps import BackOff, Conclude, Effect, Step, Wait
+
+FAILURES = 6
+"""So many in a row take a minute or more. Fewer revert nothing, even after a long wait for the set."""
 
 
 def decide(o: RestoreObserved, swap: Swap, decision: Decision, cause: str = "") -> Advance:
     cause = swap.cause or cause[:MOST_CAUSE_CHARACTERS]
     return Advance(replace(swap, decision=decision, cause=cause))
+
+
+def turns_back(o: RestoreObserved) -> bool:
+    """True if `put_back_step` has the next step, for which the cloud need not answer."""
+    swap = known(o.memory.swap)
+    if swap.stage is SwapStage.RESERVED or swap.decision is Decision.CONFIRMED:
+        return False
+    return swap.decision in PUTTING_BACK or bool(_cause(o))
+
+
+def _cause(o: RestoreObserved) -> str:
+    if o.request.cancel:
+        return "it was canceled"
+    leaving = (f"VolumeRestore {each.name} of its set does not go on" for each in other_members(o) if each.gives_up)
+    return o.cloud_failure or next(leaving, "")
 
 
 def put_back_step(o: RestoreObserved, swap: Swap) -> Step | None:
@@ -49,11 +75,7 @@ def put_back_step(o: RestoreObserved, swap: Swap) -> Step | None:
         return wait_for_members(o, swap, behind, Decision.WITHDRAWN) or decide(o, swap, Decision.REVERTING)
     if swap.decision is Decision.WITHDRAWING:
         return _withdraw(o, swap)
-    if o.request.cancel:
-        return decide(o, swap, Decision.WITHDRAWING, "it was canceled")
-    if first := next((each for each in others if each.gives_up), None):
-        return decide(o, swap, Decision.WITHDRAWING, f"VolumeRestore {first.name} of its set does not go on")
-    return None
+    return decide(o, swap, Decision.WITHDRAWING, cause) if (cause := _cause(o)) else None
 
 
 def unless_stuck(o: RestoreObserved, swap: Swap, step: Step) -> Step:
@@ -65,10 +87,11 @@ def unless_stuck(o: RestoreObserved, swap: Swap, step: Step) -> Step:
     seconds = PATIENCE_SECONDS + max((each.grace_seconds for each in o.pods), default=0)
     if (o.now - (swap.changed_at or swap.at)).total_seconds() < seconds:
         return step
+    delay = o.memory.delay
     if isinstance(step, Wait) and step.reason != "WaitingForSet":
         why = step.message
-    elif isinstance(step, Effect) and o.memory.failures and o.memory.last_error:
-        why = o.memory.last_error.message
+    elif isinstance(step, Effect) and o.memory.failures >= FAILURES and delay and delay.state is DelayState.FAILING:
+        why = delay.message
     else:
         return step
     return decide(o, swap, Decision.WITHDRAWING, f"it made no progress for {seconds} s: {why}")
@@ -78,16 +101,26 @@ def _is_too_late(o: RestoreObserved, swap: Swap) -> bool:
     others, ours = other_members(o), known(o.request.claim).set
     if any(map(_is_confirmed, others)):
         return True
-    if swap.stage is not SwapStage.STOPPED:
-        return False
-    if ours is not None and len(others) + 1 < ours.size:
+    if swap.stage is SwapStage.STOPPED and ours is not None and len(others) + 1 < ours.size:
         return True  # from this stage on, only a Confirmed member ends before the others have decided
-    if swap.decision is Decision.WITHDRAWN or not is_taken(o):
+    if swap.decision is Decision.WITHDRAWN:
+        return False
+    if swap.decision is Decision.WITHDRAWING and _has_no_way_back(o, swap):
+        return True
+    if swap.stage is SwapStage.COMMITTED or not is_taken(o):
         return False
     if o.claim is None:
         return has_new_volume(o)
-    is_foreign = o.claim.restore_uid != o.identity.uid
-    return bool(o.pods) or is_foreign or (bool(swap.old_volume) and o.old_volume is None)
+    return bool(o.pods) or o.claim.restore_uid != o.identity.uid  # the PVC of another creator is never deleted
+
+
+def _has_no_way_back(o: RestoreObserved, swap: Swap) -> bool:
+    """Without the guard, another controller would create the PVC before the old volume is free, and get the new one."""
+    old = old_claim(o, swap)
+    if not swap.claim_uid or (old is not None and not old.deleting):
+        return False
+    is_unguarded = o.checks is not None and not (o.checks.is_guarded or o.checks.refusal)
+    return is_unguarded or o.old_volume is None or o.old_volume.deleting
 
 
 def _is_confirmed(peer: Peer) -> bool:
@@ -111,8 +144,8 @@ def _withdraw(o: RestoreObserved, swap: Swap) -> Step:
 def _revert(o: RestoreObserved, swap: Swap) -> Step:
     step = _bind_old_volume(o, swap) if swap.old_volume else None
     name = known(o.memory.claim).name
-    if isinstance(step, BackOff) and (o.request.cancel or o.identity.deleting):
-        state = f'the PVC "{name}" could not get its old volume, which is kept as PersistentVolume {swap.old_volume}'
+    if isinstance(step, BackOff) and is_abandoned(o):
+        state = f'the PVC "{name}" could not get its old volume{kept_note(o)}'
     elif step := step or return_claim(o, swap):
         return step
     elif swap.old_volume:

@@ -99,7 +99,10 @@ def reserve_stage(o: RestoreObserved, volume: VolumeFacts | None) -> Step:
 
 def first_stage(o: RestoreObserved) -> Advance:
     old = o.old_volume
-    return Advance(Swap(SwapStage.RESERVED, o.now, old.name if old else "", old.volume_handle if old else ""))
+    if old is None:
+        return Advance(Swap(SwapStage.RESERVED, o.now))
+    fields = o.claim.fields if o.claim else ""
+    return Advance(Swap(SwapStage.RESERVED, o.now, old.name, old.volume_handle, claim_fields=fields))
 
 
 def keep_old(o: RestoreObserved) -> KeepVolume | None:

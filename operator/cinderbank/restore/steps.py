@@ -202,6 +202,8 @@ class RestoreObserved(Observed):
     """Why the bank may have a backup of the claim; empty if it has none. None if that was not asked."""
     checks: SwapChecks | None = None
     """With the mode Replace. Observed for the plan, and before the claim is deleted."""
+    cloud_failure: str = ""
+    """Why a committed swap has not been able to read its new volume for minutes."""
 
     @property
     def new_volume_name(self) -> str:

@@ -23,10 +23,12 @@ from cinderbank.restore.handover import give_all_back, restored_outcome
 from cinderbank.restore.put_back import decide, put_back_step, unless_stuck
 from cinderbank.restore.reservation import first_stage, has_other_volume, keep_old, refuse_changed
 from cinderbank.restore.steps import RestoreObserved
-from cinderbank.restore.swap_checks import PATIENCE_SECONDS, obstacle, with_metadata_of
+from cinderbank.restore.swap_checks import PATIENCE_SECONDS, missing_guard, obstacle, with_metadata_of
 from cinderbank.restore.swap_claim import (
     has_new_volume,
+    is_abandoned,
     is_reserved_for_us,
+    kept_note,
     old_claim,
     remove_claim,
     return_claim,
@@ -100,14 +102,15 @@ def _reserved(o: RestoreObserved, swap: Swap) -> Step | None:
         raise left
     _require_reserved(o)
     _require_whole(o)
-    refuse_changed(o)
+    if o.claim is not None:  # one that was deleted meanwhile is created again: its old volume is kept already
+        refuse_changed(o)
     if misfit := _misfit(o):
         raise misfit
     if step := keep_old(o):
         return step
     if waiting := wait_for_set(o, swap):
         return give_all_back(o) or waiting
-    if found := _obstacle(o):
+    if found := _obstacle(o) or missing_guard(o):
         # The transfer may have taken hours, and a finalizer often goes within minutes.
         if o.memory.delay is None or o.memory.delay.held_seconds < PATIENCE_SECONDS:
             return Wait(CHECK_SECONDS, SWAP_BLOCKED, found.message)
@@ -119,7 +122,7 @@ def _reserved(o: RestoreObserved, swap: Swap) -> Step | None:
 def _committed(o: RestoreObserved, swap: Swap) -> Step:
     claim = old_claim(o, swap)
     has_begun = bool(claim and claim.is_held) or any(has_reached(each, SwapStage.CLOSED) for each in other_members(o))
-    if not has_begun:
+    if not has_begun and swap.decision is not Decision.CONFIRMED:
         if left := who_left(o):
             return BackOff(Unavailable(left.message, reason=left.reason))
         if waiting := wait_for_set(o, swap):
@@ -155,12 +158,12 @@ def _obstacle(o: RestoreObserved) -> InvalidSpec | None:
 
 
 def needs_checks(o: RestoreObserved) -> bool:
-    """True if the next step may commit the swap or delete its PVC."""
+    """True if the next step may commit the swap, delete its PVC, or agree to a put-back."""
     swap = known(o.memory.swap)
     if swap.stage is SwapStage.RESERVED:
         return wait_for_set(o, swap) is None
     claim = old_claim(o, swap)
-    return claim is not None and not claim.deleting
+    return swap.decision is Decision.WITHDRAWING or (claim is not None and not claim.deleting)
 
 
 def _closed(o: RestoreObserved, swap: Swap) -> Step:
@@ -179,10 +182,9 @@ def _stopped(o: RestoreObserved, swap: Swap) -> Step:
         return remove_claim(o, swap, o.claim)  # a put-back had begun when a Pod was scheduled
     problem = _problem_of_claim(o)
     step = _reserve_again(o) or _reopen(o) or (BackOff(problem) if problem else None)
-    if isinstance(step, BackOff) and _is_canceled(o) and swap.decision is Decision.CONFIRMED:
+    if isinstance(step, BackOff) and is_abandoned(o) and swap.decision is Decision.CONFIRMED:
         # Not after a failed request: without the reserved volume the next claim would get an empty one.
-        kept = f"; its old volume is kept as PersistentVolume {swap.old_volume}" if swap.old_volume else ""
-        message = f'canceled, as the claim "{known(o.memory.claim).name}" could not get the new volume{kept}'
+        message = f'canceled, as the claim "{known(o.memory.claim).name}" could not get the new volume{kept_note(o)}'
         return Conclude(Outcome(Phase.CANCELED, "Canceled", message, o.now))
     if step:
         return step
@@ -299,11 +301,11 @@ def _complete(o: RestoreObserved) -> Step:
         return step
     if volume.kept_by and (o.request.undoes is not None or volume.kept_by == o.identity.uid):
         return UnkeepVolume(volume)
-    more = f"; its old volume is kept as PersistentVolume {swap.old_volume}" if swap.old_volume else ""
+    more = kept_note(o)
     if failed := [each.name for each in other_members(o) if each.outcome not in ("", Phase.COMPLETED)]:
         more += f"; but these claims of its set were not swapped: {some_of(failed)}"
     if o.request.cancel and swap.decision:
-        more += "; it was too late to cancel, as a Pod may have started on a new volume"
+        more += "; it was too late to cancel, so use --undo to go back"
     if o.request.undoes is not None:
         message = f'the claim "{name}" has its volume {volume.volume_handle} ({volume.name}) again{more}'
         return Conclude(Outcome(Phase.COMPLETED, "Undone", message, o.now))

@@ -7,13 +7,22 @@ put-back, so only these checks keep the application running.
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import datetime
 
 from cinderbank import facts
 from cinderbank.errors import InvalidSpec
 from cinderbank.restore.claim import mismatches
 from cinderbank.restore.steps import RestoreObserved
 from cinderbank.restore.swap_facts import SWAP_BLOCKED
-from cinderbank.runs.claim import REPLACE_FORBIDDEN, SWAP_FINALIZER, SWAP_GUARD, ClaimedVolume, ClaimFacts, NewClaim
+from cinderbank.runs.claim import (
+    REPLACE_FORBIDDEN,
+    SWAP_FINALIZER,
+    SWAP_GUARD,
+    ClaimedVolume,
+    ClaimFacts,
+    NewClaim,
+    PodFacts,
+)
 from cinderbank.runs.claim_metadata import portable
 from cinderbank.runs.record import known
 from cinderbank.runs.steps import TickContext
@@ -21,7 +30,7 @@ from cinderbank.runs.steps import TickContext
 PATIENCE_SECONDS = 300
 """How long a swap waits for an obstacle to go away. A Pod's termination grace period is added."""
 
-_PASSING_FINALIZERS = (SWAP_FINALIZER, "kubernetes.io/pvc-protection")
+_PASSING_FINALIZERS = (SWAP_FINALIZER, "kubernetes.io/pvc-protection", "batch.kubernetes.io/job-tracking")
 
 
 def with_metadata_of(claim: ClaimFacts | None, plan: ClaimedVolume) -> ClaimedVolume:
@@ -37,12 +46,12 @@ def with_checks(seen: RestoreObserved, context: TickContext, plan: ClaimedVolume
 
 
 def refuse_blocked(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> None:
-    """For the plan, when the guard does not hold the name yet. Raises InvalidSpec."""
+    """For the plan. Raises InvalidSpec."""
     if o.checks is None:
         return
     # The guard of another restore is left to the rules for two restores into one PVC.
     refusal = "" if SWAP_GUARD in o.checks.refusal else o.checks.refusal
-    if found := obstacle(replace(o, checks=replace(o.checks, refusal=refusal, is_guarded=True)), plan, size_gib):
+    if found := obstacle(replace(o, checks=replace(o.checks, refusal=refusal)), plan, size_gib):
         raise found
 
 
@@ -55,6 +64,10 @@ def obstacle(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> InvalidS
             " Restore again when the controller that owns the finalizer has removed it",
             reason=SWAP_BLOCKED,
         )
+    for pod in o.pods:
+        if why := _why_stuck(pod, o.now):
+            message = f"Pod {pod.name} {why}, so it could keep {what} Terminating. Stop that Pod, and restore again"
+            return InvalidSpec(message, reason=SWAP_BLOCKED)
     if checks.refusal:
         return InvalidSpec(
             f"Kubernetes would not let the operator delete and recreate {what}: {checks.refusal.rstrip('.')}. Raise the"
@@ -68,13 +81,26 @@ def obstacle(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> InvalidS
                 f" {'; '.join(wrong)}. {_template_remedy(o, template, size_gib)}",
                 reason="ClaimIncompatible",
             )
-    if not checks.is_guarded:
-        return InvalidSpec(
-            f"the ValidatingAdmissionPolicy {SWAP_GUARD} does not keep other controllers from creating {what}. Upgrade"
-            " the chart with replaceClaims=true, or without Helm apply deploy/replace-claims.yaml of this release",
-            reason=REPLACE_FORBIDDEN,
-        )
     return None
+
+
+def missing_guard(o: RestoreObserved) -> InvalidSpec | None:
+    """Only before the commit. Afterwards a swap without the guard is safer than a put-back without it."""
+    if known(o.checks).is_guarded:
+        return None
+    return InvalidSpec(
+        f"the ValidatingAdmissionPolicy {SWAP_GUARD} does not keep other controllers from creating the PVC"
+        f' "{known(o.memory.claim).name}". Unless you have lifted it, upgrade the chart with replaceClaims=true, or without'
+        " Helm apply deploy/replace-claims.yaml of this release",
+        reason=REPLACE_FORBIDDEN,
+    )
+
+
+def _why_stuck(pod: PodFacts, now: datetime) -> str:
+    if foreign := [each for each in pod.finalizers if each not in _PASSING_FINALIZERS]:
+        return f"has the finalizer {', '.join(foreign)}"
+    is_overdue = pod.ends_at is not None and (now - pod.ends_at).total_seconds() > PATIENCE_SECONDS
+    return "is stuck Terminating" if is_overdue else ""
 
 
 def _template_remedy(o: RestoreObserved, template: ClaimFacts, size_gib: int) -> str:

@@ -38,6 +38,16 @@ def has_new_volume(o: RestoreObserved) -> bool:
     return not volume.kept_by or (o.claim is not None and not o.claim.deleting and is_bound(o.claim, volume))
 
 
+def is_abandoned(o: RestoreObserved) -> bool:
+    """True if a swap that cannot give its PVC a volume may end. That lifts the guard, so a cancel is not enough while
+    the next PVC would get an empty volume."""
+    return o.identity.deleting or (o.request.cancel and o.claim is not None and not o.claim.deleting)
+
+
+def kept_note(o: RestoreObserved) -> str:
+    return f"; its old volume is kept as PersistentVolume {o.old_volume.name}" if o.old_volume else ""
+
+
 def stop_pods(o: RestoreObserved, swap: Swap) -> Step | None:
     """Only for a PVC that is being deleted. None once no Pod uses it."""
     if not o.pods:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
@@ -22,6 +22,7 @@ from cinderbank.restore.encryption import mark_of, with_secrets
 from cinderbank.restore.flattening import with_snapshots
 from cinderbank.restore.handover import has_left_bank, may_be_in_use
 from cinderbank.restore.placement import Offered, Survey
+from cinderbank.restore.put_back import FAILURES, turns_back
 from cinderbank.restore.room import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
@@ -32,7 +33,7 @@ from cinderbank.restore.swap_set import with_peers
 from cinderbank.restore.usable import with_nodes
 from cinderbank.restore.without_backup import observe_empty, observe_undo, with_doubt, with_kept
 from cinderbank.runs import intents
-from cinderbank.runs.claim import SwapChecks
+from cinderbank.runs.claim import REPLACE_FORBIDDEN, SwapChecks
 from cinderbank.runs.clean_up import if_readable
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
 from cinderbank.runs.device import device_temporaries, may_have_image, with_check, with_device
@@ -107,15 +108,31 @@ def _observe_swap(seen: RestoreObserved, context: TickContext, stage: SwapStage)
         seen = with_claim(seen, context)
         return _with_new_volume(seen, context) if is_taken(seen) else seen
     needs_pods = stage.has_reached(SwapStage.COMMITTED) or needs_checks(seen)
-    seen = _with_new_volume(with_pods(seen, context) if needs_pods else seen, context)
+    seen = _from_cloud(_with_new_volume, with_pods(seen, context) if needs_pods else seen, context)
     seen = with_claim_to_bind(seen, context) if seen.volumes else with_claim(seen, context)
-    seen = seen if seen.request.undoes is None else with_kept(seen, context)
+    seen = seen if seen.request.undoes is None else _from_cloud(with_kept, seen, context)
     if seen.persistent_volume is None or not needs_checks(seen):
         return seen
     try:
         return with_checks(seen, context, known(memory.claim), seen.persistent_volume.size_gib)
     except CinderbankError as error:  # a webhook that is down must not prevent a cancel or a put-back
-        return replace(seen, checks=SwapChecks(refusal=error.message))
+        # The RBAC of an earlier release comes without the guard, too.
+        return replace(seen, checks=SwapChecks(refusal="" if error.reason == REPLACE_FORBIDDEN else error.message))
+
+
+def _from_cloud(
+    read: Callable[[RestoreObserved, TickContext], RestoreObserved], seen: RestoreObserved, context: TickContext
+) -> RestoreObserved:
+    """A put-back does without the cloud: the CSI driver has its own credentials, and can attach the old volumes."""
+    if turns_back(seen):
+        return seen
+    try:
+        return read(seen, context)
+    except CinderbankError as error:
+        failed = replace(seen, cloud_failure=f"the new volume cannot be read: {error.message}")
+        if seen.memory.failures < FAILURES or not turns_back(failed):
+            raise
+        return failed
 
 
 def _observe_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserved:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from enum import StrEnum
 from typing import Literal, Protocol, get_args
 
@@ -110,6 +111,9 @@ class PodFacts:
     has_ended: bool = False
     grace_seconds: int = 0
     """How long it may take to end, once it is being deleted."""
+    ends_at: datetime | None = None
+    """The end of that time."""
+    finalizers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
