@@ -44,6 +44,7 @@ nav:
   - Get single files back: files.md
   - Take an application back in time: rollback.md
   - Recover a lost site: disaster-recovery.md
+  - Recover databases: databases.md
   - Recover from stolen keys: stolen-keys.md
 - Operate:
   - Use the web page: ui.md
@@ -113,3 +114,4 @@ nav:
     - adr/0042-only-the-owner-deletes.md
     - adr/0043-a-bank-in-a-directory.md
     - adr/0044-swaps-beside-other-controllers.md
+    - adr/0045-pvcs-that-a-controller-must-find.md

@@ -3808,7 +3808,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 20b39adbf74f007b
+    cinderbank.io/schema-hash: a25f99c1aa912d82
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4876,6 +4876,27 @@ spec:
                           type: string
                           maxLength: 317
                         maxItems: 16
+                  creator:
+                    description: 'Only in a restore: what created the backed-up PVC. See docs/databases.md.'
+                    type: object
+                    properties:
+                      kind:
+                        description: Manifest (a StatefulSet or a deployment tool), Controller, Pod (an
+                          ephemeral volume) or Unknown.
+                        type: string
+                        default: Unknown
+                        enum:
+                        - Manifest
+                        - Pod
+                        - Controller
+                        - Unknown
+                      evidence:
+                        description: The owner, field manager or label that shows it.
+                        type: string
+                        maxLength: 512
+                      guessed:
+                        description: True if the evidence is weak.
+                        type: boolean
               snapshotTime:
                 description: Time of the snapshot. The backup does not contain anything written later.
                 type: string
@@ -5455,7 +5476,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 9277b478395ca1a2
+    cinderbank.io/schema-hash: 66f9f89be79507f6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -6510,6 +6531,27 @@ spec:
                           type: string
                           maxLength: 317
                         maxItems: 16
+                  creator:
+                    description: 'Only in a restore: what created the backed-up PVC. See docs/databases.md.'
+                    type: object
+                    properties:
+                      kind:
+                        description: Manifest (a StatefulSet or a deployment tool), Controller, Pod (an
+                          ephemeral volume) or Unknown.
+                        type: string
+                        default: Unknown
+                        enum:
+                        - Manifest
+                        - Pod
+                        - Controller
+                        - Unknown
+                      evidence:
+                        description: The owner, field manager or label that shows it.
+                        type: string
+                        maxLength: 512
+                      guessed:
+                        description: True if the evidence is weak.
+                        type: boolean
               snapshotTime:
                 description: Time of the snapshot. The backup does not contain anything written later.
                 type: string

@@ -67,6 +67,7 @@ ALONE = {
         "-s", "tests/e2e/test_claim_life.py", "tests/e2e/test_policy_claims.py", "tests/e2e/test_devices.py"
     ),
     "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
+    "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "old-cloud": pytest("-s", "tests/e2e/test_old_cloud.py"),
     # The last one: it leaves volumes that Cinder cannot delete.
     "contents": pytest("tests/e2e/test_image_content.py"),

@@ -13,6 +13,7 @@ should carry `<cache>/go` and nothing of Go's.
 from __future__ import annotations
 
 import hashlib
+import json
 import os
 import platform
 import re
@@ -72,6 +73,7 @@ CSI_PROVISIONER = Program(
 )
 CSI_ATTACHER = Program("csi-sidecars", {"csi-attacher": f"{_SIDECARS}/external-attacher/v4/cmd/csi-attacher"})
 CSI_REGISTRAR = Program("csi-sidecars", {"csi-registrar": "./registrar"})
+CLOUDNATIVE_PG = Program("cloudnative-pg", {"cloudnative-pg": "github.com/cloudnative-pg/cloudnative-pg/cmd/manager"})
 
 
 def build(program: Program, cache: Path, say: Say = print) -> Path:
@@ -89,6 +91,13 @@ def build(program: Program, cache: Path, say: Say = print) -> Path:
                 _compile(program, binary, go, partial, lock, say)
             partial.rename(folder)
     return folder / "bin"
+
+
+def source_of(program: Program, module: str, cache: Path) -> Path:
+    """The folder in Go's module cache with the pinned version of one of the program's modules."""
+    command = [str(find_go(program, cache).command), "mod", "download", "-json", module]
+    found = subprocess.run(command, check=True, cwd=program.module, env=_environment(), capture_output=True)
+    return Path(json.loads(found.stdout)["Dir"])
 
 
 def cache_key(program: Program, go_version: GoVersion) -> str:

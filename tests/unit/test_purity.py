@@ -63,6 +63,7 @@ RULES = [
     "restore/usable",
     "restore/without_backup",
     "runs/storage_class",
+    "runs/claim_creator",
     "runs/claim_metadata",
     "runs/quota",
     "policy/coverage",

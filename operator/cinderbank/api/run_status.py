@@ -39,6 +39,7 @@ from cinderbank.model import (
     rule,
 )
 from cinderbank.runs.claim import AccessMode, VolumeMode
+from cinderbank.runs.claim_creator import CreatorKind
 from cinderbank.runs.claim_metadata import MOST_KEY_CHARACTERS, MOST_NAMED
 from cinderbank.runs.record import TERMINAL_PHASES, Memory, Phase, Report
 
@@ -65,6 +66,17 @@ class ClaimMetadata(ApiModel):
     """Keys that are not kept because they are too large or invalid."""
 
 
+class ClaimCreator(ApiModel):
+    """What created a backed-up PVC."""
+
+    kind: CreatorKind = CreatorKind.UNKNOWN
+    """Manifest (a StatefulSet or a deployment tool), Controller, Pod (an ephemeral volume) or Unknown."""
+    evidence: Annotated[str, Cut(512)] = ""
+    """The owner, field manager or label that shows it."""
+    guessed: bool = False
+    """True if the evidence is weak."""
+
+
 class ClaimStatus(ApiModel):
     """A PersistentVolumeClaim and its PersistentVolume."""
 
@@ -82,6 +94,8 @@ class ClaimStatus(ApiModel):
     """File system that the PersistentVolume names, if any. `unknown` if the operator may not read it."""
     metadata: ClaimMetadata | None = None
     """The labels and annotations that a backup stores, or that a restore gives to a claim that it creates."""
+    creator: ClaimCreator | None = None
+    """Only in a restore: what created the backed-up PVC. See docs/databases.md."""
 
 
 class Progress(ApiModel):

@@ -2,7 +2,7 @@
 
 | the volume | the backup records |
 |---|---|
-| is bound to a claim of this namespace | the claim, with labels and annotations |
+| is bound to a claim of this namespace | the claim, with labels, annotations and creator |
 | is bound to the claim of another namespace that its metadata names | what the PersistentVolume says; the claim is not read |
 | is no longer bound to the claim that its metadata names | the tag `pvc-unbound` |
 | has no claim, and is attached | the server, the device, and whether it is the boot disk |
@@ -55,14 +55,17 @@ _UNBOUND = Subject(tags={lineage.UNBOUND_TAG: "true"})
 def of_claim(claim: ClaimFacts, volume: PersistentVolumeFacts) -> Subject:
     found = claimed(claim, volume)
     if found.metadata is None or not found.metadata.left_out:
-        return _of_read(found)
+        return _of_read(found, claim)
     keys = ", ".join(found.metadata.left_out)
-    return Subject(found, gap=f'labels or annotations of claim "{claim.name}" are too large to be backed up: {keys}')
+    return _of_read(
+        found, claim, gap=f'labels or annotations of claim "{claim.name}" are too large to be backed up: {keys}'
+    )
 
 
-def _of_read(claim: ClaimedVolume, gap: str = "") -> Subject:
+def _of_read(claim: ClaimedVolume, read: ClaimFacts, gap: str = "") -> Subject:
     """Records that a claim has no labels, so that a restore can tell it from one whose labels were not read."""
-    return Subject(claim, metadata_tags(ClaimMetadata()) if claim.metadata is None else {}, gap=gap)
+    no_labels = metadata_tags(ClaimMetadata()) if claim.metadata is None else {}
+    return Subject(claim, {**no_labels, **read.creator_tags}, gap=gap)
 
 
 def of_volume(volume: VolumeFacts, identity: Identity, context: TickContext, *, with_server: bool) -> Subject:
@@ -113,7 +116,9 @@ def _named_here(volume: VolumeFacts, name: str, claims: Claims) -> Subject:
         if claim is None or claim.phase != "Bound" or claim.volume_name != created_for:
             return _UNBOUND
         found = replace(claimed(claim, PersistentVolumeFacts(created_for, "")), fs_type=UNKNOWN_FILE_SYSTEM)
-        return _of_read(found, gap=f'the backup does not know the file system of claim "{name}": {error.message}')
+        return _of_read(
+            found, claim, gap=f'the backup does not know the file system of claim "{name}": {error.message}'
+        )
     return _UNBOUND if pair is None else of_claim(*pair)
 
 

@@ -33,7 +33,7 @@ OF_CLAIMS = (
         _flag(
             "--undo", text="go back to the volumes that --replace has kept; for the same claims, or for restore/NAME"
         ),
-        _flag("--claims", text="with --all: reserve a volume for each claim in the bank (docs/disaster-recovery.md)"),
+        _flag("--claims", text="with --all: restore the volume of each PVC in the bank (docs/disaster-recovery.md)"),
         _flag("--reserve", text="with --claim: reserve the volume for the claim, but do not create the claim"),
     ],
     Option("--statefulset", metavar="NAME", help="with --replace or --undo: all claims of this StatefulSet"),

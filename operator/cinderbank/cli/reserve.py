@@ -1,5 +1,6 @@
 """`cinderbank restore --all --claims` and `--reserve`: restores volumes, and reserves them for claims that come later.
 
+`--all --claims` also creates the PVCs that a controller must find (client/managed_claims.py).
 Each namespace restores with its own BackupBank and credentials. One that cannot does not hold back the others.
 """
 
@@ -13,24 +14,29 @@ from datetime import datetime
 from functools import partial
 
 from cinderbank.api.view import BackupBank
+from cinderbank.bank.choice import Point, has_tags, is_in_time
 from cinderbank.cli.agreement import Sheet, confirmed, require_one_volume, show_sheet
 from cinderbank.cli.answers import print_json
 from cinderbank.cli.cluster import command, say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.in_cluster import InCluster, create_once, watch
 from cinderbank.cli.progress import report
-from cinderbank.client import lost_claims
+from cinderbank.client import lost_claims, managed_claims
 from cinderbank.client.advice import Problem, explained, has_delivered, is_stalled
 from cinderbank.client.cluster import Cluster, title
-from cinderbank.client.live_claims import volumes_of_claims
+from cinderbank.client.live_claims import owners_of_claims, volumes_of_claims
 from cinderbank.client.one_run import some
 from cinderbank.client.plan import Planned
 from cinderbank.client.run_specs import claim_spec, claims_named
-from cinderbank.client.swaps import History
+from cinderbank.client.swaps import ClaimRestore, History
 from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.facts import BackupSelector
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
+from cinderbank.restore.swap_facts import ClaimMode
 
-COLUMNS = "namespace claim site snapshotAt backupID type zone sizeBytes transferBytes"
+COLUMNS = "namespace claim site snapshotAt backupID type zone sizeBytes transferBytes mode"
+_ONLY_RESERVE = ("target.persistentVolumeClaim.mode", "Reserve")
+_FIRST_BACKUP = "The first backup of a restored volume is a full one. Allow time and space in the bank for it."
 
 
 @dataclass(slots=True)
@@ -42,6 +48,8 @@ class _Part:
     plans: list[Planned] = field(default_factory=list)
     restores: list[Raw] = field(default_factory=list)
     """Those that exist, and are followed."""
+    created: list[Raw] = field(default_factory=list)
+    """Those that have ended, and have created their claims."""
 
 
 @dataclass(slots=True)
@@ -95,6 +103,24 @@ class _Survey:
             self.add_claims(backend, sources, lost_claims.last_backups(points, arguments.as_of), other_banks)
             left = lost_claims.only_left(points)
             self._excuse(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in left})
+            if _minds_creators(arguments):
+                self._create_for_controllers(self.parts[-1], points)
+
+    def _create_for_controllers(self, part: _Part, points: Sequence[Point]) -> None:
+        """Changes the plans of the PVCs that must exist before their controller starts."""
+        if not any(map(managed_claims.needs_claim, part.plans)):
+            return
+        wanted = BackupSelector(tags=dict(self.arguments.tag), as_of=self.arguments.as_of)
+        allowed = [each for each in points if is_in_time(each, wanted) and has_tags(each, wanted)]
+        owners, plans = owners_of_claims(part.backend.cluster), []
+        for each in part.plans:
+            if not managed_claims.needs_claim(each):
+                plans.append(each)
+            elif problem := managed_claims.obstacle(each, allowed, owners):
+                self.problems[each.label] = problem
+            else:
+                plans.append(managed_claims.creating(each))
+        part.plans = plans
 
     def _in_other_banks(
         self, backend: InCluster, own: Collection[str]
@@ -166,6 +192,7 @@ class _Survey:
                 of = f", of the snapshot of {taken:%Y-%m-%d %H:%M:%S}Z" if taken else ""
                 self.notes.append(f"{label} has {begun.title} already{of}; to choose anew, cancel that")
             elif volume:
+                part.created += [maker.raw] if maker and maker.target.mode is ClaimMode.CREATE else []
                 self.notes.append(f"{label} is skipped: it is bound to the restored volume {volume}")
             elif bank:
                 why = f"BackupBank {bank} has this claim, and {backend.bank_name} does not"
@@ -205,12 +232,19 @@ def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
         _survey_namespace(backend, survey)
     parts = survey.parts
     plans = [each for part in parts for each in part.plans]
-    rows = [{"namespace": it.backend.namespace, **each.row} for it in parts for each in it.plans if not each.problem]
-    sheet = Sheet.of(COLUMNS, rows, plans, [*dict.fromkeys(survey.notes)], survey.problems)
-    show_sheet(sheet, arguments)
+    rows = [
+        {"namespace": it.backend.namespace, **each.row, "mode": str(ClaimRestore(each.dry_run).target.mode)}
+        for it in parts
+        for each in it.plans
+        if not each.problem
+    ]
+    outlook = _outlook(parts, arguments)
+    sheet = Sheet.of(COLUMNS, rows, plans, [*dict.fromkeys(survey.notes), *outlook.notes()], survey.problems)
+    shown = replace(sheet, problems={**sheet.problems, **outlook.problems})
+    show_sheet(shown, arguments, lines=[("Note:", _FIRST_BACKUP)] if rows else ())
     code = FAILED if sheet.problems else OK
     if arguments.dry_run:
-        return code
+        return FAILED if shown.problems else OK
     if rows and ((code and arguments.claim) or not confirmed(len(rows), arguments)):
         say("Nothing was restored.")
         return FAILED
@@ -221,7 +255,22 @@ def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
         except CinderbankError as error:
             say(f"Namespace {part.backend.namespace} is not complete: {error.reason}: {error.message}")
             code = FAILED
-    return _conclude([each for each in parts if each.restores], arguments, code)
+    return _conclude(parts, arguments, code)
+
+
+def _minds_creators(arguments: argparse.Namespace) -> bool:
+    """False if the user has asked for nothing but reserved volumes."""
+    return not arguments.claim and _ONLY_RESERVE not in [(name.removeprefix("spec."), it) for name, it in arguments.set]
+
+
+def _outlook(parts: Sequence[_Part], arguments: argparse.Namespace) -> managed_claims.Outlook:
+    outlook = managed_claims.Outlook()
+    for part in parts if _minds_creators(arguments) else ():
+        planned = (each.dry_run for each in part.plans if not each.problem)
+        by_claim = {each.claim: each for each in map(ClaimRestore, (*part.created, *part.restores, *planned))}
+        for claim, restore in by_claim.items():
+            outlook.add(f"{part.backend.namespace}/{claim}", restore)
+    return outlook
 
 
 def _survey_namespace(backend: InCluster, survey: _Survey) -> None:
@@ -270,7 +319,7 @@ def _survey_cluster(cluster: Cluster, survey: _Survey) -> None:
 def _conclude(parts: Sequence[_Part], arguments: argparse.Namespace, code: int) -> int:
     """Follows the restores if that was asked for, and says whether the sync may begin."""
     began, waits = time.monotonic(), bool(arguments.wait or arguments.timeout)
-    for part in parts if waits else ():
+    for part in (each for each in parts if waits and each.restores):
         if arguments.all_namespaces:
             say(f"Namespace {part.backend.namespace}:")
         part.restores = watch(part.backend.cluster, part.restores, arguments, _has_answer, began=began)
@@ -281,16 +330,17 @@ def _conclude(parts: Sequence[_Part], arguments: argparse.Namespace, code: int) 
         print_json({"items": restores})
     elif restores:
         print(*map(title, restores), sep="\n", flush=True)
+    outlook = _outlook(parts, arguments)
     if not all(map(_has_answer, restores)):
         say("The work continues in the cluster. Do not sync yet: the same command with --wait says when.")
-        return TRY_AGAIN if waits else code
+        return TRY_AGAIN if waits else FAILED if outlook.problems else code
     if code or not all(map(has_delivered, restores)):
         say(
             "Not every claim has its volume. One that is created now may get an empty volume. The same command retries."
         )
         return FAILED
-    say("Every volume is reserved for its claim, or bound to it. The sync may begin.")
-    return OK
+    say(f"Every volume is reserved for its claim, or bound to it. {outlook.verdict()}")
+    return FAILED if outlook.problems else OK
 
 
 def _has_answer(raw: Raw) -> bool:

@@ -14,6 +14,7 @@ from cinderbank.facts import size_gib
 from cinderbank.kube.claims import quantity_bytes
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import claim_path, namespace_path
+from cinderbank.runs.claim_creator import creator_tags, owner_in
 
 
 class Selected(NamedTuple):
@@ -37,6 +38,13 @@ def volumes_of_claims(cluster: Cluster, selector: str = "") -> dict[str, str]:
     with _right(cluster, "list persistentvolumeclaims"):
         claims = cluster.api.list_all(claim_path(cluster.namespace), selector)
         return {at(each, "metadata.name"): at(each, "spec.volumeName") or "" for each in claims}
+
+
+def owners_of_claims(cluster: Cluster) -> dict[str, str]:
+    """Returns the owner of each claim of the namespace; empty for one that has none. Raises Forbidden."""
+    with _right(cluster, "list persistentvolumeclaims"):
+        claims = cluster.api.list_all(claim_path(cluster.namespace))
+        return {at(each, "metadata.name"): owner_in(creator_tags(each["metadata"])) for each in claims}
 
 
 def by_labels(cluster: Cluster, selector: str) -> Selected:

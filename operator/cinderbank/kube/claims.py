@@ -45,6 +45,7 @@ from cinderbank.runs.claim import (
     known_file_system,
     volume_mode_of,
 )
+from cinderbank.runs.claim_creator import creator_tags
 from cinderbank.runs.claim_metadata import ClaimMetadata, portable
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.storage_class import ClassFacts
@@ -302,6 +303,7 @@ def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
         finalizers=tuple(metadata.get("finalizers") or ()),
         selected_node=noted.get(SELECTED_NODE, ""),
         is_ephemeral=any(each.get("kind") == "Pod" for each in metadata.get("ownerReferences") or ()),
+        creator_tags=creator_tags(metadata),
         fields=_fields(found),
         names_volume=BIND_COMPLETED in noted and BOUND_BY_CONTROLLER not in noted,
         is_managed_by_restore=_disowned(metadata) != (metadata.get("managedFields") or []),

@@ -41,6 +41,7 @@ from cinderbank.runs.claim import (
     is_object_name,
     known_file_system,
 )
+from cinderbank.runs.claim_creator import MANAGED_BY, Creator, CreatorKind, creator_of
 from cinderbank.runs.claim_metadata import MOST_NAMED, ClaimMetadata, portable, without_owner
 from cinderbank.runs.failure import poll_seconds
 from cinderbank.runs.intents import persistent_volume_name
@@ -206,6 +207,7 @@ def _plan(o: RestoreObserved, asked: ClaimRequest) -> ClaimedVolume:
             fs_type = known_file_system(o.old_volume.fs_type)
     volume_mode = asked.volume_mode or before.volume_mode
     mapped = before.storage_class if o.claim else asked.storage_classes.get(before.storage_class, before.storage_class)
+    creator = _creator(o, recorded)
     return ClaimedVolume(
         name=asked.name,
         persistent_volume=persistent_volume_name(o.identity.uid),
@@ -213,7 +215,8 @@ def _plan(o: RestoreObserved, asked: ClaimRequest) -> ClaimedVolume:
         access_modes=asked.access_modes or before.access_modes or ("ReadWriteOnce",),
         volume_mode=volume_mode,
         fs_type=fs_type if volume_mode is VolumeMode.FILESYSTEM else "",
-        metadata=_metadata(o, asked, recorded),
+        metadata=_metadata(o, asked, recorded, creator),
+        creator=creator,
     )
 
 
@@ -223,13 +226,35 @@ def _records_file_system(tags: Mapping[str, str]) -> bool:
     return was_mounted and tags.get(TAG + "fs-type") != UNKNOWN_FILE_SYSTEM
 
 
-def _metadata(o: RestoreObserved, asked: ClaimRequest, recorded: ClaimedVolume | None) -> ClaimMetadata | None:
+def _creator(o: RestoreObserved, recorded: ClaimedVolume | None) -> Creator | None:
+    if o.found is None or (source := lineage.claim_of(o.found.tags, o.found.volume_metadata)) is None:
+        return None
+    metadata = recorded.metadata if recorded else None
+    found = creator_of(o.found.tags, metadata)
+    if metadata is None or found.kind is not CreatorKind.CONTROLLER:
+        return found
+    doubts = [f"the backup lacks {key}" for key in metadata.left_out]
+    if source[0] != o.identity.namespace:
+        old = (key for key, value in metadata.labels.items() if value == source[0] and "namespace" in key.lower())
+        doubts += [f"label {key} names the old namespace" for key in old]
+    return Creator(found.kind, f"{found.evidence}, but {doubts[0]}", guessed=True) if doubts else found
+
+
+def _metadata(
+    o: RestoreObserved, asked: ClaimRequest, recorded: ClaimedVolume | None, creator: Creator | None
+) -> ClaimMetadata | None:
     if asked.mode is ClaimMode.REPLACE and o.claim is not None:
         return portable(o.claim.labels, o.claim.annotations, in_place=True)
     if o.found is None or recorded is None or recorded.metadata is None:
         return None
-    is_same = lineage.claim_of(o.found.tags, {}) == (o.identity.namespace, asked.name)
-    return recorded.metadata if is_same else without_owner(recorded.metadata)
+    if lineage.claim_of(o.found.tags, {}) == (o.identity.namespace, asked.name):
+        return recorded.metadata
+    kept = without_owner(recorded.metadata)
+    if creator is None or creator.kind is not CreatorKind.CONTROLLER or recorded.name != asked.name:
+        return kept
+    # These two are not a deployment tool's here. The controller selects by them, in any namespace.
+    own = {key: it for key, it in recorded.metadata.labels.items() if key in (MANAGED_BY, "app.kubernetes.io/instance")}
+    return replace(kept, labels={**kept.labels, **own})
 
 
 def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[Warned]:

@@ -16,6 +16,7 @@ from typing import Literal, Protocol, get_args
 
 from cinderbank.errors import CinderbankError, Conflict, SourceGone, Unavailable, Unsupported
 from cinderbank.facts import VolumeId
+from cinderbank.runs.claim_creator import Creator
 from cinderbank.runs.claim_metadata import ClaimMetadata, metadata_of, metadata_tags, portable
 from cinderbank.runs.storage_class import ClassFacts, DriverOptions
 
@@ -92,6 +93,8 @@ class ClaimFacts:
     is_managed_by_restore: bool = False
     """True if the restore that created it is the field manager of more than its own label. A server-side apply that
     changes such a field is refused, and Helm does not force it."""
+    creator_tags: Mapping[str, str] = field(default_factory=dict)
+    """What a backup records of its creator."""
 
     @property
     def is_held(self) -> bool:
@@ -180,6 +183,8 @@ class ClaimedVolume:
     volume_mode: VolumeMode = VolumeMode.FILESYSTEM
     fs_type: str = ""
     metadata: ClaimMetadata | None = None
+    creator: Creator | None = None
+    """Only in a restore: what created the backed-up claim."""
 
 
 @dataclass(frozen=True, slots=True)
