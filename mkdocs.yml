@@ -45,6 +45,7 @@ nav:
   - Take an application back in time: rollback.md
   - Recover a lost site: disaster-recovery.md
   - Recover databases: databases.md
+  - Fail back to the first site: failback.md
   - Recover from stolen keys: stolen-keys.md
 - Operate:
   - Use the web page: ui.md
@@ -115,3 +116,4 @@ nav:
     - adr/0043-a-bank-in-a-directory.md
     - adr/0044-swaps-beside-other-controllers.md
     - adr/0045-pvcs-that-a-controller-must-find.md
+    - adr/0046-diverged-volumes.md

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4c76bbac709256d4
+    cinderbank.io/schema-hash: d02f180e8a02ca7a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -424,6 +424,11 @@ spec:
                 description: Disk image format that the content of the volume looks like, if any.
                 type: string
                 maxLength: 16
+              fingerprint:
+                description: METHOD:HASH of the content. Two backups with the same METHOD have the same
+                  data if their HASH is equal.
+                type: string
+                maxLength: 64
               baseBackupID:
                 description: Id of the earlier backup whose unchanged chunks this one shares. A restore
                   does not need that backup.

@@ -80,6 +80,15 @@ def maker_of(tags: Mapping[str, str]) -> Maker:
     return Maker(*(sys.intern(each[:64]) for each in found))
 
 
+def owner_of(tags: Mapping[str, str]) -> str:
+    """NAME=VALUE of the tag that tells two clusters or projects with one site name apart. Empty if there is none, or if
+    the backup is of a claim of another namespace."""
+    maker = maker_of(tags)
+    if maker.namespace_uid and maker.namespace in ("", tags.get(CLAIM_NAMESPACE_TAG, maker.namespace)):
+        return sys.intern(f"{NAMESPACE_UID_TAG}={maker.namespace_uid}")
+    return maker.project and sys.intern(f"{PROJECT_TAG}={maker.project}")
+
+
 def claim_of(tags: Mapping[str, str], volume_metadata: Mapping[str, str]) -> tuple[str, str] | None:
     """Namespace and name of the claim that a backup is of. None if it is of none."""
     namespace, name = tags.get(CLAIM_NAMESPACE_TAG), tags.get(CLAIM_NAME_TAG)

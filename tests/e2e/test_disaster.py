@@ -80,7 +80,8 @@ def test_the_runbook_as_written(stage: Stage, b: Running, scene: Scene, lost: Lo
         "SITE": "site-a",
     }
     for block in blocks("docs/disaster-recovery.md"):
-        if "--claims" not in block:  # this site had none; test_rebuild.py loses one with claims
+        # This site had no claims. test_rebuild.py loses one that has, and test_failback.py protects B.
+        if "--claims" not in block and "--failover-from" not in block:
             said = shell(block, folder, there.kubectl, folder / "cinderbank", **environment)
     restored = [each["status"] for each in json.loads(there.run("get", "vrs", "-o", "json"))["items"]]
     listed = {each["source"]["volumeID"]: each["volumeID"] for each in restored}

@@ -191,6 +191,8 @@ class Cluster(FakeKube):
             raise Killed
         if verb == "POST":
             return json.dumps(self.create(path, body))
+        if verb == "PATCH" and isinstance(body, list):  # of this JSON patch, only new values of the spec are modeled
+            body = {"spec": next(each["value"] for each in body if each["path"] == "/spec")}
         if verb == "PATCH":
             return json.dumps(self.merge_patch(path, body))
         if verb == "DELETE":

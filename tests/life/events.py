@@ -15,6 +15,7 @@ from cinderbank.ports.jobs import BackupTransfer
 from tests.fakes.cinder import FakeCinder
 from tests.life.claim_events import CLAIM_ACTS
 from tests.life.clock import HOUR, MINUTE
+from tests.life.other_site import fail_over_and_back
 from tests.life.promises import EXPIRY, asking_for
 from tests.life.second_cluster import SecondCluster
 from tests.life.team import DISKS, PODS, SITE
@@ -300,6 +301,7 @@ ACTS = (
     apply_a_policy_anew,
     apply_a_policy_that_adopts_and_expires,
     *CLAIM_ACTS,
+    fail_over_and_back,
     restore_the_claims,
     restore_the_server,
     restore_by_name,

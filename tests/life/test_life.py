@@ -21,6 +21,7 @@ APPLIED = {
     "rolled back",
     "undone",
     "rebuilt",
+    "failed back",
     "kept",
     "cluster copied",
 }
@@ -58,6 +59,7 @@ def test_four_months_keep_every_promise(number):
 MUTANTS = {
     "a backup does not look for its claim": ("backup/subject.py", "of_volume", "Subject()", "green|identity|recovery"),
     "a name is not followed across restores": ("bank/succession.py", "replaces", "False", "green"),
+    "two sites count as one": ("bank/succession.py", "are_apart", "False", "failback"),
     "newer backups are not named": ("bank/choice.py", "passed_over", "[]", "older in silence"),
     "a missing key does not stop a restore": ("bank/choice.py", "is_locked", "False", "older in silence"),
     "retention judges each volume alone": ("policy/retention.py", "needed_together", "{}", "retention"),

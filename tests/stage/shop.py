@@ -60,8 +60,12 @@ class Shop:
         names = {each["metadata"]["name"]: each["spec"]["volumeName"] for each in self.home.items("pvc")}
         return {claim: self.home.get("pv", name)["spec"]["csi"]["volumeHandle"] for claim, name in names.items()}
 
-    def start_run(self, trigger: str) -> None:
+    def expect_run(self) -> None:
+        """The VolumeBackups that appear from now on count as the last run."""
         self._earlier = {each["metadata"]["name"] for each in self.home.items("vbk")}
+
+    def start_run(self, trigger: str) -> None:
+        self.expect_run()
         self.home.patch("vbp", "shop", {"spec": {"trigger": trigger}})
 
     def _run(self) -> list[str]:

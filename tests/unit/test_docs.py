@@ -91,3 +91,14 @@ def test_the_page_on_testing_has_a_row_for_each_ring_and_each_nightly_part() -> 
     first_cells = re.findall(r"^\| (`.*?`) \|", (ROOT / "docs/testing.md").read_text(), re.MULTILINE)
     named = set(re.findall(r"`([\w-]+)`", " ".join(first_cells)))
     assert {*rings.RINGS, *nightly.PARTS} - named == {"style", "types", "layers", "rig"}
+
+
+def test_the_recovery_pages_have_the_steps_that_follow_a_restore() -> None:
+    needed = {
+        "disaster-recovery": ("--failover-from", "(failback.md)"),
+        "failback": ("is a full backup",),
+        "files": ("| Debian | `apt-get install guestfish libguestfs-tools", "force_tcg"),
+        "stolen-keys": ("`lock: {mode:",),
+    }
+    for page, texts in needed.items():
+        assert [each for each in texts if each not in (ROOT / f"docs/{page}.md").read_text()] == [], page

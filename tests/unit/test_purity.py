@@ -22,6 +22,7 @@ RULES = [
     "bank/choice",
     "bank/pace",
     "bank/succession",
+    "bank/divergence",
     "runs/claim",
     "runs/clean_up",
     "runs/conditions",

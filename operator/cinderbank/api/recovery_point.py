@@ -53,7 +53,7 @@ VOLUME_NAME_LABEL = f"{GROUP}/volume-name"
 DAMAGE_FOUND = "DamageFound"
 """Reason of the condition Ready of a damaged backup."""
 
-REVISION = 1
+REVISION = 2
 """Raise it with each field of the status that existing RecoveryPoints must get: their backups are then read again."""
 
 MAX_TAGS = 32
@@ -137,6 +137,8 @@ class RecoveryPointStatus(ApiModel):
     """True if the backup is encrypted in the bank."""
     content_format: Annotated[str, Field(max_length=16)] | None = None
     """Disk image format that the content of the volume looks like, if any."""
+    fingerprint: Annotated[str, Field(max_length=64)] | None = None
+    """METHOD:HASH of the content. Two backups with the same METHOD have the same data if their HASH is equal."""
     base_backup_id: Annotated[str, Field(max_length=26)] | None = None
     """Id of the earlier backup whose unchanged chunks this one shares. A restore does not need that backup."""
     locked_until: Time | None = None
@@ -182,6 +184,7 @@ def status_of(
         stored_bytes=about.stored_bytes,
         encrypted=found.encrypted,
         content_format=about.content_format,
+        fingerprint=found.fingerprint or None,
         base_backup_id=about.base_id,
         locked_until=found.locked_until,
         revision=REVISION,

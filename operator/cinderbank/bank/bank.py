@@ -576,7 +576,9 @@ class StoredCatalog:
             if state.is_of_store(error):
                 raise
             return Unreadable(error.reason, error.message)
-        return Described(manifest.description, manifest.hash_key is not None, sealed.seal.locked_until)
+        return Described(
+            manifest.description, manifest.hash_key is not None, sealed.seal.locked_until, manifest.fingerprint
+        )
 
     def damaged(self, among: Set[PointKey]) -> frozenset[PointKey]:
         found: set[PointKey] = set()

@@ -11,10 +11,14 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from cinderbank import lineage
+from cinderbank.bank.divergence import described
 from cinderbank.bank.succession import (
     Holder,
+    State,
+    are_apart,
     are_related,
     current,
+    have_diverged,
     holder_of,
     is_younger,
     joined,
@@ -29,6 +33,7 @@ from cinderbank.ports.bank import BackupDescription, Unreadable
 PASSED_OVER = "NewerBackupPassedOver"
 FOLLOWED = "RestoredVolumeFollowed"
 VOLUME_SUPERSEDED = "VolumeSuperseded"
+DIVERGED = "VolumesDiverged"
 NOT_ALL_SEARCHED = "NotAllSearched"
 
 LOCKED = frozenset({"BankKeyMissing", "BankKeyWrong", "BankKeyRetired"})
@@ -57,6 +62,10 @@ class Point:
     """Why it must not be restored, although it can be read."""
     is_future: bool = False
     """True if its time is not believed. It then counts as the oldest."""
+    fingerprint: str = ""
+    """See `Manifest.fingerprint`. Empty if it is not known."""
+    owner: str = field(default="", compare=False)
+    """`lineage.owner_of` its tags, which `lean` removes."""
     # A search asks for these several times of each of thousands of backups.
     claims: tuple[tuple[str, str] | None, ...] = field(init=False, compare=False, repr=False)
     """Its claim, and the one that its volume was created for."""
@@ -65,12 +74,14 @@ class Point:
     def __post_init__(self) -> None:
         claims = lineage.claim_of(self.tags, self.metadata), lineage.claim_of({}, self.metadata)
         object.__setattr__(self, "claims", claims)
+        object.__setattr__(self, "owner", self.owner or lineage.owner_of(self.tags))
         object.__setattr__(self, "origin", lineage.origin_of(self.key.volume_id, self.metadata))
 
     @classmethod
-    def of(cls, about: BackupDescription, fault: str = "") -> Point:
+    def of(cls, about: BackupDescription, fault: str = "", fingerprint: str = "") -> Point:
         key, metadata = PointKey(about.site, about.backup_id, about.volume_id), lineage_in(about.volume_metadata)
-        return cls(key, about.snapshot_at, about.volume_name, about.backup_name, about.tags, metadata, fault=fault)
+        names = about.volume_name, about.backup_name
+        return cls(key, about.snapshot_at, *names, about.tags, metadata, fault=fault, fingerprint=fingerprint)
 
     @property
     def volume(self) -> Volume:
@@ -164,6 +175,8 @@ class Decision:
     locked: Point | None = None
     """A newer backup that may match, and that a key would open. Nothing may be restored then."""
     warnings: tuple[Warned, ...] = ()
+    diverged: tuple[Holder, ...] = ()
+    """With `are_copies`: the rivals, with their histories."""
 
 
 def choose(points: Iterable[Point], wanted: BackupSelector) -> Decision:
@@ -187,6 +200,7 @@ def choose(points: Iterable[Point], wanted: BackupSelector) -> Decision:
             warnings = (
                 *followed(holder, left, "volume", by_claim=claim_wanted(wanted) is not None),
                 *_successors(holder, [own for own in strangers if has_tags(own[0], wanted, claim_wanted(wanted))]),
+                *_diverged_elsewhere(holder, [own for own in volumes.values() if own[0].origin == chosen.origin]),
                 *passed_over((each, _why_not(each, chosen, wanted)) for each in passed),
             )
             newest_locked = max(locked, key=lambda it: it.rank, default=None)
@@ -196,7 +210,8 @@ def choose(points: Iterable[Point], wanted: BackupSelector) -> Decision:
     open_ones = not_replaced(left)
     left = open_ones if len(open_ones) > 1 else left
     rivals = sorted((fitting[each.site, each.id][0] for each in left), key=lambda each: each.rank, reverse=True)
-    return Decision(rivals=tuple(rivals), are_copies=all(are_related(left[0], each) for each in left[1:]))
+    are_copies = all(are_related(left[0], each) for each in left[1:])
+    return Decision(rivals=tuple(rivals), are_copies=are_copies, diverged=tuple(left) if are_copies else ())
 
 
 def _concerned(points: list[Point], wanted: BackupSelector) -> list[Point]:
@@ -220,20 +235,48 @@ def _holder(fitting: Sequence[Point], every: Sequence[Point]) -> Holder:
     times = [newest.at, min(each.at for each in every)]
     bound = (each.at for each in fitting if lineage.CLAIM_NAME_TAG in each.tags and each.claim == newest.last_claim)
     found = holder_of(*newest.volume, times, {newest.key.volume_id: newest.metadata})
-    return replace(found, claim=newest.last_claim, bound_at=next(bound, None))
+    owners = tuple(dict.fromkeys(each.owner for each in every if each.owner))
+    states = tuple(State(each.at, each.fingerprint) for each in every if each.rank <= newest.rank)
+    return replace(found, claim=newest.last_claim, bound_at=next(bound, None), owners=owners, states=states)
+
+
+def lines_of(points: Iterable[Point]) -> Iterator[list[Holder]]:
+    """The volumes of each line that has several, the oldest first."""
+    lines: dict[str, list[list[Point]]] = {}
+    for own in by_volume(points).values():
+        lines.setdefault(own[0].origin, []).append(own)
+    return (joined(_holder(own, own) for own in line) for line in lines.values() if len(line) > 1)
+
+
+def diverged(points: Iterable[Point]) -> dict[Volume, Warned]:
+    """A warning for each volume that has diverged from one in another place, whatever their names are."""
+    found: dict[Volume, Warned] = {}
+    for line in lines_of(points):
+        heads = not_replaced(line) if any(are_apart(line[0], each) for each in line) else []
+        if rivals := [one for one in heads if any(have_diverged(one, other) for other in heads)]:
+            text = f"several volumes continue the same data. {described(rivals, 'volume')}"
+            found |= {(each.site, each.id): Warned(DIVERGED, text) for each in rivals}
+    return found
+
+
+def _diverged_elsewhere(holder: Holder, related: Iterable[Sequence[Point]]) -> list[Warned]:
+    """Warns of a diverged volume that the selector does not match, such as one with another name."""
+    found = diverged(each for own in related for each in own).get((holder.site, holder.id))
+    return [found] if found else []
 
 
 def _with_heirs(line: Sequence[Holder], named: Holder, holders: Iterable[Holder]) -> list[Holder]:
-    """Adds the volumes that were restored into the claim of `named`. They have other names: restored-UID."""
+    """Adds the volumes that were restored into the claim of `named`, and those that have that claim in another
+    place. They have other names, such as restored-UID."""
     known = {(each.site, each.id) for each in line}
-    others = [it for it in holders if it.is_restored and it.claim == named.claim and (it.site, it.id) not in known]
+    others = [it for it in holders if it.claim == named.claim and (it.site, it.id) not in known]
     if named.claim is None or not others:
         return list(line)
-    return [
-        each
-        for each in joined([*line, *others])
-        if (each.site, each.id) in known or (are_related(each, named) and succeeds(each, named))
-    ]
+    every = joined([*line, *others])
+    named = next(each for each in every if (each.site, each.id) == (named.site, named.id))
+    if any(have_diverged(each, named) for each in every):
+        return [each for each in every if (each.site, each.id) in known or are_related(each, named)]
+    return [it for it in every if (it.site, it.id) in known or (are_related(it, named) and succeeds(it, named))]
 
 
 def _newer(points: Sequence[Point], chosen: Point, ours: set[Volume], wanted: BackupSelector) -> Iterator[Point]:

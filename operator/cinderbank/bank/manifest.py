@@ -123,6 +123,12 @@ class Manifest:
     """The id of the intent that protected the borrowed chunks; None when nothing was borrowed."""
     lock: LockClaim | None = None
 
+    @property
+    def fingerprint(self) -> str:
+        """METHOD:HASH, a short form of the content hash. Two can be compared only if their METHOD is equal."""
+        method = hashlib.sha256(f"{self.geometry.chunk_bytes} {self.hash_key}".encode()).hexdigest()
+        return f"{method[:8]}:{self.description.content_hash[:24]}"
+
     def owner(self, entry: Entry) -> AttemptRef:
         """Return the attempt that stored the chunk of this entry."""
         return AttemptRef(*self.sessions[entry.session], entry.attempt)

@@ -5,6 +5,7 @@ listed (`bank.shelves`; `bank.recall` keeps them for the next search), and these
 
 1. The newest of each volume, side by side. It has the volume's name and claim.
 2. Of the volumes with the wanted name or claim, until one matches. A selector with neither wants every volume.
+   Of a volume that was still backed up after a restore of it, also those just before and after that restore.
 3. Those that may still be newer than the match; without a match, all that may match. And of a volume whose newest
    backups cannot be read, the newest that can. If no backup has the claim and the unread ones are too many, a volume
    with the same claim in its oldest and its newest backup counts as having had no other.
@@ -17,7 +18,7 @@ goes on from there.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
@@ -27,13 +28,14 @@ from itertools import chain, islice
 from typing import TypeVar
 
 from cinderbank import lineage
-from cinderbank.bank import catalog, choice, scrub, shelves, state
+from cinderbank.bank import catalog, choice, divergence, scrub, shelves, state
 from cinderbank.bank.choice import Decision, Point, Volume
 from cinderbank.bank.keyring import Keyring
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.recall import Recall, refreshed
 from cinderbank.bank.shelves import Shelf, Shelves, TooManyError
 from cinderbank.bank.store import ObjectStore, OutOfTime, side_by_side
+from cinderbank.bank.succession import is_younger
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupId, BackupSelector, Chosen, ChunksFound, NoneChosen, PointKey, Selection, Warned
 from cinderbank.ports.bank import Unreadable
@@ -53,6 +55,8 @@ MAX_VERIFIED = 20
 MAX_UNREADABLE = 3
 """After so many unreadable backups a volume is left to the third step, so that it does not use up MAX_MANIFESTS."""
 MAX_RIVALS_SHOWN = 5
+MAX_RESTORES_COMPARED = 8
+"""Of one line: the latest restores around which backups are read."""
 CLOCK_SKEW = timedelta(hours=1)
 """Tolerance for `asOf`: the id of a backup has the time of our clock, its snapshot that of the cloud's clock."""
 
@@ -68,7 +72,20 @@ def read_point(store: ObjectStore, keyring: Keyring | None, key: SealKey) -> tup
         raise DataCorrupt(f"backup {key.backup_id} of site {key.site} has no manifest")
     # Checked before its names are used: a forged manifest could claim any volume name.
     state.refuse_plain(read[0], keyring)
-    return Point.of(read[0].description), read[1]
+    return Point.of(read[0].description, fingerprint=read[0].fingerprint), read[1]
+
+
+def around_restores(points: Iterable[Point], listed: Mapping[Volume, Shelf]) -> set[SealKey]:
+    """The backups that show whether a volume has changed since a younger one of its line was restored."""
+    keys: set[SealKey] = set()
+    for line in choice.lines_of(points):
+        for younger in line[1:][-MAX_RESTORES_COMPARED:]:
+            for older in (each for each in line if is_younger(younger, each) and younger.born_at < each.last_at):
+                shelf = listed[older.site, older.id]
+                after = shelf.ids.before(catalog.first_id(younger.born_at))
+                # The last one that was begun before the restore may have taken its snapshot after it.
+                keys.update(map(shelf.key, range(max(after - 2, 0), min(after + 1, len(shelf.ids)))))
+    return keys
 
 
 @dataclass
@@ -224,6 +241,9 @@ class Search:
         _each(self._read_to_match, [each.volume for each in heads if self._claim in (None, each.claim)])
         if len(heads) > 1:  # the oldest backup tells since when a volume exists, and whether it ever had the claim
             self._of_every(self._oldest, [each.volume for each in heads])
+        origins = {each.origin for each in heads}
+        related = [each for each in self._points() if each.origin in origins]
+        _each(self._point, sorted(around_restores(related, self._volumes)))
 
     def _in_question(self, newest: Iterable[Point | None]) -> list[Point]:
         heads = list(filter(None, newest))
@@ -410,7 +430,8 @@ class Search:
                     self._read[key] = None
                 elif sealed.seal.manifest_digest != self._unconfirmed[key]:
                     manifest = state.sealed_manifest(self.store, sealed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
-                    self._read[key] = self._judged(choice.lean(Point.of(manifest.description), self.selector.tags))
+                    point = Point.of(manifest.description, fingerprint=manifest.fingerprint)
+                    self._read[key] = self._judged(choice.lean(point, self.selector.tags))
             except CinderbankError as error:
                 self._read[key] = self._unreadable(key, error)
             del self._unconfirmed[key]
@@ -483,6 +504,15 @@ def _each(call: Callable[[A], B], among: Sequence[A]) -> list[B]:
 
 
 def _ambiguous(decision: Decision) -> NoneChosen:
+    if rivals := decision.diverged:
+        how = "Select one with volumeID in a new VolumeRestore"
+        if options := divergence.options(rivals):
+            fields = "selector.site, or restore.site of a policy" if "--site" in options else "selector.tags"
+            how = f"Choose with {options} (in a manifest: {fields}); see docs/failback.md"
+        return NoneChosen(
+            "SelectorAmbiguous",
+            f"spec.source.bank.selector matches different volumes. {divergence.described(rivals, 'volume')}. {how}",
+        )
     shown = " and ".join(
         f"backup {each.key.backup_id} of volume {each.key.volume_id} (site {each.key.site}), of {each.at.isoformat()}"
         + (", a restored volume" if lineage.RESTORE_UID in each.metadata else "")
@@ -490,9 +520,8 @@ def _ambiguous(decision: Decision) -> NoneChosen:
     )
     sites, volumes = zip(*(each.volume for each in decision.rivals), strict=True)
     tell = [name for name, of in (("volumeID", volumes), ("site", sites)) if len(set(of)) > 1]
-    why = " They were backed up side by side, so one is a copy." if decision.are_copies else ""
     return NoneChosen(
         "SelectorAmbiguous",
-        f"spec.source.bank.selector matches different volumes: {shown}.{why} Select one with {' or '.join(tell)} in"
+        f"spec.source.bank.selector matches different volumes: {shown}. Select one with {' or '.join(tell)} in"
         " a new VolumeRestore",
     )

@@ -5,19 +5,24 @@ difference only by what was backed up afterwards:
 
 | two holders of a name | the name means |
 |---|---|
-| had one claim at one site | the one that had it last |
-| the older has no backup since the younger was restored | the younger |
-| both were backed up since, and the backups of one have ended | the other |
+| had one claim in one place | the one that had it last |
+| the older has no backup since the younger was restored | the younger, unless its restore bypassed the older's site |
+| the younger is a failback, and the older is unchanged since | the younger |
+| both were backed up since, in two places | neither, however old the backups of one are |
+| the same in one place, and the backups of one have ended | the other, unless only the ended one has changed |
 | both are still backed up | neither |
 | no restore connects them | neither, unless one was restored into the claim of the other |
+
+A place is a site, and within it a namespace or project: a cluster that replaces a lost one may use its site name.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
 
 from cinderbank import lineage
 
@@ -28,6 +33,27 @@ COPY_ENDED = timedelta(hours=12)
 ORIGINAL_ENDED = timedelta(hours=36)
 """The same for the older volume. It must miss two runs, so that one failed backup does not hand its name to a copy."""
 NEVER = datetime.min.replace(tzinfo=UTC)
+
+
+class State(NamedTuple):
+    """The data of a volume or server in one backup."""
+
+    at: datetime
+    fingerprint: str
+    """See `Manifest.fingerprint`. Empty if it is not known."""
+
+
+def differ(one: State, other: State) -> bool | None:
+    """None if their fingerprints cannot be compared."""
+    method, other_method = (each.fingerprint.partition(":")[0] for each in (one, other))
+    return one.fingerprint != other.fingerprint if method and method == other_method else None
+
+
+def combined(fingerprints: Iterable[str]) -> str:
+    """The fingerprint of a server whose volumes have these."""
+    parts = sorted(each.partition(":") for each in fingerprints)
+    methods = {each[0] for each in parts}
+    return "" if "" in methods else f"{'+'.join(sorted(methods))}:{'+'.join(each[2] for each in parts)}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +73,28 @@ class Holder:
     claim: tuple[str, str] | None = None
     bound_at: datetime | None = None
     """The last time that a backup saw it bound to the claim."""
+    volumes: frozenset[str] = frozenset()
+    sources: frozenset[str] = frozenset()
+    """The volumes that its own were restored from."""
+    owners: tuple[str, ...] = ()
+    """The `lineage.owner_of` its known backups, the newest first."""
+    states: tuple[State, ...] = ()
+    """Of its known backups, the newest first."""
+    parent: Holder | None = field(default=None, compare=False, repr=False)
+    """The holder of its sources, if `joined` has found one."""
+
+    def ancestors(self) -> Iterator[Holder]:
+        each = self.parent
+        while each:
+            yield each
+            each = each.parent
+
+    def state_at(self, moment: datetime) -> State | None:
+        return next((each for each in self.states if each.at.replace(microsecond=0) <= moment), None)
+
+    def differs_from(self, state: State | None) -> bool | None:
+        """Whether its newest backup has other data. None if that is not known."""
+        return differ(self.states[0], state) if state and self.states else None
 
     @property
     def born_at(self) -> datetime:
@@ -63,30 +111,48 @@ def holder_of(site: str, own_id: str, times: Sequence[datetime], volumes: Mappin
     origins = frozenset(lineage.origin_of(*each) for each in volumes.items())
     is_restored = any(each.keys() & {lineage.RESTORE_UID, lineage.RESTORED_FROM} for each in volumes.values())
     restored_at = max(filter(None, map(_restored_at, volumes.values())), default=None)
-    return Holder(site, own_id, min(times), max(times), origins, is_restored, restored_at)
+    sources = frozenset(filter(None, (each.get(lineage.RESTORED_FROM) for each in volumes.values())))
+    first, last, own = min(times), max(times), frozenset(volumes)
+    return Holder(site, own_id, first, last, origins, is_restored, restored_at, volumes=own, sources=sources)
 
 
 def _restored_at(metadata: Mapping[str, str]) -> datetime | None:
-    with suppress(ValueError):
+    with suppress(ValueError, OverflowError):
         found = datetime.fromisoformat(metadata.get(lineage.RESTORED_AT, ""))
-        return found if found.tzinfo else None
+        return found.astimezone(UTC) if found.tzinfo else None
     return None
 
 
 def joined(namesakes: Iterable[Holder]) -> list[Holder]:
-    """Returns these holders of one name. One with an unknown source, and what was restored from it, joins the line
-    that had the name before, if there is exactly one."""
+    """Returns these holders of one name, with their parents. One with an unknown source, and what was restored from
+    it, joins the line that had the name before, if there is exactly one."""
     found = sorted(namesakes, key=_age)
     for orphan in [each for each in found if each.has_unknown_source]:
         before = [it.origins for it in found if is_younger(orphan, it) and it.born_at - orphan.born_at <= SAME_RUN]
         if before and (line := frozenset.intersection(*before)):
             found = [replace(it, origins=it.origins | line) if it.origins & orphan.origins else it for it in found]
+    older: dict[str, Holder] = {}
+    for place, each in enumerate(found):
+        if parents := [older[source] for source in sorted(each.sources) if source in older]:
+            found[place] = replace(each, parent=parents[0])
+        older |= dict.fromkeys(each.volumes, found[place])
     return found
 
 
 def current(namesakes: Sequence[Holder]) -> Holder | None:
-    """The one that has replaced all others. None if a person must choose."""
-    return next((one for one in namesakes if all(one is other or replaces(one, other) for other in namesakes)), None)
+    """The one that has replaced all others, or their successors. None if a person must choose."""
+    for one in namesakes:
+        if all(one is other or replaces(one, other) for other in namesakes):
+            return one
+    if len(reached := not_replaced(namesakes)) != 1:
+        return None
+    left = [each for each in namesakes if each is not reached[0]]
+    for one in reached:
+        replaced = [each for each in left if replaces(one, each)]
+        left = [each for each in left if each not in replaced]
+        # A copy whose backups have ended never had the name, so it passes nothing on.
+        reached += [it for it in replaced if are_related(one, it) and (is_younger(one, it) or share_claim(one, it))]
+    return None if left else reached[0]
 
 
 def not_replaced(namesakes: Sequence[Holder]) -> list[Holder]:
@@ -122,12 +188,44 @@ def replaces(one: Holder, other: Holder) -> bool:
     if not are_related(one, other):
         return share_claim(one, other) and one.is_restored and _claimed_at(one) > (other.bound_at or other.last_at)
     is_order_unknown = all(it.has_unknown_source and not it.bound_at for it in (one, other))
-    if share_claim(one, other) and not is_order_unknown:
+    is_one_place = not are_apart(one, other)
+    if share_claim(one, other) and is_one_place and not is_order_unknown:
         return (_claimed_at(one), _age(one)) > (_claimed_at(other), _age(other))
-    ahead = one.last_at - other.last_at
-    if is_younger(one, other):
-        return not _lived_on(other, one) or ahead > ORIGINAL_ENDED
-    return _lived_on(one, other) and ahead > COPY_ENDED
+    older, younger = (other, one) if is_younger(one, other) else (one, other)
+    base = older.state_at(younger.born_at)
+    if not _lived_on(older, younger) or (_is_failback(younger) and older.differs_from(base) is False):
+        return one is younger and not _bypasses(younger, older)
+    if not is_one_place or (one.differs_from(base) is False and other.differs_from(base)):
+        return False
+    return one.last_at - other.last_at > (ORIGINAL_ENDED if one is younger else COPY_ENDED)
+
+
+def have_diverged(one: Holder, other: Holder) -> bool:
+    """True if they descend from one volume, are in two places, and neither has replaced the other."""
+    return are_related(one, other) and are_apart(one, other) and not replaces(one, other) and not replaces(other, one)
+
+
+def are_apart(one: Holder, other: Holder) -> bool:
+    """True if they are known to be in two places. A namespace cannot be compared with a project."""
+    kinds, other_kinds = ({owner.partition("=")[0] for owner in each.owners} for each in (one, other))
+    return one.site != other.site or (bool(kinds & other_kinds) and set(one.owners).isdisjoint(other.owners))
+
+
+def _is_failback(holder: Holder) -> bool:
+    """True if it has brought the data from another site back to that of the original."""
+    path = list(holder.ancestors())
+    return bool(path) and not path[-1].is_restored and path[-1].site == holder.site != path[0].site
+
+
+def _bypasses(younger: Holder, older: Holder) -> bool:
+    """True if both were restored at different sites, and the younger's data did not come from the older's site."""
+    if not older.is_restored or older.site == younger.site:
+        return False
+    last = younger
+    for last in younger.ancestors():
+        if last.site == older.site or is_younger(older, last):
+            return last.site != older.site
+    return bool(last.sources & ((older.sources | older.origins) - older.volumes))
 
 
 def succeeds(one: Holder, other: Holder) -> bool:

@@ -19,6 +19,8 @@ from cinderbank.client.times import told
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
 
+FIRST_BACKUP_IS_FULL = "the first backup of a restored volume is a full backup"
+
 
 def agreed(
     specs: dict[str, Raw], planner: Callable[[dict[str, Raw]], list[Planned]], arguments: argparse.Namespace
@@ -77,7 +79,8 @@ def show_plan(plans: Sequence[Planned], arguments: argparse.Namespace) -> None:
     rows = [each.row for each in plans if each.problem is None]
     claims = "claim" if any(row["claim"] for row in rows) else ""
     columns = f"volume site snapshotAt backupID target {claims} type zone sizeBytes transferBytes"
-    show_sheet(Sheet.of(columns, rows, plans), arguments)
+    is_kept = any(not each.problem and not each.restore.spec.drill for each in plans)
+    show_sheet(Sheet.of(columns, rows, plans), arguments, lines=[("Note:", FIRST_BACKUP_IS_FULL)] if is_kept else [])
 
 
 def show_sheet(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import base64
 import os
+import sys
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
@@ -30,9 +31,10 @@ from cinderbank.bank.locks import MOST_DAYS, Lock, require_enabled
 from cinderbank.bank.past import AsOf, shown
 from cinderbank.bank.store import ObjectStore
 from cinderbank.bank.versions import LockMode
+from cinderbank.cli import failover
 from cinderbank.cli.agreement import asked
 from cinderbank.cli.bank_place import is_without_cluster
-from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, say
+from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines, say
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, SITE_NAME, Option, number, options
 from cinderbank.cli.consequences import of_first_key, of_lock, of_new_bank
 from cinderbank.cli.doctor import print_findings
@@ -94,6 +96,13 @@ def _file(name: str, text: str) -> Option:
     _file("--key-file", "encrypt the backups with this key, from `cinderbank bank key generate`; cannot be undone"),
     Option("--read-only", action="store_true", help="only restore from this bank"),
     Option(
+        "--failover-from",
+        metavar="BANK",
+        help="protect a site that has restored from this BackupBank: create a writable one like it for --site, run the"
+        " policies or create one, and wait for the backups (docs/disaster-recovery.md)",
+    ),
+    Option("-A", "--all-namespaces", action="store_true", help="with --failover-from: each namespace with that bank"),
+    Option(
         "--lock",
         type=str.capitalize,
         choices=[mode.value for mode in LockMode],
@@ -124,6 +133,7 @@ def init(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank init --site paris-1 --endpoint https://s3.example.org --bucket backups
       cinderbank init --clouds clouds.yaml
+      cinderbank init --failover-from lost --site lyon-1 --all-namespaces
     """
     if is_without_cluster(arguments.bank or ""):
         raise InvalidSpec(
@@ -133,13 +143,80 @@ def init(arguments: argparse.Namespace) -> int:
         (each or "").lower().startswith(("file:/", "/", "./", "../")) for each in (arguments.bucket, arguments.endpoint)
     ):
         raise InvalidSpec(f"--bucket and --endpoint cannot name a directory. {_S3_ONLY}")
+    if vars(arguments).get("failover_from"):
+        return _fail_over(arguments)
+    if vars(arguments).get("all_namespaces"):
+        raise InvalidSpec("--all-namespaces needs --failover-from")
     cluster = cluster_of(arguments)
     has_banks = any(cluster.all(BACKUP_BANK))
     name = arguments.bank or (BackupBank(cluster.bank()).metadata.name if has_banks else "main")
-    old = cluster.get(BACKUP_BANK, name)
-    _complete_place(arguments, is_new=old is None)
-    spec = _spec(arguments, name, old)
-    credentials = arguments.credentials or cluster.credentials(old or {})
+    if (written := _write_bank(cluster, name, arguments)) is None:
+        return OK if vars(arguments).get("dry_run") else FAILED
+    bank, credentials = written
+    print_findings(chain(examine_objects([bank]), examine_cloud(cluster, credentials)), arguments.output)
+    if not is_ready(bank):
+        return FAILED
+    words = ("get", "points") if is_read_only(BackupBank(bank).spec) else ("backup", "VOLUME", "--wait")
+    say(f"Next: {command(arguments, *words)}")
+    return OK
+
+
+def _fail_over(arguments: argparse.Namespace) -> int:
+    """A namespace that fails does not hold back the others."""
+    source, name = arguments.failover_from, arguments.bank or "main"
+    if not arguments.site:
+        raise InvalidSpec("--failover-from needs --site, with a name that no other site has")
+    if arguments.read_only or arguments.at:
+        raise InvalidSpec("--failover-from creates a writable bank, so it cannot be combined with --read-only or --at")
+    if arguments.all_namespaces and arguments.namespace:
+        raise InvalidSpec("--all-namespaces cannot be combined with --namespace")
+    home = cluster_of(arguments)
+    models = [home.bank(source)] if not arguments.all_namespaces else [*home.all(BACKUP_BANK, everywhere=True)]
+    if not (models := [raw for raw in models if BackupBank(raw).metadata.name == source]):
+        raise InvalidSpec(f"--failover-from: no namespace has a BackupBank {source!r}", reason="BankNotFound")
+    started, failed = [], []
+    for model in models:
+        cluster = Cluster(home.api, BackupBank(model).metadata.namespace)
+        own = argparse.Namespace(**vars(arguments) | {"namespace": cluster.namespace, "bank": name, "timeout": None})
+        try:
+            backups, is_complete = _take_over(cluster, model, own)
+        except CinderbankError as error:
+            if not arguments.all_namespaces:
+                raise
+            say(f"Namespace {cluster.namespace}: {error.reason}: {error.message}")
+            backups, is_complete = [], False
+        started += [(cluster, backups, own)] if backups else []
+        failed += [] if is_complete else [cluster.namespace]
+    return failover.conclude(started, failed, arguments)
+
+
+def _take_over(cluster: Cluster, model: Raw, arguments: argparse.Namespace) -> tuple[list[Raw], bool]:
+    """Returns the same as `failover.protect`."""
+    if BackupBank(model).spec.at:
+        raise InvalidSpec(
+            f"{title(model)} is a point-in-time view of its bucket; begin a new bank (docs/stolen-keys.md)"
+        )
+    restores = failover.restores_from(cluster, arguments.failover_from, arguments.site)
+    if (written := _write_bank(cluster, arguments.bank, arguments, model)) is None:
+        return [], arguments.dry_run
+    bank, credentials = written
+    if not is_ready(bank):
+        print_labeled((line for each in problems(bank) for line in problem_lines(each)), sys.stderr)
+        return [], False
+    return failover.protect(cluster, arguments.bank, credentials, restores, arguments)
+
+
+def _write_bank(
+    cluster: Cluster, name: str, arguments: argparse.Namespace, model: Raw | None = None
+) -> tuple[Raw, Raw] | None:
+    """Returns the validated BackupBank and the cloud credentials, or None if nothing was changed. With a `model` the
+    bank becomes writable, and a new one gets the settings and Secrets of the model."""
+    start = old = cluster.get(BACKUP_BANK, name)
+    if model:
+        start = merged(old or {**model, "status": {}}, {"spec": {"accessMode": "ReadWrite"}})
+    _complete_place(arguments, is_new=start is None)
+    spec = _spec(arguments, name, start)
+    credentials = arguments.credentials or cluster.credentials(start or {})
     if arguments.nodes_cloud is not None:
         nodes = credentials.get("nodesCloudName", f"{credentials['cloudName']}-nodes")
         credentials = merged(credentials, {"nodesCloudName": nodes if arguments.nodes_cloud else None})
@@ -152,21 +229,15 @@ def init(arguments: argparse.Namespace) -> int:
         say(
             f"This would write bank/{name} and the Secrets {', '.join(secrets)} in namespace {cluster.namespace}. Nothing was changed."
         )
-        return OK
+        return None
     if needs_consent and not asked("Turn on these locks?", arguments):
         say("Nothing was changed.")
-        return FAILED
+        return None
     _store(cluster, secrets)
     notes = BackupBank(old).metadata.annotations
     if not (arguments.credentials and CLOUD_ANNOTATION in notes):  # mending another Secret keeps the default
         notes[CLOUD_ANNOTATION] = credentials_text(credentials)
-    bank = _validated(cluster, _put_bank(cluster, old, {"name": name, "annotations": notes}, spec))
-    print_findings(chain(examine_objects([bank]), examine_cloud(cluster, credentials)), arguments.output)
-    if not is_ready(bank):
-        return FAILED
-    words = ("get", "points") if is_read_only(BackupBank(bank).spec) else ("backup", "VOLUME", "--wait")
-    say(f"Next: {command(arguments, *words)}")
-    return OK
+    return _validated(cluster, _put_bank(cluster, old, {"name": name, "annotations": notes}, spec)), credentials
 
 
 def _complete_place(arguments: argparse.Namespace, *, is_new: bool) -> None:

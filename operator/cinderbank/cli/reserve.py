@@ -14,7 +14,7 @@ from datetime import datetime
 from functools import partial
 
 from cinderbank.api.view import BackupBank
-from cinderbank.bank.choice import Point, has_tags, is_in_time
+from cinderbank.bank.choice import Point, diverged, has_tags, is_in_time
 from cinderbank.cli.agreement import Sheet, confirmed, require_one_volume, show_sheet
 from cinderbank.cli.answers import print_json
 from cinderbank.cli.cluster import command, say
@@ -99,6 +99,8 @@ class _Survey:
                 message = f"--map-namespace gives this name to claims of the namespaces {', '.join(old)}"
                 self.problems[f"{namespace}/{name}"] = explained("NamespacesCollide", message)
         self.notes += [each.message for each in backend.gaps()]
+        forks = diverged(each for each in every if arguments.site and each.at <= (arguments.as_of or each.at))
+        self.notes += [each.message for (site, _), each in forks.items() if site == arguments.site]
         if sources:
             self.add_claims(backend, sources, lost_claims.last_backups(points, arguments.as_of), other_banks)
             left = lost_claims.only_left(points)

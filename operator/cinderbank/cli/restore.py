@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 from functools import partial
 
-from cinderbank.bank.choice import Point, superseded
+from cinderbank.bank.choice import Point, diverged, superseded
 from cinderbank.cli.agreement import agreed
 from cinderbank.cli.backend import Backend, Finish, Order
 from cinderbank.cli.claim_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given
@@ -120,7 +120,7 @@ def restore(arguments: argparse.Namespace) -> int:
         if arguments.all:
             specs = {
                 volume_id: _newest(backend, arguments, site, volume_id)
-                for site, volume_id in backend.volumes(arguments.site)
+                for site, volume_id in _all_volumes(backend, arguments)
             }
         return _restore(backend, specs, partial(_plan_volumes, backend, arguments), arguments)
 
@@ -134,6 +134,17 @@ def _check_server_options(arguments: argparse.Namespace) -> None:
             raise InvalidSpec("--server cannot be combined with a drill; name the volumes instead")
     elif useless := given(arguments, *(each.names[0] for each in OF_SERVER)):
         raise InvalidSpec(f"{useless[0]} needs --server")
+
+
+def _all_volumes(backend: Backend, arguments: argparse.Namespace) -> list[tuple[str, str]]:
+    """If the user has to choose a site, shows what has changed at each."""
+    try:
+        return backend.volumes(arguments.site)
+    except InvalidSpec:
+        if not arguments.site:
+            found = diverged(each for each in backend.history() if not arguments.as_of or each.at <= arguments.as_of)
+            print_labeled((("Warning:", each.message) for each in dict.fromkeys(found.values())), sys.stderr)
+        raise
 
 
 def _newest(backend: Backend, arguments: argparse.Namespace, site: str, volume_id: str) -> Raw:
@@ -150,8 +161,9 @@ def _plan_volumes(backend: Backend, arguments: argparse.Namespace, specs: dict[s
 
 
 def with_superseded(plans: Iterable[Planned], among: Iterable[Point], arguments: argparse.Namespace) -> list[Planned]:
-    """Adds a warning to the plan of each volume that a restored one had replaced by --as-of."""
-    found = superseded(each for each in among if not arguments.as_of or each.at <= arguments.as_of)
+    """Adds a warning to the plan of each volume that a restored one had replaced by --as-of, or had diverged from."""
+    points = [each for each in among if not arguments.as_of or each.at <= arguments.as_of]
+    found = superseded(points) | diverged(points)
     return [each.noting([found[each.volume]]) if each.volume in found else each for each in plans]
 
 

@@ -13,6 +13,7 @@ from cinderbank.bank import shelves, state
 from cinderbank.bank.bank import StoredBank, StoredCatalog
 from cinderbank.bank.catalog import READERS, begun_at, entry, first_id
 from cinderbank.bank.choice import DAMAGED, Point
+from cinderbank.bank.selection import around_restores
 from cinderbank.bank.shelves import Shelf
 from cinderbank.bank.store import side_by_side
 from cinderbank.errors import InvalidSpec, SourceGone
@@ -54,13 +55,16 @@ def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]
 
 def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
     """Of the backups begun before `until`: the oldest of each volume and its two newest, of which one may be unreadable
-    or too late."""
+    or too late. Also those that show whether a volume has changed since a restore."""
     end, keys = shelves.END if until is None else first_id(until), list[PointKey]()
+    listed: dict[tuple[str, str], Shelf] = {}
     for site in state.sites(bank.store):
         for shelf in shelves.of_site(bank.store, site, bank.now()).volumes.values():
+            listed[site, shelf.volume_id] = shelf
             count = shelf.ids.before(end)
             keys += (shelf.key(place) for place in sorted({0, count - 2, count - 1}) if 0 <= place < count)
-    return [each.point for each in read(bank, keys)]
+    found = [each.point for each in read(bank, keys)]
+    return found + [each.point for each in read(bank, sorted(around_restores(found, listed).difference(keys)))]
 
 
 def read(bank: StoredBank, keys: Sequence[PointKey]) -> list[Listed]:
@@ -69,7 +73,7 @@ def read(bank: StoredBank, keys: Sequence[PointKey]) -> list[Listed]:
     with closing(side_by_side((partial(catalog.look, key) for key in keys), READERS)) as reading:
         for key, seen in zip(keys, (each.result() for each in reading), strict=True):
             if isinstance(seen, Described):
-                point = Point.of(seen.about, DAMAGED if key in damaged else "")
+                point = Point.of(seen.about, DAMAGED if key in damaged else "", seen.fingerprint)
                 found.append(Listed(point, Server.from_text(seen.about.server), seen.about.bootable))
             elif seen is not None:
                 found.append(Listed(Point(key, begun_at(key.backup_id), unreadable=seen)))

@@ -166,7 +166,8 @@ class Cluster:
                 if is_read_only(bank.spec):
                     raise InvalidSpec(
                         f"bank/{name} is read-only, so it accepts no backups; choose another bank, or create one with"
-                        " `cinderbank init`",
+                        f" `cinderbank init`. After a disaster recovery, run `cinderbank init --failover-from {name}"
+                        f" --site NAME --bank {'NEW' if name == 'main' else 'main'}`",
                         reason="BankReadOnly",
                     )
                 if (ready := bank.condition("Ready")).reason == "BankNotWritable":

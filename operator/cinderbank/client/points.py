@@ -35,7 +35,8 @@ def _mirrored(point: RecoveryPoint) -> Point | None:
     if taken is None:
         return Point(key, begun_at(key.backup_id), unreadable=Unreadable(ready.reason or "Pending", ready.message))
     fault, name = "" if ready.status == "True" else DAMAGED, status.volume_name or ""
-    return Point(key, taken, name, status.backup_name or "", status.tags, status.lineage or {}, fault=fault)
+    about = name, status.backup_name or "", status.tags, status.lineage or {}
+    return Point(key, taken, *about, fault=fault, fingerprint=status.fingerprint or "")
 
 
 def _made(raw: Raw) -> Point | None:

@@ -10,7 +10,7 @@ from datetime import datetime
 from cinderbank.api.recovery_point import shown_text
 from cinderbank.backup.server import AttachedVolume, Server
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
-from cinderbank.bank import choice, succession
+from cinderbank.bank import choice, divergence, succession
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.choice import Point
 from cinderbank.client import bank_points, points
@@ -24,6 +24,7 @@ from cinderbank.lineage import (
     SERVER_ID_TAG,
     SERVER_NAME_TAG,
     origin_of,
+    owner_of,
 )
 
 MOST_MANIFESTS = 10_000
@@ -43,6 +44,7 @@ class Member:
     metadata: Mapping[str, str] = field(default_factory=dict)
     """Of the volume."""
     bootable: bool = True
+    fingerprint: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +141,13 @@ def choose(
         left = [each for each in left if succession.are_related(holder, each)]
     if not tried:
         listed = ", ".join(f"{server_id} at {site}" for site, server_id in sorted(servers)[:20])
-        raise InvalidSpec(f"several servers are called {name!r}; give its id or --site: {listed}")
+        message = f"several servers are called {name!r}; give its id or --site: {listed}"
+        rivals = succession.not_replaced(line)
+        if rivals[1:] and all(succession.are_related(rivals[0], each) for each in rivals[1:]):
+            message += (
+                f". {divergence.described(rivals, 'server')}. Choose with {divergence.options(rivals) or 'an id'}"
+            )
+        raise InvalidSpec(message)
     raise InvalidSpec(
         f"server {name!r} has no complete set: {tried[0].gap}; --allow-incomplete restores the other volumes"
     )
@@ -168,12 +176,21 @@ def _holder(own: Sequence[ServerSet]) -> succession.Holder:
     found = succession.holder_of(first.site, first.server.id, [each.snapshot_at for each in own], first.lineage)
     origins = {origin_of(*volume) for each in own for volume in each.lineage.items()}
     origins |= {volume.volume_id for each in own for volume in each.missing}
-    return replace(found, origins=frozenset(origins))
+    owners = dict.fromkeys(filter(None, (owner_of(it.tags) for each in own for it in each.members)))
+    states = (
+        succession.State(it.snapshot_at, "" if it.missing else succession.combined(m.fingerprint for m in it.members))
+        for it in own
+    )
+    return replace(found, origins=frozenset(origins), owners=tuple(owners), states=tuple(states))
 
 
 def _successors(holder: succession.Holder, others: Iterable[Sequence[ServerSet]]) -> Iterator[Warned]:
     for own in others:
-        if succession.succeeds(_holder(own), holder):
+        other = _holder(own)
+        if succession.have_diverged(other, holder):
+            text = divergence.described(succession.joined((holder, other)), "server")
+            yield Warned(choice.DIVERGED, f"server {own[0].server.name!r} continues the same data. {text}")
+        elif succession.succeeds(other, holder):
             yield Warned(
                 choice.VOLUME_SUPERSEDED,
                 f"server {own[0].server.name!r} ({own[0].server.id} at {own[0].site}) has volumes that were restored"
@@ -239,7 +256,7 @@ def _sets(members: Iterable[Member]) -> Iterator[ServerSet]:
 def members_of(listed: Iterable[bank_points.Listed]) -> list[Member]:
     """The readable backups that describe a server."""
     return [
-        Member(*point.key, point.at, point.tags, server, bool(point.fault), point.metadata, bootable)
+        Member(*point.key, point.at, point.tags, server, bool(point.fault), point.metadata, bootable, point.fingerprint)
         for point, server, bootable in listed
         if server and not point.unreadable
     ]

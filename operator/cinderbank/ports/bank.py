@@ -216,6 +216,8 @@ class Described:
     about: BackupDescription
     encrypted: bool
     locked_until: datetime | None = None
+    fingerprint: str = ""
+    """See `Manifest.fingerprint`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,134 @@
+"""Scenes in which `db` runs at site B, and site A returns with its old volumes."""
+
+import json
+import random
+from contextlib import contextmanager
+
+from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.kube.paths import object_path
+from tests.fakes.s3_server import serving
+from tests.life.claim_commands import REPLACE, UNDO, Shop
+from tests.life.clock import DAY, MINUTE
+from tests.life.other_site import POLICY, OtherSite, run_policy
+
+prepare = Shop
+PROTECT = ("init", "--failover-from=lost", "--site=site-b")
+CHOICE = "--site site-a or --site site-b"
+
+
+def _diverge(shop, site="site-b"):
+    shop.write("second")
+    other = OtherSite(shop.team, random.Random(2))
+    other.take_over()
+    other.add_bank("main", site=site)
+    other.write("at B")
+    run_policy(other)
+    shop.site.clock.advance(3 * DAY)
+    shop.site.run(MINUTE)
+    run_policy(shop.site)
+    return other
+
+
+def every_restore_by_name_refuses_until_the_failback(shop):
+    other = _diverge(shop)
+    old_name = shop.disks[0].volume.name
+    for words in (REPLACE, "restore --claim wal --to-claim copy --yes", f"restore {old_name} --yes"):
+        said = shop.runs(words, 1)
+        assert CHOICE in said and "at site-a is unchanged" in said and "at site-b has changed" in said, said
+    assert "at site-b has changed" in shop.runs("restore --all --yes", 64)
+    said = shop.runs("restore --all --site site-a --dry-run")
+    assert "at site-b has changed" in said and "is a full backup" in said
+    assert not shop.restores()
+
+    other.hand_back()
+    shop.runs(f"{REPLACE} --site site-b")
+    shop.has("at B")
+    run_policy(other)  # somebody resumes it, with the application stopped
+    shop.site.run(MINUTE)
+    shop.disks[0].volume.content = "written at A after its last backup"
+    shop.runs(f"backup {shop.disks[0].volume.id} --wait")
+    for text, words in (("back at A", REPLACE), ("after a rollback", UNDO), ("after its undo", REPLACE)):
+        shop.write(text)
+        run_policy(shop.site)
+        shop.runs(words)
+    shop.has("after its undo")
+
+
+def a_rebuilt_cluster_gets_no_volume_until_a_site_is_chosen(shop):
+    _diverge(shop)
+    shop.lose_the_cluster()
+    assert CHOICE in shop.runs("restore --all --claims --yes", 1)
+    assert "at site-b has changed" in shop.runs("restore --all --claims --site site-a --dry-run")
+    bank_id = shop.kube.get(object_path("BackupBank", "team", "main"))["status"]["bankID"]
+    shop.team.policies["db"]["spec"] |= {"restore": {"emptyIfNone": {"bankID": bank_id}}}
+    shop.team.sync(fills=True)
+    shop.site.run(5 * MINUTE)
+    assert not shop.site.plane.mounted and "restore.site of a policy" in json.dumps(shop.restores())
+    shop.kube.merge_patch(POLICY, {"spec": {"restore": {"site": "site-b"}}})
+    shop.site.run(10 * MINUTE)
+    shop.has("at B")
+
+
+def two_clusters_with_one_site_name_are_told_apart_by_a_tag(shop):
+    other = _diverge(shop, "site-a")
+    option = f"--tag cinderbank.io/namespace-uid={other.kube.get('/api/v1/namespaces/team')['metadata']['uid']}"
+    assert f"({option}) has changed" in shop.runs(REPLACE, 1)
+    shop.runs(f"{REPLACE} {option}")
+    shop.has("at B")
+    run_policy(shop.site)
+    shop.runs(REPLACE)
+
+
+@contextmanager
+def _after_the_runbook(shop):
+    """`init` tries the store itself, so that needs a server."""
+    with serving() as s3:
+        other = OtherSite(shop.team, random.Random(2))
+        other.team.secret("team", "openstack", {"clouds.yaml": b"clouds: {openstack: {}}"})
+        other.team.secret("team", "bank", {"access-key-id": b"user", "secret-access-key": b"secret"})
+        other.stores["bucket"] = other.stores["cinderbank"]
+        other.take_over(s3={"endpoint": s3.url, "bucket": "bucket"})
+        yield other
+
+
+def _protected(other, *words):
+    items = json.loads(other.runs(*PROTECT, *words, "-o", "json").out)["items"]
+    assert {(raw["status"]["phase"], raw["status"]["site"]) for raw in items} == {("Completed", "site-b")}
+    assert {raw["status"]["source"]["volumeID"] for raw in items} == other.cloud.volumes.keys()
+    return sorted(raw["metadata"]["name"] for raw in other.all("VolumeBackupPolicy"))
+
+
+def one_command_protects_b(shop):
+    with _after_the_runbook(shop) as other:
+        assert "init --failover-from lost --site NAME --bank main`" in other.runs("schedule", "--all", code=66).text
+        assert "give this one a new name" in other.runs(*PROTECT, "--site=site-a", code=64).text
+        assert "needs --site" in other.runs(*PROTECT[:2], code=64).text
+        assert "no namespace has" in other.runs(*PROTECT, "-A", "--failover-from=other", code=66).text
+        other.runs(*PROTECT, "--dry-run")
+        assert not other.kube.get(object_path("BackupBank", "team", "main"))
+        assert _protected(other, "-A") == _protected(other) == ["db"]
+
+        other.runs("restore", "files", "--bank=lost", "--yes", "--wait")
+        assert "No policy backs up these restored volumes" in other.runs(*PROTECT, code=1).text
+        other.kube.merge_patch(POLICY, {"spec": {"suspend": True}})
+        assert "policy/db is suspended" in other.runs(*PROTECT, code=1).text
+        other.kube.remove(POLICY)
+        assert _protected(other) == ["restored", "restored-2"]
+
+
+def an_exercise_with_an_encrypted_bank_ends_when_b_deletes_its_backups(shop):
+    key = KeyEncryptionKey(bytes(range(32)))
+    shop.team.secret("team", "keys", {key.id: key.secret})
+    spec = {"encryption": {"keySecretRef": {"name": "keys"}, "plainBackups": "Readable"}, "copyTo": None}
+    shop.kube.merge_patch(object_path("BackupBank", "team", "main"), {"spec": spec})
+    shop.site.run(5 * MINUTE)
+    run_policy(shop.site)
+    with _after_the_runbook(shop) as other:
+        _protected(other)
+        shop.write("production goes on")
+        run_policy(shop.site)
+        said = shop.runs(REPLACE, 1)
+        assert "at site-a has changed" in said and "at site-b is unchanged" in said
+        other.runs("delete", "data-db-0", "wal", "--all", "--yes")
+    shop.runs(REPLACE)
+    shop.has("production goes on")

@@ -1,0 +1,123 @@
+"""Site B, which runs `db` while the first site is down, and the act in which a life fails over and back."""
+
+import json
+import random
+from copy import copy
+from types import SimpleNamespace
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.client.specs import merged
+from cinderbank.kube.paths import object_path
+from tests.life.claim_events import BY_LABEL, BY_NAME, restore
+from tests.life.clock import HOUR, MINUTE
+from tests.life.cluster import copied, serve
+from tests.life.site import Site
+from tests.life.team import SITE
+
+POLICY = object_path("VolumeBackupPolicy", "team", "db")
+
+
+class OtherSite(Site):
+    """A cloud and a cluster of its own, with the team's Secrets. The first site stands still while this one runs."""
+
+    def __init__(self, team, rng):
+        super().__init__(team.site.clock, random.Random(rng.random()), team.site.folder, is_served=False)
+        self.first, self.stores, self.team = team.site, team.site.stores, copy(team)
+        self.team.site, self.team.kube, self.team.cloud = self, self.kube, self.cloud
+        self.team._prepare_cluster()
+        for path in [each for each in team.kube.objects if "/team/secrets/" in each]:
+            self.kube.put(path, self._from_git(path, path.rpartition("/")[2]))
+        self.team.policies = {"db": merged(self._from_git(POLICY, "db"), {"spec": {"trigger": None}})}
+
+    def _from_git(self, path, name):
+        return copied(self.first.kube.objects[path]) | {"metadata": {"namespace": "team", "name": name}}
+
+    def add_bank(self, name, **spec):
+        raw = self._from_git(object_path("BackupBank", "team", "main"), name)
+        self.kube.put(object_path("BackupBank", "team", name), merged(raw, {"spec": {"copyTo": None, **spec}}))
+        self.run(MINUTE)
+
+    def runs(self, *words, code=0):
+        serve(self.kube)
+        self.run(1)
+        done = self.command(*words)
+        serve(self.first.kube)
+        self.clock.on_sleep = self.first.run
+        assert done.code == code, f"failback: {done.text}"
+        return done
+
+    def take_over(self, **bank):
+        self.add_bank("lost", site="recovery", accessMode="ReadOnly", **bank)
+        self.runs("restore", *BY_NAME, "--reserve", f"--site={SITE}", "--yes", "--wait")
+        self.team.sync(fills=False)
+        self.run(5 * MINUTE)
+
+    def write(self, text):
+        for disk in self.team.of("db"):
+            self.team.volume_of(disk).content = f"{disk.name} {text}"
+
+    def hand_back(self):
+        """Stops the application, and returns its last backups."""
+        self.kube.merge_patch(POLICY, {"spec": {"suspend": True}})
+        self.team.scale(0)
+        self.runs("backup", *BY_NAME, "--wait")
+        volumes = {disk: self.team.volume_of(disk) for disk in self.team.of("db")}
+        return [SimpleNamespace(disk=disk, volume_id=it.id, content=it.content) for disk, it in volumes.items()]
+
+
+def run_policy(site):
+    site.kube.merge_patch(POLICY, {"spec": {"suspend": False, "trigger": str(site.clock.seconds)}})
+    site.run(10 * MINUTE)
+
+
+def _protect(life):
+    """Runs the policy until it has backed up the present volumes. An earlier act may have prepared a failure."""
+    since = life.site.clock.now()
+    for _ in range(6):
+        run_policy(life.site)
+        runs = life.team.complete_sets("db")
+        if runs and runs[0][0].at >= since and life.is_calm():
+            return runs[0]
+    raise AssertionError(f"failback: the policy does not protect A: {life.team.policy('db')['status']}")
+
+
+def fail_over_and_back(life):
+    """As docs/failback.md says, but A's policy backs up the old volumes before it is suspended."""
+    team, site = life.team, life.site
+    if not life.is_calm() or not life.promises.is_green("db") or team.has_empty_claims:
+        return False
+    team.tidy_up()
+    other = OtherSite(team, life.rng)
+    other.take_over()
+    other.add_bank("main", site="site-b")
+    other.write(f"at B after write {team.writes}")
+    run_policy(other)
+    site.clock.advance(life.rng.choice((1, 14, 14)) * HOUR)
+    life.promises.can_clean_since = site.clock.now()
+    site.restart()
+    _protect(life)
+    plan = "restore", *BY_LABEL, "--replace", "--dry-run", "-o", "json"
+    done = site.command(*plan)
+    assert done.code and "--site site-a or --site site-b" in done.text, f"failback: it has guessed. {done.text}"
+
+    site.kube.merge_patch(POLICY, {"spec": {"suspend": True}})
+    team.scale(0)
+    while not life.is_calm():  # the site stands still while B works, which must not interrupt a backup
+        site.run(MINUTE)
+    other.write(f"last at B after write {team.writes}")
+    wanted = other.hand_back()
+    team.kept |= {disk.volume.id: disk.volume.content for disk in team.of("db")}
+    done = restore(life, *BY_LABEL, "--replace", "--site=site-b")
+    assert done.code == 0, f"failback: {done.text}"
+    team.scale(1)
+    life.promises.claims_have(wanted)
+    newest, done = _protect(life), site.command(*plan)
+    planned = {row["backupID"] for row in json.loads(done.out)["plan"]}
+    assert planned == {each.id for each in newest}, f"failback: the PVCs do not lead to A again. {done.text}"
+
+    # B is dismantled. The team's record of its data knows only the backups of A.
+    bank = StoredBank(site.stores["cinderbank"], "site-b", keks=team.keys, accepts_plain=True)
+    for raw in other.all("VolumeBackup"):
+        bank.delete("site-b", raw["status"]["backupID"])
+    life.promises.seen["failed back"] += 1
+    return True

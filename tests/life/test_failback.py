@@ -1,0 +1,10 @@
+"""Runs the scenes of failback.py."""
+
+import pytest
+
+from tests.life.processes import scenes_of
+
+
+@pytest.mark.parametrize("scene", scenes_of("failback", sweep="every_restore|one_site_name|exercise"))
+def test_between_two_sites(play, scene):
+    play(scene)
