@@ -87,6 +87,7 @@ def fail_over_and_back(life):
     if not life.is_calm() or not life.promises.is_green("db") or team.has_empty_claims:
         return False
     team.tidy_up()
+    team.write(team.of("db")[0])  # after its last backup, so B never gets it
     other = OtherSite(team, life.rng)
     other.take_over()
     other.add_bank("main", site="site-b")
@@ -98,7 +99,8 @@ def fail_over_and_back(life):
     _protect(life)
     plan = "restore", *BY_LABEL, "--replace", "--dry-run", "-o", "json"
     done = site.command(*plan)
-    assert done.code and "--site site-a or --site site-b" in done.text, f"failback: it has guessed. {done.text}"
+    refusals = done.out.count("--site site-a or --site site-b")
+    assert done.code and refusals == len(BY_NAME), f"failback: it has guessed. {done.text}"
 
     site.kube.merge_patch(POLICY, {"spec": {"suspend": True}})
     team.scale(0)
