@@ -79,6 +79,7 @@ class RollBack(Deed):
         left = sorted(run.keys() - claims)
         effect = (
             "The data is restored while the Pods run. Then they restart on the new volumes. The present ones are kept."
+            " The first backup of a new volume is a full backup."
         )
         return Plan(lines, effect, start, list(_warnings(plans, left)))
 

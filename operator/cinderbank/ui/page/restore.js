@@ -47,7 +47,7 @@ export function restore(row) {
           "Data as of": plan.snapshotAt,
           "To transfer": size(plan.transferBytes),
         },
-        effect: "The restore creates a new volume. It changes no existing one.",
+        effect: "The restore creates a new volume. It changes no existing one. The first backup of the new volume is a full backup.",
         warnings,
         async start() {
           await call("start", { restore });
