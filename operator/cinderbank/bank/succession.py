@@ -6,7 +6,7 @@ difference only by what was backed up afterwards:
 | two holders of a name | the name means |
 |---|---|
 | had one claim in one place | the one that had it last |
-| the older has no backup since the younger was restored | the younger, unless its restore bypassed the older's site |
+| the older has no backup since the younger was restored | the younger, unless its restore bypassed the older's place |
 | the younger is a failback, and the older is unchanged since | the younger |
 | both were backed up since, in two places | neither, however old the backups of one are |
 | the same in one place, and the backups of one have ended | the other, unless only the ended one has changed |
@@ -22,6 +22,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from itertools import takewhile
 from typing import NamedTuple
 
 from cinderbank import lineage
@@ -192,10 +193,13 @@ def replaces(one: Holder, other: Holder) -> bool:
     if share_claim(one, other) and is_one_place and not is_order_unknown:
         return (_claimed_at(one), _age(one)) > (_claimed_at(other), _age(other))
     older, younger = (other, one) if is_younger(one, other) else (one, other)
-    base = older.state_at(younger.born_at)
-    if not _lived_on(older, younger) or (_is_failback(younger) and older.differs_from(base) is False):
+    first = _first_apart(younger, older)
+    base = older.state_at(first.born_at)
+    if not _lived_on(older, first) or (_is_failback(first) and older.differs_from(base) is False):
         return one is younger and not _bypasses(younger, older)
-    if not is_one_place or (one.differs_from(base) is False and other.differs_from(base)):
+    # Once the common backup has expired, each is compared with its own oldest one.
+    has_changed, other_has_changed = (it.differs_from(base or min(it.states, default=None)) for it in (one, other))
+    if not is_one_place or (has_changed is False and other_has_changed):
         return False
     return one.last_at - other.last_at > (ORIGINAL_ENDED if one is younger else COPY_ENDED)
 
@@ -211,6 +215,13 @@ def are_apart(one: Holder, other: Holder) -> bool:
     return one.site != other.site or (bool(kinds & other_kinds) and set(one.owners).isdisjoint(other.owners))
 
 
+def _first_apart(younger: Holder, older: Holder) -> Holder:
+    """The holder with which the younger's data left the older's place. Later restores elsewhere, such as a rollback,
+    do not settle which of the two places has the right data."""
+    path = takewhile(lambda it: are_apart(it, older) and is_younger(it, older), (younger, *younger.ancestors()))
+    return [younger, *path][-1]
+
+
 def _is_failback(holder: Holder) -> bool:
     """True if it has brought the data from another site back to that of the original."""
     path = list(holder.ancestors())
@@ -218,14 +229,17 @@ def _is_failback(holder: Holder) -> bool:
 
 
 def _bypasses(younger: Holder, older: Holder) -> bool:
-    """True if both were restored at different sites, and the younger's data did not come from the older's site."""
-    if not older.is_restored or older.site == younger.site:
+    """True if both were restored in different places, and the younger's data did not come from the older's place.
+    Within a site it must have stayed in its own place: a cluster that is rebuilt again may start from any backup."""
+    if not older.is_restored or not are_apart(older, younger):
         return False
-    last = younger
+    last, is_other_site = younger, older.site != younger.site
     for last in younger.ancestors():
-        if last.site == older.site or is_younger(older, last):
-            return last.site != older.site
-    return bool(last.sources & ((older.sources | older.origins) - older.volumes))
+        if last.site == older.site if is_other_site else not are_apart(last, older):
+            return False
+        if is_younger(older, last):
+            return is_other_site or not are_apart(last, younger)
+    return is_other_site and bool(last.sources & ((older.sources | older.origins) - older.volumes))
 
 
 def succeeds(one: Holder, other: Holder) -> bool:

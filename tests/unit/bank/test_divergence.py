@@ -52,6 +52,8 @@ DIVERGED = {
     "an exercise at B": ("has changed", "is unchanged", LOST, at("b", B, {30: 1}, restored(20)), at("a", A, {DAY: 2})),
     "the common backup has expired": ("may have changed", "has changed", STALE, AT_B),
     "B was rolled back": ("is unchanged", "has changed", LOST, AT_B, STALE, at("b", C, {48: 5}, restored(45, B))),
+    "B was rolled back after A's last backup": ("has changed", "has changed", LOST, AT_B, at("a", A, {50: 7}), at("b", C, {58: 5}, restored(55, B))),
+    "B wrote after the failback, and A was rolled back": ("has changed", "has changed", LOST, AT_B, BACK, at("b", B, {80: 9}, restored(20)), at("a", D, {95: 4}, restored(90, C))),
     "A was rebuilt from its own backup": ("is unchanged", "has changed", LOST, AT_B, at("a", C, {70: 1}, restored(60))),
     "B wrote after the failback": ("has changed", "has changed", LOST, AT_B, BACK, at("b", B, {80: 9}, restored(20))),
     "a second disaster": ("is unchanged", "has changed", LOST, AT_B, BACK, at("b", D, {90: 5}, restored(80, C)), at("a", C, {DAY: 4}, restored(60, B))),
@@ -64,6 +66,8 @@ SETTLED = {
     "B is still backed up, unchanged": (70, LOST, AT_B, BACK, at("b", B, {DAY: 3, 2 * DAY: 3, 3 * DAY: 3}, restored(20))),
     "A's old volume is still backed up": (70, LOST, AT_B, BACK, at("a", A, {DAY: 1, 2 * DAY: 1}, tags={})),
     "then a rollback to before the disaster": (90, LOST, AT_B, BACK, at("a", D, {90: 1}, restored(80))),
+    "a second failover": (90, LOST, AT_B, STALE, BACK, at("b", D, {90: 5}, restored(80, C))),
+    "back by way of a third site": (70, LOST, AT_B, STALE, at("c", C, {58: 5}, restored(55, B)), at("a", D, {70: 5}, restored(65, C))),
     "a rollback was undone before the disaster": (40, LOST, at("a", C, {8: 6}, restored(6)), AT_B),
 }  # fmt: skip
 
@@ -101,6 +105,24 @@ def test_another_name_at_b_is_a_rival_with_the_same_pvc_and_a_warning_without():
 def test_at_one_site_an_idle_volume_does_not_displace_one_that_has_changed():
     store = bank_with(at("a", A, {10: 1, 5 * DAY: 1}, tags={}), at("a", B, {30: 2}, restored(20), tags={}))
     assert "Select one with volumeID" in none(store, BY_NAME).message
+
+
+def test_an_idle_volume_does_not_win_when_the_common_backup_expires():
+    store = bank_with(at("a", A, {DAY: 1, 2 * DAY: 1}, tags={}), at("a", B, {30: 2, 40: 3}, restored(20), tags={}))
+    assert none(store, BY_NAME).reason == "SelectorAmbiguous"
+
+
+def test_a_restore_at_a_third_site_does_not_displace_a():
+    store = bank_with(LOST, AT_B, at("a", A, {50: 7}), at("c", C, {58: 5}, restored(55, B)))
+    assert "--site a or --site c" in none(store, BY_NAME).message
+
+
+def test_with_one_site_name_a_rollback_does_not_displace_the_other_cluster():
+    one, two, three = (TAGS | {lineage.NAMESPACE_UID_TAG: each} for each in "123")
+    before = at("a", A, {10: 1}, tags=one), at("a", B, {30: 2}, restored(20), tags=two)
+    rolled_back, rebuilt = (bank_with(*before, at("a", C, {70: 1}, restored(60), tags=each)) for each in (one, three))
+    assert "Choose with --tag" in none(rolled_back, BY_CLAIM).message
+    assert chosen(rebuilt, BY_CLAIM).backup_id == backup_id(70)
 
 
 def test_two_projects_with_one_site_name_are_two_places():
