@@ -181,6 +181,16 @@ def a_former_primary_is_not_offered_to_the_controller(scene):
     scene.offers({"pg-2": CNPG})
 
 
+def a_last_manual_backup_does_not_hide_that_a_pvc_is_gone(scene):
+    scene.back_up({"pg-1": CNPG})
+    scene.runs("backup --claim pg-1 --wait")
+    for path in (f"{PODS}/pg-1", claim_path("team", "pg-1")):
+        scene.kube.delete(path, scene.kube.get(path)["metadata"]["uid"])
+    scene.lose({"pg-2": CNPG})
+    assert "ClaimOutdated" in scene.runs(RUNBOOK, 1)
+    scene.offers({"pg-2": CNPG})
+
+
 def a_repeated_backup_does_not_outdate_the_others(scene):
     def fail(claim):
         for jobs in scene.site.jobs.values():

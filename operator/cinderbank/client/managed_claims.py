@@ -51,16 +51,19 @@ def obstacle(planned: Planned, points: Iterable[Point], owners: Mapping[str, str
     owner = owner_in(own.tags) if own else ""
     if early := sorted(name for name, its in owners.items() if name == claim or (owner and its == owner)):
         return explained("ControllerStarted", f"its controller already has these PVCs here: {some(early)}")
-    if later := sorted({each.claim[1] for each in of_site if own and each.claim and _outlives(each, own)}):
+    in_runs = (each for each in of_site if own and each.claim == own.claim and each.at <= own.at and any(_run_of(each)))
+    last = max(in_runs, key=lambda each: each.at, default=own)
+    if later := sorted({it.claim[1] for it in of_site if own and last and it.claim and _outlives(it, own, last)}):
         return explained("ClaimOutdated", f"these PVCs were backed up again after its last backup: {some(later)}")
     return None
 
 
-def _outlives(other: Point, own: Point) -> bool:
-    """True for a later run's backup of a PVC that may be of the same application."""
+def _outlives(other: Point, own: Point, last: Point) -> bool:
+    """True for a later run's backup of a PVC that may be of the same application. `last` is the last backup that a
+    policy made of the PVC of `own`, or else `own`."""
     if other.at <= own.at or not other.claim or not own.claim or other.claim == own.claim:
         return False
-    (policy, run), (own_policy, own_run) = _run_of(other), _run_of(own)
+    (policy, run), (own_policy, own_run) = _run_of(other), _run_of(last)
     owner = owner_in(own.tags)
     if (other.claim[0], policy) != (own.claim[0], own_policy) or (owner and owner != owner_in(other.tags)):
         return False
