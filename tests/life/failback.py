@@ -116,6 +116,13 @@ def one_command_protects_b(shop):
         assert _protected(other) == ["restored", "restored-2"]
 
 
+def b_is_protected_again_after_a_rollback(shop):
+    with _after_the_runbook(shop) as other:
+        _protected(other)
+        other.runs(*REPLACE.split(), "--bank=lost")
+        assert "The restored volumes are protected" in other.runs(*PROTECT).text
+
+
 def an_exercise_with_an_encrypted_bank_ends_when_b_deletes_its_backups(shop):
     key = KeyEncryptionKey(bytes(range(32)))
     shop.team.secret("team", "keys", {key.id: key.secret})

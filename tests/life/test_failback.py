@@ -5,6 +5,6 @@ import pytest
 from tests.life.processes import scenes_of
 
 
-@pytest.mark.parametrize("scene", scenes_of("failback", sweep="every_restore|one_site_name|exercise"))
+@pytest.mark.parametrize("scene", scenes_of("failback", sweep="every_restore|one_site_name|exercise|rollback"))
 def test_between_two_sites(play, scene):
     play(scene)

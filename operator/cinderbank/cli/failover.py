@@ -31,12 +31,14 @@ START_SECONDS = 180.0
 
 def restores_from(cluster: Cluster, bank: str, site: str) -> list[Raw]:
     """The restores that have made a volume from this BackupBank. Raises InvalidSpec if `site` is the lost site."""
-    found = []
-    for raw in cluster.all(VOLUME_RESTORE):
+    found, restores = [], list(cluster.all(VOLUME_RESTORE))
+    made_here = {VolumeRestore(raw).status.created_volume_id for raw in restores}
+    for raw in restores:
         spec, resolved = VolumeRestore(raw).spec, VolumeRestore(raw).status.resolved
         if not resolved or resolved.bank_name != bank or spec.dry_run or spec.drill or ClaimRestore(raw).is_given_up:
             continue
-        if resolved.site == site:
+        source = VolumeRestore(raw).status.source
+        if resolved.site == site and not (source and source.id in made_here):
             raise InvalidSpec(
                 f"--site {site} is the site that {title(raw)} was restored from; give this one a new name"
             )
