@@ -15,7 +15,7 @@ from functools import partial
 
 from cinderbank.api.view import BackupBank
 from cinderbank.bank.choice import Point, diverged, has_tags, is_in_time
-from cinderbank.cli.agreement import Sheet, confirmed, require_one_volume, show_sheet
+from cinderbank.cli.agreement import FIRST_BACKUP_IS_FULL, Sheet, confirmed, require_one_volume, show_sheet
 from cinderbank.cli.answers import print_json
 from cinderbank.cli.cluster import command, say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
@@ -36,7 +36,6 @@ from cinderbank.restore.swap_facts import ClaimMode
 
 COLUMNS = "namespace claim site snapshotAt backupID type zone sizeBytes transferBytes mode"
 _ONLY_RESERVE = ("target.persistentVolumeClaim.mode", "Reserve")
-_FIRST_BACKUP = "The first backup of a restored volume is a full one. Allow time and space in the bank for it."
 
 
 @dataclass(slots=True)
@@ -243,7 +242,7 @@ def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
     outlook = _outlook(parts, arguments)
     sheet = Sheet.of(COLUMNS, rows, plans, [*dict.fromkeys(survey.notes), *outlook.notes()], survey.problems)
     shown = replace(sheet, problems={**sheet.problems, **outlook.problems})
-    show_sheet(shown, arguments, lines=[("Note:", _FIRST_BACKUP)] if rows else ())
+    show_sheet(shown, arguments, lines=[("Note:", FIRST_BACKUP_IS_FULL)] if rows else ())
     code = FAILED if sheet.problems else OK
     if arguments.dry_run:
         return FAILED if shown.problems else OK

@@ -13,7 +13,7 @@ from contextlib import redirect_stdout, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from cinderbank.cli.agreement import Sheet, asked, show_sheet
+from cinderbank.cli.agreement import FIRST_BACKUP_IS_FULL, Sheet, asked, show_sheet
 from cinderbank.cli.answers import Row, print_table
 from cinderbank.cli.cluster import command, print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
@@ -128,7 +128,11 @@ def _begin(cluster: Cluster, arguments: argparse.Namespace, proposal: Proposal, 
     if arguments.undo and (lone := [each.name for each in pods if not each.returns]):  # other plans say so themselves
         notes.append(f"no controller creates these Pods again after they are deleted: {', '.join(lone)}")
     sheet = Sheet.of(proposal.columns, proposal.rows, proposal.plans, notes)
-    show_sheet(sheet, arguments, {"pods": names}, [("Pods that restart:", bodies and (", ".join(names) or "none"))])
+    lines = [
+        ("Pods that restart:", ", ".join(names) or "none"),
+        ("Note:", "" if arguments.undo else FIRST_BACKUP_IS_FULL),
+    ]
+    show_sheet(sheet, arguments, {"pods": names}, lines if bodies else ())
     if arguments.dry_run:
         return OK if bodies else FAILED
     restart = f"{len(pods)} Pod{'s' * (len(pods) != 1)}" if pods else "the Pods that use them by then"
