@@ -31,6 +31,14 @@ class Node(StandInNode):
     def start(self):
         self.starts = []
         super().start()
+        self._threads.append(threading.Thread(target=self._beat))
+        self._threads[-1].start()
+
+    def _beat(self):
+        """Kubernetes marks the Pods of a silent node as not ready."""
+        while not self._closed.wait(5):
+            ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": time.strftime("%FT%TZ", time.gmtime())}
+            self.cluster.request("PATCH", f"/api/v1/nodes/{self.name}/status", {"status": {"conditions": [ready]}})
 
     def _claims(self, pod):
         path = f"/api/v1/namespaces/{self.namespace}/persistentvolumeclaims/"
