@@ -53,7 +53,13 @@ class Installed:
     def helm(self, words: str) -> None:
         shell(f"helm {words} --namespace {self.home.name}", ROOT, helm(), KUBECONFIG=str(self.home.kubeconfig))
 
+    def has_published_our_schemas(self) -> bool:
+        group = json.loads(self.home.run("get", "--raw", "/openapi/v3"))["paths"].get("apis/cinderbank.io/v1alpha1")
+        return bool(group) and '.v1alpha1.VolumeRestore"' in self.home.run("get", "--raw", group["serverRelativeURL"])
+
     def install(self) -> None:
+        # The types of a policy are checked once, against the OpenAPI document, which follows a new CRD with a delay.
+        until(self.has_published_our_schemas, SECONDS, "the OpenAPI schema of VolumeRestore")
         self.home.apply(self.home.body, self.team.body, self.other.body)
         values = "crds=false,replicas=0,persistentVolumes=true,replaceClaims=true,devices.enabled=true"
         self.helm(f"install cinderbank deploy/chart --set {values} --set 'namespaces={{{self.team.name}}}'")
@@ -285,4 +291,4 @@ def test_the_api_server_finds_no_mistake_in_a_policy(operator: Installed) -> Non
             lambda policy: "typeChecking" in policy.get("status", {}),
             seconds=SECONDS,
         )
-        assert found["status"]["typeChecking"] == {}
+        assert found["status"]["typeChecking"] == {}, json.dumps(found["status"])

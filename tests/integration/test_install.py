@@ -27,7 +27,7 @@ DOCS = {path.name: path.read_text() for path in (ROOT / "docs").glob("*.md")}
 REPOSITORY = "registry.example.org/cinderbank"
 IMAGE = f"{REPOSITORY}:{installed_version()}"
 _, WITH_HELM, WITH_KUBECTL, _, UNINSTALL, *_ = blocks("docs/getting-started.md")
-OUR_SET = re.compile(r"cinderbank (init|backup|restore|retry) [^`\n]*|--set FIELD")
+OUR_SET = re.compile(r"cinderbank (init|backup|restore|retry|schedule) [^`\n]*|--set (FIELD|target\.)")
 VALUES = sorted(
     {each for text in DOCS.values() for each in re.findall(r"--set ('[^']+'|[^\s`]+)", OUR_SET.sub("", text))}
 )

@@ -213,7 +213,7 @@ class ForEver(Catalogue):
     def __init__(self, turns: list[str], due: float | None) -> None:
         self._turns, self._due = turns, due
 
-    def due_seconds(self, spec: BackupBankSpec, status: BackupBankStatus, generation: int) -> float | None:
+    def due_seconds(self, spec: BackupBankSpec, status: BackupBankStatus, generation: int, request="") -> float | None:
         return self._due
 
     def sync(self, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:
