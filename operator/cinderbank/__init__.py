@@ -2,6 +2,6 @@
 
 import sys
 
-from cinderbank import moved
+from cinderbank.compat.importer import Finder
 
-sys.meta_path.insert(0, moved.Finder())
+sys.meta_path.insert(0, Finder())

@@ -12,9 +12,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from cinderbank import moved
 from cinderbank.bank.layout import ulid
 from cinderbank.facts import BackupId
 
@@ -125,7 +123,3 @@ def _remove_if_left_behind(folder: Path) -> None:
         shutil.rmtree(folder, ignore_errors=True)
     finally:
         os.close(lock)
-
-
-if not TYPE_CHECKING:
-    __getattr__ = moved.names_of(__name__)

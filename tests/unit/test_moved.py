@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import cinderbank
-from cinderbank.moved import MOVED, SPLIT
+from cinderbank.compat.import_paths import MOVED, SPLIT
 
 pytestmark = pytest.mark.filterwarnings("error")
 
@@ -88,4 +88,5 @@ def test_the_table_imports_nothing_before_it_is_asked():
     code = (
         "import sys, cinderbank.ports, cinderbank.banks; print(*sorted(m for m in sys.modules if 'cinderbank.' in m))"
     )
-    assert in_new_process(code) == ["cinderbank.banks", "cinderbank.moved", "cinderbank.ports"]
+    importer = ["cinderbank.compat", "cinderbank.compat.import_paths", "cinderbank.compat.importer"]
+    assert in_new_process(code) == ["cinderbank.banks", *importer, "cinderbank.ports"]

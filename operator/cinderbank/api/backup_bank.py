@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from datetime import datetime
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated, Literal, Self
+from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator
 from pydantic_core import PydanticCustomError
 
-from cinderbank import moved
 from cinderbank.api.bank_check import SAMPLE_RULE, CheckLevel
 from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.bank.locks import MOST_DAYS
@@ -419,7 +418,3 @@ BACKUP_BANK = Resource(
         MESSAGE,
     ),
 )
-
-
-if not TYPE_CHECKING:
-    __getattr__ = moved.names_of(__name__)

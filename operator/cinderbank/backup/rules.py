@@ -73,7 +73,6 @@ from cinderbank.runs.device import clean_device, device_choice, device_kept, dev
 from cinderbank.runs.failure import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
 from cinderbank.runs.properties import not_backed_up
 from cinderbank.runs.record import Outcome, Phase, Transport, TransportChoice, known
-from cinderbank.runs.retired import weighed  # noqa: F401  a released name of this module
 from cinderbank.runs.rules import (
     HELD,
     HELD_BEAT_SECONDS,

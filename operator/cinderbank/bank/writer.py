@@ -21,11 +21,9 @@ from contextlib import suppress
 from dataclasses import KW_ONLY, asdict, dataclass, replace
 from functools import cached_property
 from itertools import islice
-from typing import TYPE_CHECKING
 
 import numpy as np
 
-from cinderbank import moved
 from cinderbank.bank import layout, twice
 from cinderbank.bank import manifest as manifests
 from cinderbank.bank.chunk import Envelope, EnvelopeKeys, max_object_bytes
@@ -494,7 +492,3 @@ def sweep_journal(store: ObjectStore, session: SessionRef) -> None:
     keys = (layout.journal(*session, *place) for place in _listed(store, layout.journal_prefix(*session)))
     while batch := list(islice(keys, BATCH_KEYS)):
         store.delete_many(batch)
-
-
-if not TYPE_CHECKING:
-    __getattr__ = moved.names_of(__name__)

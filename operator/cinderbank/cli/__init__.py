@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
-from cinderbank import moved
 from cinderbank.cli import streams
 from cinderbank.cli.dispatch import run
 from cinderbank.cli.exit_codes import LOCAL_FILE, OK, USAGE
@@ -35,6 +34,3 @@ def _code_of_output() -> int:
 def complete_for_kubectl() -> int:
     """The program kubectl_complete-cinderbank, which kubectl asks to complete the arguments of its plugin."""
     return main(["__complete", *sys.argv[1:]])
-
-
-__getattr__ = moved.names_of(__name__)

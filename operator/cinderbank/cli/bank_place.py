@@ -8,7 +8,6 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-from cinderbank import moved
 from cinderbank.errors import InvalidSpec
 
 FILE_VARIABLE = "CINDERBANK_BANK_FILE"
@@ -69,6 +68,3 @@ def place_of(given: BankPlace | None, arguments: argparse.Namespace) -> BankPlac
     ):
         return file_or_url(given)
     return ClusterBank(given, *cluster)
-
-
-__getattr__ = moved.names_of(__name__)

@@ -9,7 +9,6 @@ import textwrap
 from collections.abc import Iterable
 from typing import TextIO
 
-from cinderbank import moved
 from cinderbank.cli.answers import clean
 from cinderbank.cli.command import Option, pairs
 from cinderbank.cli.suggestions import COMMAND, aimed, shell_line
@@ -74,6 +73,3 @@ def problem_lines(problem: Problem) -> list[tuple[str, object]]:
         ("Meaning:", problem.meaning),
         ("What to do:", problem.action),
     ]
-
-
-__getattr__ = moved.names_of(__name__)

@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator
 from dataclasses import asdict, replace
 from itertools import chain
 
-from cinderbank import moved
 from cinderbank.api.view import BackupBank
 from cinderbank.cli.answers import print_json
 from cinderbank.cli.bank_file import open_store
@@ -64,6 +63,3 @@ def print_findings(findings: Iterable[Finding], output: str) -> int:
     if output == "json":
         print_json({"findings": list(map(asdict, found))})
     return FAILED if any(each.level == "problem" for each in found) else OK
-
-
-__getattr__ = moved.names_of(__name__)

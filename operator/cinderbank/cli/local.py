@@ -23,7 +23,6 @@ from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cinderbank import moved
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.choice import Point
 from cinderbank.bank.health import validate
@@ -360,6 +359,3 @@ def _say_what_is_left(runs: Sequence[FileRecords], arguments: argparse.Namespace
         say("Some work is not finished, and may have temporary resources in the cloud.")
         say(f"To continue: cinderbank wait {words}")
         say(f"To clean up: cinderbank cancel {words}")
-
-
-__getattr__ = moved.names_of(__name__)

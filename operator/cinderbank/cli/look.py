@@ -7,7 +7,6 @@ import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from cinderbank import moved
 from cinderbank.api.backup_bank import AccessMode, is_read_only
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.run_status import shown_seconds
@@ -141,6 +140,3 @@ def next_step(raw: Raw, arguments: argparse.Namespace) -> str:
     if needs_attention(raw) and not run.status.outcome:
         return f"The operator continues by itself after the cause is corrected. {follow}"
     return follow
-
-
-__getattr__ = moved.names_of(__name__)

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from inspect import getdoc
 from textwrap import dedent
 
-from cinderbank import moved
 from cinderbank.cli import table
 from cinderbank.cli.command import options_of
 
@@ -45,6 +44,3 @@ def _section(name: str) -> Iterator[str]:
         choices = f": {', '.join(how['choices'])}" if "choices" in how else ""
         yield f"| `{form}` | {how.get('help', '').replace('%%', '%')}{choices} |"
     yield ""
-
-
-__getattr__ = moved.names_of(__name__)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from cinderbank import lineage, moved
+from cinderbank import lineage
 from cinderbank.api.bank_status import CatalogStatus
 from cinderbank.api.recovery_point import BANK_LABEL
 from cinderbank.api.run_status import SourceVolume
@@ -135,6 +135,3 @@ def catalogue_gaps(bank: Raw, *, newest_only: bool = False) -> list[Warned]:
     }
     why = ", and ".join(text for text, holds in causes.items() if holds)
     return [Warned(NOT_ALL_SEARCHED, f"the catalogue of {title(bank)} may lack backups: {why}")] if why else []
-
-
-__getattr__ = moved.names_of(__name__)

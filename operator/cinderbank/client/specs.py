@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from functools import cache
 from typing import Any
 
-from cinderbank import moved, user_yaml
+from cinderbank import user_yaml
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import InvalidSpec
@@ -77,6 +77,3 @@ def _change(schema: Mapping[str, Any], path: str, text: str, where: str) -> dict
     if known[name]["type"] == "string":
         return {name: text or None}
     return {name: user_yaml.load(text, f"--set: the value of {where}.{name}")}
-
-
-__getattr__ = moved.names_of(__name__)

@@ -14,9 +14,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from cinderbank import moved
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.kube.known import Known, exceeds_rpo, known_of, next_try_at
 from cinderbank.kube.objects import (
@@ -311,7 +310,3 @@ class Inventory:
     def _of_kind(self, kind: str) -> list[tuple[Name, Known]]:
         with self._lock:
             return [((key.namespace, key.name), known) for key, known in self._objects.items() if key.kind == kind]
-
-
-if not TYPE_CHECKING:
-    __getattr__ = moved.names_of(__name__)

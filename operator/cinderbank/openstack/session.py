@@ -42,7 +42,7 @@ from openstack.exceptions import NotSupported
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 from requests.exceptions import ContentDecodingError
 
-from cinderbank import moved, user_yaml
+from cinderbank import user_yaml
 from cinderbank.cache import Cache
 from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec, Unavailable, naming
 from cinderbank.facts import MIB
@@ -600,6 +600,3 @@ def _keep_bodies_out_of_logs() -> None:
         logger = logging.getLogger(name)
         if logger.getEffectiveLevel() < logging.INFO:
             logger.setLevel(logging.INFO)
-
-
-__getattr__ = moved.names_of(__name__)

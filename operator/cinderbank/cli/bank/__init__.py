@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cinderbank import moved
 from cinderbank.cli import dispatch, table
 
 VERBS = {name: each for name, each in table.below("bank").items() if each.module}
@@ -13,6 +12,3 @@ VERBS = {name: each for name, each in table.below("bank").items() if each.module
 def run(argv: Sequence[str]) -> int:
     """Runs one verb and returns its exit code."""
     return dispatch.run(["bank", *argv])
-
-
-__getattr__ = moved.names_of(__name__)
