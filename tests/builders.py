@@ -21,7 +21,7 @@ from cinderbank.facts import (
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.placement import Placement, Why
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest
-from cinderbank.runs.record import Identity, Intent, Record, Transport
+from cinderbank.runs.state import Identity, Intent, Record, Transport
 from tests.fakes.backups import describe
 from tests.fakes.clock import START
 

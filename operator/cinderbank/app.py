@@ -14,29 +14,30 @@ from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from cinderbank.api.deprecated import DEPRECATED, has_ranges_as_objects, owes_copies, warnings_of
+from cinderbank.address_filter import LOOPBACK, deny
+from cinderbank.api.compat import DEPRECATED, has_ranges_as_objects, owes_copies, warnings_of
+from cinderbank.compat.backup_copies import BackupCopies
 from cinderbank.config import Settings, installed_version
-from cinderbank.controllers.backup_copies import BackupCopies
-from cinderbank.controllers.bank import BankReconciler, CheckReconciler
-from cinderbank.controllers.bank_copies import CopyReconciler
-from cinderbank.controllers.claim_restores import ClaimRestores
-from cinderbank.controllers.context import Banks, Clouds, Context, DeviceSettings
-from cinderbank.controllers.devices import delete_device
-from cinderbank.controllers.failing import FailingTicks
-from cinderbank.controllers.left import LeftInCloud
-from cinderbank.controllers.policy import PolicyReconciler
-from cinderbank.controllers.populator import CLAIM_LIST, Populator
-from cinderbank.controllers.roles import AllowedRoles
-from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, is_in_set
-from cinderbank.controllers.sets import SetIndex
+from cinderbank.controllers.bank.copies import CopyReconciler
+from cinderbank.controllers.bank.reconciler import BankReconciler, CheckReconciler
+from cinderbank.controllers.context.clients import Banks, Clouds, Context, DeviceSettings
+from cinderbank.controllers.context.iam_roles import AllowedRoles
+from cinderbank.controllers.context.orphans import LeftInCloud
+from cinderbank.controllers.context.restore_index import ClaimRestores
+from cinderbank.controllers.context.set_index import SetIndex
+from cinderbank.controllers.error_status import FailingTicks
+from cinderbank.controllers.policy.reconciler import PolicyReconciler
+from cinderbank.controllers.pvc.populator import CLAIM_LIST, Populator
+from cinderbank.controllers.runs.devices import delete_device
+from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
 from cinderbank.errors import CinderbankError, Forbidden
 from cinderbank.jobs.job import CHECK, COLLECTION, TRANSFER, Kind
 from cinderbank.jobs.processes import JobProcesses
-from cinderbank.kube.claim_watch import ClaimWatches
+from cinderbank.kube.active_runs import RunningWork
 from cinderbank.kube.client import KubeApi, KubeSecrets, connect, is_in_pod, own_namespace
 from cinderbank.kube.inventory import Inventory
 from cinderbank.kube.jobs import KubeJobs, Runner
-from cinderbank.kube.lease import REQUEST_SECONDS, Lease
+from cinderbank.kube.leader_election import REQUEST_SECONDS, Lease
 from cinderbank.kube.namespaces import NAMESPACE, Namespaces
 from cinderbank.kube.objects import (
     BACKUP_BANK,
@@ -51,14 +52,13 @@ from cinderbank.kube.objects import (
     Raw,
     key_of,
 )
-from cinderbank.kube.queue import Turns, Work, Workers, WorkQueue, reconcile
-from cinderbank.kube.records import KubeEvents, StatusWriter, WriteLimit
-from cinderbank.kube.running import RunningWork
+from cinderbank.kube.pvc.watch import ClaimWatches
+from cinderbank.kube.status_writer import KubeEvents, StatusWriter, WriteLimit
 from cinderbank.kube.watch import Informer, Resync
+from cinderbank.kube.work_queue import Turns, Work, Workers, WorkQueue, reconcile
 from cinderbank.logs import configure_logs, redact
 from cinderbank.metrics import Gauges, Metrics
-from cinderbank.network import LOOPBACK, deny
-from cinderbank.openstack.budget import Budget
+from cinderbank.openstack.rate_limit import Budget
 from cinderbank.process import SystemClock, UlidMint, private_folder
 
 log = logging.getLogger(__name__)

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.saved_text import invisible_in
+from cinderbank.text_files import invisible_in
 
 DEPTH_LIMIT = 20
 """PyYAML's time grows with the square of the depth: six seconds for 5000 brackets."""

@@ -16,16 +16,16 @@ from pathlib import Path
 from shlex import quote
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
-from cinderbank.bank.crypto import parse_kek
-from cinderbank.cli.bank_file import open_backup
+from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
+from cinderbank.bank.format.crypto import parse_kek
+from cinderbank.cli.bank_config.file import open_backup
 from cinderbank.facts import BackupId, Device, VolumeFacts
 from cinderbank.jobs.job import Job, JobAccess, JobBank, Request
 from cinderbank.jobs.processes import TUNING
 from cinderbank.ports.jobs import BackupTransfer, CheckRequest, RestoreTransfer
 from cinderbank.process import SystemClock, UlidMint
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.bench import names, shell
 from tests.bench.local_store import LocalStore
 from tests.bench.own_transfer import SITE, VOLUME

@@ -17,10 +17,10 @@ from pathlib import Path
 from shlex import quote
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.index import Geometry
-from cinderbank.disk.server import MOST_CLIENTS, uri_of
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.bank.format.index import Geometry
+from cinderbank.nbd.server import MOST_CLIENTS, uri_of
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.bench import file_systems, names, shell
 from tests.bench.bench import Bench
 from tests.bench.cost import Watch

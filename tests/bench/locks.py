@@ -18,18 +18,19 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 
-from cinderbank.bank import layout, state
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.crypto import parse_kek
-from cinderbank.bank.index import MOST_WIDE_PART_ENTRIES, Geometry
-from cinderbank.bank.locks import Lock, both_copies, index_parts, named_objects, shared_versions
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import side_by_side
-from cinderbank.bank.versions import LockMode
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import parse_kek
+from cinderbank.bank.format.index import MOST_WIDE_PART_ENTRIES, Geometry
+from cinderbank.bank.metadata import state
+from cinderbank.bank.object_lock.locks import Lock, both_copies, index_parts, named_objects, shared_versions
+from cinderbank.bank.store.interface import side_by_side
+from cinderbank.bank.store.versions import LockMode
 from cinderbank.facts import BackupId
 from cinderbank.process import SystemClock, UlidMint
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from tests.bench import names

@@ -12,14 +12,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.crypto import parse_kek
+from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.facts import ImageFacts, ImageId, VolumeFacts, VolumeId
 from cinderbank.jobs.job import Job, JobAccess, JobBank, JobCloud
 from cinderbank.jobs.processes import MALLOC
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.process import SystemClock, UlidMint
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.bench.cinderbank_job import remove_all
 from tests.bench.names import OWN, OWN_ENCRYPTED
 from tests.bench.tools import Source, Target

@@ -19,7 +19,7 @@ from pathlib import Path
 import numpy as np
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
+from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.facts import BackupId
 from cinderbank.jobs.processes import TUNING
 from cinderbank.process import SystemClock, UlidMint

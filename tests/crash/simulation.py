@@ -7,12 +7,12 @@ from dataclasses import dataclass, field, replace
 from itertools import product
 from typing import Any, TypeVar
 
-from cinderbank.backup.tick import BACKUP
+from cinderbank.backup.reconcile import BACKUP
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import GIB, VolumeFacts, VolumeId
-from cinderbank.restore.tick import RESTORE
+from cinderbank.restore.reconcile import RESTORE
+from cinderbank.runs.reconcile import TickResult, tick, tick_blocked
 from cinderbank.runs.steps import Offline, TickContext
-from cinderbank.runs.tick import TickResult, tick, tick_blocked
 from tests.builders import BACKUP_ID, backup_record, backup_request, restore_record
 from tests.fakes.bank import FakeBank, Session
 from tests.fakes.cinder import FakeCinder

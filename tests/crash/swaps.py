@@ -6,11 +6,11 @@ from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timedelta
 
 from cinderbank.facts import GIB, VolumeId
+from cinderbank.restore.pvc_state import ClaimMode, Peer, SwapSet, Undone
+from cinderbank.restore.reconcile import RESTORE
 from cinderbank.restore.steps import ClaimRequest, SwapContext
-from cinderbank.restore.swap_facts import ClaimMode, Peer, SwapSet, Undone
-from cinderbank.restore.tick import RESTORE
-from cinderbank.runs.claim import CSI_DRIVER, PersistentVolumeFacts, PodFacts, ReclaimPolicy
-from cinderbank.runs.tick import tick
+from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts, PodFacts, ReclaimPolicy
+from cinderbank.runs.reconcile import tick
 from tests.builders import restore_record
 from tests.crash.simulation import OLD, RestoreSimulation
 from tests.fakes.claims import NAMESPACE, FakeClaims

@@ -9,7 +9,7 @@ import pytest
 from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.errors import Conflict, OutcomeUnknown, Unavailable
 from cinderbank.facts import BackupId
-from cinderbank.runs.record import Phase
+from cinderbank.runs.state import Phase
 from tests.crash.simulation import BackupSimulation, Simulation, Site, again_after, crash_points, run
 from tests.fakes.faults import Crash
 from tests.sweeps import sample_and_all, sampled

@@ -10,9 +10,16 @@ import pytest
 from cinderbank.errors import Conflict, OutcomeUnknown
 from cinderbank.facts import GIB
 from cinderbank.restore.steps import ClaimRequest, OnDelete
-from cinderbank.runs.claim import ClaimedVolume, NewClaim, NewPersistentVolume, ReclaimPolicy, VolumeMode, to_tags
 from cinderbank.runs.intents import RESTORE_TAG, persistent_volume_name
-from cinderbank.runs.record import Phase
+from cinderbank.runs.pvc.interface import (
+    ClaimedVolume,
+    NewClaim,
+    NewPersistentVolume,
+    ReclaimPolicy,
+    VolumeMode,
+    to_tags,
+)
+from cinderbank.runs.state import Phase
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, Simulation, crash_points, run
 from tests.crash.test_failures import conditions_of

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from cinderbank.restore.steps import OnDelete
-from cinderbank.runs.record import Phase
+from cinderbank.runs.state import Phase
 from tests.crash.simulation import RestoreSimulation, crash_points, run
 from tests.crash.test_restore import assert_nothing_left, assert_restored
 from tests.sweeps import sample_and_all

@@ -17,7 +17,7 @@ from cinderbank.errors import (
     Unsupported,
 )
 from cinderbank.restore.steps import ClaimRequest
-from cinderbank.runs.record import Phase, Transport
+from cinderbank.runs.state import Phase, Transport
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, run
 from tests.crash.test_backup import assert_backed_up
 from tests.fakes.devices import FakeDevices

@@ -16,7 +16,7 @@ from cinderbank.facts import GIB, VolumeId
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.intents import ENCRYPTION_TAG, UNFINISHED
-from cinderbank.runs.record import Phase, Timeouts, Transport
+from cinderbank.runs.state import Phase, Timeouts, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, every, run
 from tests.crash.test_backup import assert_backed_up, assert_no_leftovers

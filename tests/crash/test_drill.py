@@ -21,7 +21,7 @@ from cinderbank.facts import Condition, JobFailed
 from cinderbank.restore.drill import MOST_TRIES
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import DRILL_TAG, RESTORE_TAG, drill_volume_name
-from cinderbank.runs.record import Outcome, Phase, Transport
+from cinderbank.runs.state import Outcome, Phase, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import (
     OLD,

@@ -14,7 +14,7 @@ from cinderbank.ports.cloud import Secret
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import image_name
-from cinderbank.runs.record import Phase, Transport
+from cinderbank.runs.state import Phase, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, TICKS_AT_MOST, BackupSimulation, RestoreSimulation, Simulation, run
 from tests.fakes.cloud import LUKS, LUKS_HEADER_BYTES, Image

@@ -10,7 +10,7 @@ import pytest
 from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.errors import Forbidden, InvalidSpec, OutcomeUnknown, OverQuota, SourceGone, Unavailable
 from cinderbank.facts import GIB, ChunksFound, QuotaLeft
-from cinderbank.runs.record import Outcome, Phase, Timeouts
+from cinderbank.runs.state import Outcome, Phase, Timeouts
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, Simulation, run
 from tests.crash.test_backup import assert_backed_up, assert_no_leftovers
 from tests.fakes.faults import Crash

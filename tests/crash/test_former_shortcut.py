@@ -13,9 +13,9 @@ from cinderbank.errors import Forbidden, Unavailable, Unsupported
 from cinderbank.model import adapter
 from cinderbank.ports import jobs
 from cinderbank.runs import intents
-from cinderbank.runs.former_shortcut import is_leaving
+from cinderbank.runs.compat import is_leaving
 from cinderbank.runs.intents import RESTORE_TAG
-from cinderbank.runs.record import Phase, Transport
+from cinderbank.runs.state import Phase, Transport
 from tests.builders import found_backup
 from tests.crash.simulation import every, run
 from tests.crash.test_stored_runs import continued, left_in_the_cloud

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.facts import SnapshotId
-from cinderbank.runs.record import Phase
+from cinderbank.runs.state import Phase
 from tests.crash.simulation import BackupSimulation, run
 from tests.crash.test_backup import assert_no_leftovers
 from tests.fakes.cloud import Snapshot

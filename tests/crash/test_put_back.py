@@ -7,8 +7,8 @@ from itertools import count, product
 import pytest
 
 from cinderbank.errors import AuthRefused, Conflict, Forbidden, Unavailable
-from cinderbank.restore.swap_facts import Decision
-from cinderbank.runs.claim import PodFacts, SwapChecks
+from cinderbank.restore.pvc_state import Decision
+from cinderbank.runs.pvc.interface import PodFacts, SwapChecks
 from tests.crash.swaps import condition, outcomes
 from tests.crash.test_swap import (
     CLAIMS,

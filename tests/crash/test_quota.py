@@ -11,17 +11,17 @@ from types import SimpleNamespace
 import pytest
 
 from cinderbank.app import TRANSFERS_AT_ONCE
-from cinderbank.backup.room import backup_standings
-from cinderbank.backup.tick import BACKUP as BACKUPS
-from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, is_in_set
-from cinderbank.controllers.sets import SetIndex
+from cinderbank.backup.quota import backup_standings
+from cinderbank.backup.reconcile import BACKUP as BACKUPS
+from cinderbank.controllers.context.set_index import SetIndex
+from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
 from cinderbank.errors import Unavailable
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.queue import Turns, WorkQueue
-from cinderbank.runs.record import Phase, Transport
-from cinderbank.runs.reservations import Reservations
-from cinderbank.runs.tick import tick
+from cinderbank.kube.work_queue import Turns, WorkQueue
+from cinderbank.runs.quota_reservations import Reservations
+from cinderbank.runs.reconcile import tick
+from cinderbank.runs.state import Phase, Transport
 from tests.crash.simulation import BackupSimulation
 from tests.crash.test_sets import hook
 from tests.fakes.cinder import FakeCinder

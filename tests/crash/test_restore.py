@@ -13,7 +13,7 @@ from cinderbank.lineage import marks_of_restored
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import RESTORE_TAG
-from cinderbank.runs.record import Phase
+from cinderbank.runs.state import Phase
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, RestoreSimulation, Simulation, again_after, crash_points, run
 from tests.sweeps import sample_and_all, sampled

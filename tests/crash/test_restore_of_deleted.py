@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.runs.record import Phase
+from cinderbank.runs.state import Phase
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import RestoreSimulation, Simulation, every, run
 from tests.crash.test_restore import assert_nothing_left, assert_restored

@@ -8,8 +8,8 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.restore.steps import ClaimRequest
-from cinderbank.runs.claim import ClaimedVolume, VolumeMode, to_tags
-from cinderbank.runs.claim_metadata import ClaimMetadata
+from cinderbank.runs.pvc.interface import ClaimedVolume, VolumeMode, to_tags
+from cinderbank.runs.pvc.metadata import ClaimMetadata
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, RestoreSimulation, run
 from tests.fakes.devices import FakeDevices

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.facts import GIB, MIB
-from cinderbank.runs.disk_size import MOST_EXTRA_BYTES
-from cinderbank.runs.record import Transport
+from cinderbank.runs.state import Transport
+from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, every, run
 from tests.crash.test_backup import assert_backed_up

@@ -14,15 +14,15 @@ from typing import Any
 import pytest
 
 from cinderbank.backup.sets import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
-from cinderbank.controllers.runs import is_in_set
-from cinderbank.controllers.sets import SetIndex
+from cinderbank.controllers.context.set_index import SetIndex
+from cinderbank.controllers.runs.reconciler import is_in_set
 from cinderbank.errors import OutcomeUnknown, OverQuota, Unavailable
 from cinderbank.facts import QuotaLeft
 from cinderbank.kube.objects import VOLUME_BACKUP, Key, Raw, key_of
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.queue import Turns, WorkQueue, reconcile
+from cinderbank.kube.work_queue import Turns, WorkQueue, reconcile
 from cinderbank.lineage import OBJECT_TAG
-from cinderbank.policy.selection import RUN_LABEL
+from cinderbank.policy.volume_selection import RUN_LABEL
 from tests.crash.simulation import every
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.faults import Crash

@@ -5,10 +5,10 @@ from datetime import datetime
 
 import pytest
 
-from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, identity_of
+from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, identity_of
 from cinderbank.facts import LostRanges
 from cinderbank.model import adapter
-from cinderbank.runs.record import Record
+from cinderbank.runs.state import Record
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, every, run
 from tests.fakes.bank import Session
 from tests.fakes.cloud import Image, Snapshot, Volume

@@ -11,13 +11,13 @@ import pytest
 from cinderbank import lineage
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import GIB, BackupSelector, NoneChosen, Warned
+from cinderbank.restore.pvc_state import ClaimMode, SwapStage, Undone
+from cinderbank.restore.reconcile import RESTORE
 from cinderbank.restore.steps import ClaimRequest, OnDelete
-from cinderbank.restore.swap_facts import ClaimMode, SwapStage, Undone
-from cinderbank.restore.tick import RESTORE
-from cinderbank.runs.claim import ReclaimPolicy
+from cinderbank.runs.pvc.interface import ReclaimPolicy
+from cinderbank.runs.pvc.storage_class import ClassFacts
+from cinderbank.runs.reconcile import tick_blocked
 from cinderbank.runs.steps import Offline
-from cinderbank.runs.storage_class import ClassFacts
-from cinderbank.runs.tick import tick_blocked
 from tests.crash.swaps import Swaps, condition, outcomes
 from tests.sweeps import sample_and_all, sampled
 

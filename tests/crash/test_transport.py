@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from cinderbank.facts import GIB, JobFailed, VolumeFacts, VolumeId
-from cinderbank.runs.record import Memory, Phase, Transport
+from cinderbank.runs.state import Memory, Phase, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import (
     BackupSimulation,

@@ -8,10 +8,10 @@ import pytest
 
 from cinderbank.errors import Forbidden
 from cinderbank.restore.placement import Wanted
+from cinderbank.restore.pvc_state import ClaimMode
 from cinderbank.restore.steps import ClaimRequest
-from cinderbank.restore.swap_facts import ClaimMode
-from cinderbank.runs.claim import ReclaimPolicy, VolumeMode
-from cinderbank.runs.storage_class import ClassFacts, DriverOptions
+from cinderbank.runs.pvc.interface import ReclaimPolicy, VolumeMode
+from cinderbank.runs.pvc.storage_class import ClassFacts, DriverOptions
 from tests.crash.simulation import OLD, RestoreSimulation, run
 
 CLAIM = ClaimRequest("data", storage_class="fast", volume_mode=VolumeMode.FILESYSTEM, fs_type="ext4")

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.kube.claims import ZONE_LABEL
+from cinderbank.kube.pvc.client import ZONE_LABEL
 from tests.e2e.conftest import Running, Scene, make_scene
 from tests.rig.csi import services
 from tests.rig.up import up

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.client.specs import merged
+from cinderbank.client.spec_overrides import merged
 from tests.e2e.conftest import Running, Scene
 from tests.e2e.test_claims import bound, claim, driver  # noqa: F401  a fixture
 from tests.stage.cloud import MIB, until

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from minio.deleteobjects import DeleteObject
 
-from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
 from tests.e2e.conftest import Running, Scene, make_scene
 from tests.stage.cloud import Content
 from tests.stage.namespace import Object, condition

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from cinderbank.errors import Permanent
-from cinderbank.kube.claims import ZONE_LABEL
+from cinderbank.kube.pvc.client import ZONE_LABEL
 from cinderbank.runs.intents import UNFINISHED
 from tests.e2e.conftest import Running, Scene
 from tests.e2e.test_claim_life import nodes, running  # noqa: F401  `nodes` is a fixture

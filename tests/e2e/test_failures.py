@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.bank.keyring import generate_kek
+from cinderbank.bank.metadata.keyring import generate_kek
 from tests.e2e.conftest import Running
 from tests.e2e.test_refusals import quota
 from tests.stage.bucket import Bucket

@@ -6,8 +6,8 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.e2e.conftest import make_scene
 from tests.stage.cloud import Content
 from tests.stage.namespace import condition

@@ -288,7 +288,7 @@ def test_an_admission_policy_refuses_the_status(alert: Alert, home: Namespace) -
 def test_a_version_has_a_bug(alert: Alert, monitored: Monitored, home: Namespace, tmp_path: Path) -> None:
     """The operator runs from a copy of the code that lacks a function. Then the correct version is installed."""
     shutil.copytree(ROOT / "operator/cinderbank", tmp_path / "cinderbank")
-    with open(tmp_path / "cinderbank/controllers/policy.py", "a") as module:
+    with open(tmp_path / "cinderbank/controllers/policy/reconciler.py", "a") as module:
         module.write("del judge_runs\n")
     monitored.operator.settings["PYTHONPATH"] = str(tmp_path)
     try:

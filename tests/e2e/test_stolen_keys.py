@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from cinderbank.bank.crypto import encoded_kek
+from cinderbank.bank.format.crypto import encoded_kek
 from tests.contract.bank.conftest import ready
 from tests.fakes.backups import SITE
 from tests.fakes.locked_site import DAY, KEK, LOCK

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.bank import index
-from cinderbank.bank.chunk import Envelope
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.patching import geometry_for
-from cinderbank.bank.writer import JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES
+from cinderbank.bank.data.patching import geometry_for
+from cinderbank.bank.data.writer import JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES
+from cinderbank.bank.format import index
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.index import Geometry
 from tests.e2e.conftest import Running, Scene
 from tests.stage.cloud import GIB, MIB, Content, until
 from tests.stage.gate import LIMIT_SECONDS, Gate, Hold

@@ -19,7 +19,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.cli.local import AT_ONCE
+from cinderbank.cli.backends.local import AT_ONCE
 from tests.rig import s3
 from tests.stage.bank_shell import BankShell
 from tests.stage.bucket import Bucket

@@ -12,14 +12,14 @@ from blake3 import blake3
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.chunk import Envelope
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.index import Geometry, allocation_map
-from cinderbank.bank.keyring import BackupKeys, Keyring, add_kek, remove_kek
+from cinderbank.bank.data.writer import BackupWriter, encode_chunk
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry, allocation_map
+from cinderbank.bank.format.manifest import SourceHash, object_digest
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import SourceHash, object_digest
-from cinderbank.bank.store import ObjectStore
-from cinderbank.bank.writer import BackupWriter, encode_chunk
+from cinderbank.bank.metadata.keyring import BackupKeys, Keyring, add_kek, remove_kek
+from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.facts import BackupId, ImageFacts, ImageId, VolumeFacts, VolumeId
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import BackupTransfer

@@ -7,7 +7,8 @@ from datetime import datetime
 
 from cinderbank.errors import Conflict, Forbidden
 from cinderbank.facts import GIB, VolumeId
-from cinderbank.runs.claim import (
+from cinderbank.runs.intents import RESTORE_TAG
+from cinderbank.runs.pvc.interface import (
     CSI_DRIVER,
     REPLACE_FORBIDDEN,
     SWAP_FINALIZER,
@@ -20,9 +21,8 @@ from cinderbank.runs.claim import (
     SwapChecks,
     has_volume,
 )
-from cinderbank.runs.claim_metadata import ClaimMetadata
-from cinderbank.runs.intents import RESTORE_TAG
-from cinderbank.runs.storage_class import ClassFacts
+from cinderbank.runs.pvc.metadata import ClaimMetadata
+from cinderbank.runs.pvc.storage_class import ClassFacts
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 

@@ -6,12 +6,12 @@ from dataclasses import fields
 from typing import Any
 
 from cinderbank.cache import Cache
-from cinderbank.controllers.claim_restores import ClaimRestores
-from cinderbank.controllers.context import Context, DeviceSettings
-from cinderbank.controllers.surveys import Surveys
+from cinderbank.controllers.context.clients import Context, DeviceSettings
+from cinderbank.controllers.context.owner_cache import Surveys
+from cinderbank.controllers.context.restore_index import ClaimRestores
 from cinderbank.kube.inventory import Inventory
 from cinderbank.kube.objects import Raw
-from cinderbank.kube.queue import Turns
+from cinderbank.kube.work_queue import Turns
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.manifest import Manifest
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.manifest import Manifest
 from cinderbank.facts import BackupId, TransferProgress
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy

@@ -1,4 +1,4 @@
-"""Deletes the second copies (bank/twice.py) in a bank, so that tests of damage are not saved by them."""
+"""Deletes the second copies (bank/store/redundancy.py) in a bank, so that tests of damage are not saved by them."""
 
 from __future__ import annotations
 

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import numpy as np
 
-from cinderbank.bank.index import allocation_map
-from cinderbank.transfer.body import Layout
-from cinderbank.transfer.image import DISCARDED, UNALLOCATED, VDI_BLOCK_BYTES, VDI_SIGNATURE, VDI_VERSION, Extent
+from cinderbank.bank.format.index import allocation_map
+from cinderbank.transfer.image_reader import DISCARDED, UNALLOCATED, VDI_BLOCK_BYTES, VDI_SIGNATURE, VDI_VERSION, Extent
+from cinderbank.transfer.image_writer import Layout
 
 MIB = VDI_BLOCK_BYTES
 VDI_FIELDS = {

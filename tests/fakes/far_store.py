@@ -8,7 +8,7 @@ from concurrent.futures import Executor, Future
 from contextvars import copy_context
 from typing import Any, NamedTuple
 
-from cinderbank.bank.store import THREADS, Body, DeleteFailure, Listed
+from cinderbank.bank.store.interface import THREADS, Body, DeleteFailure, Listed
 from tests.fakes.object_store import MemoryStore
 
 PAGE_ROWS = 1000

@@ -13,9 +13,10 @@ from datetime import datetime, timedelta
 from functools import lru_cache
 
 from cinderbank import lineage
-from cinderbank.bank import catalog, layout
-from cinderbank.bank.marks import BankHeader
-from cinderbank.bank.store import Body, DeleteFailure, Listed, joined
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.format.records import BankHeader
+from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, joined
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from tests.fakes.backups import NOW, SITE
 from tests.fakes.many_backups import BANK_ID, seal_one
@@ -57,7 +58,7 @@ class LargeBank:
 
     def key(self, number: int) -> PointKey:
         run, volume = divmod(number, self.volumes)
-        return PointKey(SITE, BackupId(f"{catalog.first_id(NOW + RUN * run)[:10]}{number:016d}"), self._ids[volume])
+        return PointKey(SITE, BackupId(f"{listing.first_id(NOW + RUN * run)[:10]}{number:016d}"), self._ids[volume])
 
     def newest(self, volume: int) -> PointKey:
         return self.key(volume + (self.backups - 1 - volume) // self.volumes * self.volumes)

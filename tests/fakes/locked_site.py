@@ -6,16 +6,17 @@ import random
 from dataclasses import replace
 from datetime import timedelta
 
-from cinderbank.bank import layout, twice
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.history import History
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.locks import Lock
-from cinderbank.bank.past import Originals
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import for_each
-from cinderbank.bank.versions import LockMode, Retention
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.history.losses import History
+from cinderbank.bank.history.point_in_time import Originals
+from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import for_each
+from cinderbank.bank.store.versions import LockMode, Retention
 from cinderbank.errors import Forbidden
 from cinderbank.facts import ImageFacts
 from cinderbank.transfer.backup import run_backup
@@ -97,8 +98,8 @@ class LockedSite:
         reader = BackupReader.open(self.store, SITE, backup_id, self.bank().keys)
         place = SITE, backup_id, self.volume_id
         parts = (layout.index_part(*place, part.attempt, n) for n, part in enumerate(reader.manifest.parts))
-        keys = filter(layout.parse_wrapped_key, twice.names(self.store, "keys/"))
-        small = twice.both("bank.json", *keys, layout.seal(*place), layout.manifest(*place), *parts)
+        keys = filter(layout.parse_wrapped_key, redundancy.names(self.store, "keys/"))
+        small = redundancy.both("bank.json", *keys, layout.seal(*place), layout.manifest(*place), *parts)
         chunks = (
             each.key for entry in reader.entries() if not entry.is_hole for each in reader.manifest.objects(entry)
         )

@@ -6,13 +6,14 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
-from cinderbank.bank import catalog, layout
-from cinderbank.bank import manifest as manifests
-from cinderbank.bank.index import Geometry
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.format import manifest as manifests
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import Manifest, PartRef
+from cinderbank.bank.format.records import Seal
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import Manifest, PartRef
-from cinderbank.bank.marks import Seal
-from cinderbank.bank.store import ObjectStore
+from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME, describe
 
@@ -22,7 +23,7 @@ BANK_ID = "77777777-2222-4333-8444-555555555555"
 def numbered_id(number: int) -> BackupId:
     """Begun `number` seconds after NOW."""
     moment = NOW + timedelta(seconds=number)
-    return BackupId(f"{catalog._id_prefix(moment)}{number:016d}")
+    return BackupId(f"{listing._id_prefix(moment)}{number:016d}")
 
 
 def numbered(number: int, site: str = SITE, volume_id: VolumeId = VOLUME) -> PointKey:
@@ -36,7 +37,7 @@ def seal_one(store: ObjectStore, key: PointKey, **about: Any) -> None:
         backup_id=key.backup_id,
         volume_id=key.volume_id,
         site=key.site,
-        snapshot_at=catalog.begun_at(key.backup_id),
+        snapshot_at=listing.begun_at(key.backup_id),
         **about,
     )
     manifest = Manifest(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import struct
 
-from cinderbank.disk.nbd import Session
+from cinderbank.nbd.protocol import Session
 
 
 def counted(text):

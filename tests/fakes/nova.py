@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cinderbank.backup.server import AttachedVolume, Server
+from cinderbank.backup.server_metadata import AttachedVolume, Server
 from cinderbank.facts import Attachment, ServerFacts, VolumeId
 from tests.fakes.cloud import FakeCloud
 

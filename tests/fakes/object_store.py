@@ -11,8 +11,8 @@ from datetime import UTC, datetime
 from typing import Any, Literal
 
 from cinderbank.bank import layout
-from cinderbank.bank.marks import with_sum
-from cinderbank.bank.store import ARCHIVED_REASON, THREADS, Body, DataWithheld, DeleteFailure, Listed, joined
+from cinderbank.bank.format.records import with_sum
+from cinderbank.bank.store.interface import ARCHIVED_REASON, THREADS, Body, DataWithheld, DeleteFailure, Listed, joined
 from cinderbank.errors import DataCorrupt, Forbidden, Unavailable
 
 When = Literal["before", "after"]

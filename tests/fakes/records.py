@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from cinderbank.errors import Conflict, SourceGone
-from cinderbank.runs.record import Memory, Record, Report
+from cinderbank.runs.state import Memory, Record, Report
 from tests.fakes.faults import Faults
 
 

@@ -6,8 +6,8 @@ import hashlib
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from cinderbank.bank.store import Peeked, joined
-from cinderbank.bank.versions import BucketLock, LockMode, Retention, Version
+from cinderbank.bank.store.interface import Peeked, joined
+from cinderbank.bank.store.versions import BucketLock, LockMode, Retention, Version
 from cinderbank.errors import DataCorrupt, Retryable
 from tests.fakes.object_store import MemoryStore
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from cinderbank.bank import state
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.metadata import state
 from cinderbank.facts import BackupId, ImageFacts, ImageId, TransferProgress
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import Limits, ProgressMeter

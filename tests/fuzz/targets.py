@@ -10,28 +10,30 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-from cinderbank.bank import index, layout, manifest, scrub
-from cinderbank.bank.block_hashes import decode_rows
-from cinderbank.bank.chunk import HASH_BYTES, MAX_CHUNK_BYTES, Envelope, Header, Holds
-from cinderbank.bank.crypto import KeyEncryptionKey, WrappedKey
-from cinderbank.bank.index import Entry, Geometry, Named, StoredObject
-from cinderbank.bank.keyring import Keyring
+from cinderbank.bank import layout
+from cinderbank.bank.data.patching import patch_for
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.data.writer import JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES, Journal, Resumption, SourceIdentity
+from cinderbank.bank.format import index, manifest
+from cinderbank.bank.format.block_hashes import decode_rows
+from cinderbank.bank.format.chunk import HASH_BYTES, MAX_CHUNK_BYTES, Envelope, Header, Holds
+from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey
+from cinderbank.bank.format.index import Entry, Geometry, Named, StoredObject
+from cinderbank.bank.format.patch import decode_pack, patched
+from cinderbank.bank.format.records import BankHeader, Intent, Seal, Tomb
 from cinderbank.bank.layout import AttemptRef, SessionRef
-from cinderbank.bank.marks import BankHeader, Intent, Seal, Tomb
-from cinderbank.bank.patch import decode_pack, patched
-from cinderbank.bank.patching import patch_for
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.scrub import Damage, Ranges, Report
-from cinderbank.bank.store import MAX_CONTROL_BYTES, joined
-from cinderbank.bank.writer import JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES, Journal, Resumption, SourceIdentity
-from cinderbank.cli.bank_file import BankFile
-from cinderbank.disk.cached import CachedDisk
-from cinderbank.disk.nbd import Session
+from cinderbank.bank.metadata import damage_reports
+from cinderbank.bank.metadata.damage_reports import Damage, Ranges, Report
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, joined
+from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.jobs import job
+from cinderbank.nbd.cached_disk import CachedDisk
+from cinderbank.nbd.protocol import Session
 from cinderbank.ports.jobs import CopyTransfer
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.transfer.image import decode_vdi
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.transfer.image_reader import decode_vdi
 from tests.fakes import nbd_client as nbd
 from tests.fakes.backups import BACKUP, CHUNK, NOW, READER, SITE, VOLUME, back_up, backup_transfer, sample
 from tests.fakes.disk_images import cut, vdi_of
@@ -279,7 +281,7 @@ def _vdi_samples() -> tuple[bytes, ...]:
 
 
 def read_report(body: bytes) -> None:
-    if len(body) <= scrub.MAX_REPORT_BYTES:
+    if len(body) <= damage_reports.MAX_REPORT_BYTES:
         Report.parse(body, "fuzz")
 
 

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import Any
 
 from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.bank_conditions import BankFound
 from cinderbank.api.bank_status import EncryptionStatus
-from cinderbank.api.bank_verdict import BankFound
-from cinderbank.bank.health import OtherWriters
-from cinderbank.controllers.bank import BankReconciler
+from cinderbank.bank.verify.store_check import OtherWriters
+from cinderbank.controllers.bank.reconciler import BankReconciler
 from cinderbank.errors import AuthRefused, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import StoreCapabilities
 from cinderbank.kube.objects import BACKUP_BANK, Key, Raw

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from cinderbank.controllers.policy import BATCH
+from cinderbank.controllers.policy.reconciler import BATCH
 from cinderbank.errors import Unavailable
 from cinderbank.facts import VolumeId
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY

@@ -13,8 +13,8 @@ from cinderbank.api.kinds import RESOURCES
 from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
 from cinderbank.restore.steps import OnDelete
-from cinderbank.runs.record import Phase
-from cinderbank.runs.tick import TickResult
+from cinderbank.runs.reconcile import TickResult
+from cinderbank.runs.state import Phase
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, Simulation, run, scratch_is_restored
 from tests.fakes.clock import START
 from tests.gitops.kstatus import CURRENT, FAILED, IN_PROGRESS, TERMINATING

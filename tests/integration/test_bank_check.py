@@ -8,10 +8,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from cinderbank.bank import layout, scrub
-from cinderbank.controllers.bank import KEPT_CHECKS
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.bank import layout
+from cinderbank.bank.metadata import damage_reports
+from cinderbank.controllers.bank.reconciler import KEPT_CHECKS
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, CHUNK, OTHER_BACKUP, SITE, back_up, sample
 from tests.stage.cloud import until
 from tests.stage.namespace import GROUP, Namespace, Object, Refused, condition
@@ -101,7 +102,7 @@ def test_damage_is_told_noted_and_taken_back(home: Namespace, operator: Operator
     assert intact(status) == "False"
     [row] = status["damaged"]
     assert (row["backupID"], row["lost"]) == (BACKUP, [f"{2 * CHUNK}-{3 * CHUNK - 1}"])
-    assert scrub.known_damage(store).has_backup(SITE, BACKUP)
+    assert damage_reports.known_damage(store).has_backup(SITE, BACKUP)
     assert "DamageFound" in {event["reason"] for event in home.events("damage")}
     store.put(key, good)
     home.apply(a_check("again", level="Existence", backupID=BACKUP))

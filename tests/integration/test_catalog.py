@@ -11,10 +11,10 @@ import pytest
 from cinderbank.api.recovery_point import point_name
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.marks import Tomb
+from cinderbank.bank.format.records import Tomb
 from cinderbank.facts import PointKey
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, sample
 from tests.fakes.many_backups import numbered, numbered_id, seal_body, seal_one
 from tests.stage.namespace import Namespace, Object, Refused, condition

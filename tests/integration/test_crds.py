@@ -31,7 +31,7 @@ from cinderbank.facts import (
 )
 from cinderbank.restore.placement import Placement, Plan, Warned, Why
 from cinderbank.restore.steps import RestoreMemory
-from cinderbank.runs.record import Intent, LastError, Memory, Outcome, Phase, Report, Temporary, Transport
+from cinderbank.runs.state import Intent, LastError, Memory, Outcome, Phase, Report, Temporary, Transport
 from tests.rig.cluster import ApiError, Cluster
 from tests.rig.kubernetes import cluster as rig_cluster
 from tests.stage.namespace import Namespace, Refused

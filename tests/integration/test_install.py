@@ -14,8 +14,8 @@ import yaml
 
 from cinderbank.config import installed_version, load_settings
 from cinderbank.errors import Forbidden
-from cinderbank.kube.claims import KubeClaims
 from cinderbank.kube.jobs import IDENTITY_VOLUME
+from cinderbank.kube.pvc.client import KubeClaims
 from tests.rig.helm import helm
 from tests.stage.cloud import until
 from tests.stage.docs import blocks, shell

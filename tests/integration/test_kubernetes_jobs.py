@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from cinderbank.kube.jobs import KIND_LABEL, OBJECT
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.store import S3Store
 from tests.integration.test_bank_check import LIMIT_SECONDS, a_check, ended, home, intact, store  # noqa: F401
 from tests.stage.cloud import until
 from tests.stage.gate import Gate, Hold

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cinderbank.kube.claims import SELECTED_NODE
+from cinderbank.kube.pvc.client import SELECTED_NODE
 from tests.rig.helm import helm
 from tests.stage.cloud import until
 from tests.stage.docs import shell

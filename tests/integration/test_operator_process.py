@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
-from cinderbank.bank.marks import BankHeader
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.records import BankHeader
 from tests.stage.bucket import Bucket
 from tests.stage.cloud import until
 from tests.stage.namespace import Namespace, condition

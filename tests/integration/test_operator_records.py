@@ -14,14 +14,14 @@ import pytest
 from kubernetes.client import ApiClient, Configuration
 
 from cinderbank.api.volume_backup import VolumeBackupStatus
-from cinderbank.controllers.left import LeftInCloud
+from cinderbank.controllers.context.orphans import LeftInCloud
 from cinderbank.errors import Conflict, SourceGone, Unavailable
 from cinderbank.facts import BackupId, Condition
 from cinderbank.kube.client import KubeApi, KubeSecrets
 from cinderbank.kube.paths import collection_path, object_path
-from cinderbank.kube.records import KubeEvents, KubeRecords, StatusWriter
+from cinderbank.kube.status_writer import KubeEvents, KubeRecords, StatusWriter
 from cinderbank.runs.intents import LATE_SECONDS, MADE_IN_CLOUD
-from cinderbank.runs.record import Memory, Phase, Report
+from cinderbank.runs.state import Memory, Phase, Report
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud

@@ -14,15 +14,15 @@ import yaml
 
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.bank import StoredBank
-from cinderbank.controllers.policy import PolicyReconciler
+from cinderbank.controllers.policy.reconciler import PolicyReconciler
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BankFacts, VolumeId
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import collection_path, object_path
-from cinderbank.kube.records import KubeEvents, StatusWriter
+from cinderbank.kube.status_writer import KubeEvents, StatusWriter
 from cinderbank.policy.schedule import Run
-from cinderbank.policy.selection import RUN_LABEL, VOLUME_LABEL, read_run_label
+from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL, read_run_label
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import FakeContext
 from tests.fakes.object_store import MemoryStore

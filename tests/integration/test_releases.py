@@ -6,7 +6,7 @@ import os
 import pytest
 
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.records import remove_finalizer
+from cinderbank.kube.status_writer import remove_finalizer
 from cinderbank.model import FINALIZER
 from tests.stage.namespace import Refused
 from tests.stage.releases import GOLDEN, RELEASES, samples, stored

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cinderbank.kube.lease import NAME
+from cinderbank.kube.leader_election import NAME
 from tests.integration.test_operator_process import LIMIT_SECONDS, VOLUME, metric
 from tests.stage.cloud import until
 from tests.stage.namespace import Namespace, Object
@@ -221,7 +221,7 @@ def test_a_leader_that_was_stopped_for_too_long_sends_nothing_more(
 
 def test_process_1_of_a_container_can_be_ended_too() -> None:
     """Linux ignores signals to it that it does not handle."""
-    code = "import time; from cinderbank.kube.lease import end_process_after; end_process_after(0.01); time.sleep(600)"
+    code = "import time; from cinderbank.kube.leader_election import end_process_after; end_process_after(0.01); time.sleep(600)"
     done = subprocess.run(
         ["unshare", "--pid", "--fork", "--kill-child", sys.executable, "-c", code],
         env={**os.environ, "PYTHONPATH": str(ROOT / "operator")}, timeout=LIMIT_SECONDS,

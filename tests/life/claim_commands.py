@@ -10,13 +10,13 @@ from unittest.mock import patch
 import urllib3
 
 from cinderbank.client import cluster
-from cinderbank.client.doctor import examine_objects
-from cinderbank.client.specs import merged
+from cinderbank.client.diagnostics.doctor import examine_objects
+from cinderbank.client.spec_overrides import merged
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import claim_path, collection_path, object_path
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.ui.lists import lists_of
-from cinderbank.ui.mirror import item_of
+from cinderbank.ui.object_cache import item_of
 from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.control_plane import STATEFUL_SETS
 from tests.life.forks import in_fork

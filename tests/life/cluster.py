@@ -14,7 +14,7 @@ import urllib3
 
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import RESOURCES
-from cinderbank.client.specs import merged
+from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.paths import collection_path
 from tests.fakes.kube import FakeKube, _has_fields, _selects

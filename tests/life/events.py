@@ -4,10 +4,10 @@ import json
 from functools import partial
 
 from cinderbank.bank import layout
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.keyring import add_kek, remove_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.metadata.keyring import add_kek, remove_kek
 from cinderbank.client.cluster import new
-from cinderbank.client.specs import merged
+from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import Conflict, Forbidden, OutcomeUnknown, Retryable, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import claim_path, collection_path, object_path, secret_path

@@ -4,7 +4,7 @@ import json
 import random
 from contextlib import contextmanager
 
-from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.kube.paths import object_path
 from tests.fakes.s3_server import serving
 from tests.life.claim_commands import REPLACE, UNDO, Shop

@@ -6,8 +6,8 @@ A volume of the fake cloud contains a short text. In the bank, it is the first b
 from functools import partial
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import Geometry
 from cinderbank.cli.bank.as_job import run_check, run_collection
 from cinderbank.errors import CinderbankError, Retryable, SourceGone
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning, LostRanges, TransferSucceeded

@@ -5,12 +5,12 @@ import random
 from dataclasses import replace
 from functools import partial
 
-from cinderbank.client.specs import merged
+from cinderbank.client.spec_overrides import merged
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import claim_path, object_path
 from cinderbank.lineage import CLAIM_METADATA_TAG, CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 from cinderbank.ports.jobs import BackupTransfer
-from cinderbank.runs.claim_creator import CONTROLLED_TAG, MANAGED_BY, MANAGER_TAG, OWNER_TAG
+from cinderbank.runs.pvc.creator import CONTROLLED_TAG, MANAGED_BY, MANAGER_TAG, OWNER_TAG
 from tests.life.claim_commands import RESERVE as RUNBOOK
 from tests.life.claim_commands import kill_at_every_request
 from tests.life.clock import HOUR, MINUTE

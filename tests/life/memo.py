@@ -12,7 +12,9 @@ from cinderbank import model
 from cinderbank.api.run_status import RunStatus
 from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.bank import catalog, layout, manifest, marks
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.format import manifest, records
 
 MOST = 4096
 remembering = lru_cache(MOST)
@@ -48,11 +50,11 @@ def _by_identity(method):
 def remember_results():
     model.ApiModel.read = _by_content(model.ApiModel.read.__func__)
     RunStatus.remembered = _by_content(RunStatus.remembered.__func__)
-    marks.Seal.parse = remembering(marks.Seal.parse)
+    records.Seal.parse = remembering(records.Seal.parse)
     for spec in (VolumeBackupSpec, VolumeRestoreSpec):
         spec.to_request = _by_identity(spec.to_request)
     modules = [vars(module) for name, module in sys.modules.items() if name.startswith("cinderbank")]
-    for function in (model.parse_duration, manifest._parse, layout.parse_seal, layout.first, catalog.begun_at):
+    for function in (model.parse_duration, manifest._parse, layout.parse_seal, layout.first, listing.begun_at):
         faster = remembering(function)
         for names in modules:
             if names.get(function.__name__) is function:

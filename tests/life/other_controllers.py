@@ -2,8 +2,8 @@
 
 from contextlib import suppress
 
-from cinderbank.client.specs import merged
-from cinderbank.client.swaps import named, replacing
+from cinderbank.client.pvc.swaps import named, replacing
+from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.paths import claim_path, collection_path
 from tests.life import claim_commands

@@ -6,7 +6,7 @@ from copy import copy
 from types import SimpleNamespace
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.client.specs import merged
+from cinderbank.client.spec_overrides import merged
 from cinderbank.kube.paths import object_path
 from tests.life.claim_events import BY_LABEL, BY_NAME, restore
 from tests.life.clock import HOUR, MINUTE

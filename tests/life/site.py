@@ -17,9 +17,9 @@ from cinderbank import cli
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.app import Operator
 from cinderbank.bank import layout
-from cinderbank.bank.store import Listed
+from cinderbank.bank.store.interface import Listed
 from cinderbank.config import load_settings
-from cinderbank.controllers.context import Banks, need_secret
+from cinderbank.controllers.context.clients import Banks, need_secret
 from cinderbank.errors import CinderbankError
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE
 from cinderbank.kube.paths import collection_path, crd_path, object_path

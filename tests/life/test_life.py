@@ -57,16 +57,16 @@ def test_four_months_keep_every_promise(number):
 
 
 MUTANTS = {
-    "a backup does not look for its claim": ("backup/subject.py", "of_volume", "Subject()", "green|identity|recovery"),
-    "a name is not followed across restores": ("bank/succession.py", "replaces", "False", "green"),
-    "two sites count as one": ("bank/succession.py", "are_apart", "False", "failback"),
-    "newer backups are not named": ("bank/choice.py", "passed_over", "[]", "older in silence"),
-    "a missing key does not stop a restore": ("bank/choice.py", "is_locked", "False", "older in silence"),
+    "a backup does not look for its claim": ("backup/source.py", "of_volume", "Subject()", "green|identity|recovery"),
+    "a name is not followed across restores": ("bank/catalog/name_resolution.py", "replaces", "False", "green"),
+    "two sites count as one": ("bank/catalog/name_resolution.py", "are_apart", "False", "failback"),
+    "newer backups are not named": ("bank/catalog/selector.py", "passed_over", "[]", "older in silence"),
+    "a missing key does not stop a restore": ("bank/catalog/selector.py", "is_locked", "False", "older in silence"),
     "retention judges each volume alone": ("policy/retention.py", "needed_together", "{}", "retention"),
-    "an old volume is not kept": ("restore/reservation.py", "keep_old", "None", "kept|swap"),
-    "a set does not wait for its members": ("restore/swap_set.py", "wait_for_set", "None", "swap"),
+    "an old volume is not kept": ("restore/pvc/reservation.py", "keep_old", "None", "kept|swap"),
+    "a set does not wait for its members": ("restore/pvc/swap_set.py", "wait_for_set", "None", "swap"),
     "a backup's owner is not asked for": ("controllers/ownership.py", "refusal", "''", "owner"),
-    "quota is not reserved": ("runs/reservations.py", "ask", "None", "quota"),
+    "quota is not reserved": ("runs/quota_reservations.py", "ask", "None", "quota"),
 }
 """File, function, what it returns instead, and the promises of which one must break."""
 

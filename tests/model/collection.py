@@ -1,4 +1,4 @@
-"""The garbage collection of the model, with the rules of bank/needs.py."""
+"""The garbage collection of the model, with the rules of bank/maintenance/references.py."""
 
 from __future__ import annotations
 

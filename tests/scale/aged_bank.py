@@ -14,10 +14,11 @@ from dataclasses import replace
 from datetime import timedelta
 from uuid import UUID
 
-from cinderbank.bank import commit, state
-from cinderbank.bank.check import Checker, Level, Plan
-from cinderbank.bank.collect import CollectReport, CollectRules, collect
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.data import commit
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.metadata import state
+from cinderbank.bank.verify.check import Checker, Level, Plan
 from cinderbank.facts import BackupId, Device, VolumeId
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import ProgressMeter

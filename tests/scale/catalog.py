@@ -22,14 +22,14 @@ from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.marks import Tomb
-from cinderbank.bank.store import Listed
-from cinderbank.controllers.recovery_points import Catalogue
+from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.store.interface import Listed
+from cinderbank.controllers.bank.recovery_points import Catalogue
 from cinderbank.kube.client import KubeApi, connect
 from cinderbank.kube.objects import BACKUP_BANK, Key
 from cinderbank.process import SystemClock
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.context import FakeContext
 from tests.fakes.many_backups import numbered, seal_one
 from tests.rig.rig import Rig

@@ -8,12 +8,12 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from cinderbank.bank import layout
-from cinderbank.bank.chunk import Envelope
-from cinderbank.bank.index import Geometry, allocation_map
+from cinderbank.bank.data.writer import BackupWriter, encode_chunk
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.index import Geometry, allocation_map
+from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import SourceHash
-from cinderbank.bank.store import for_each
-from cinderbank.bank.writer import BackupWriter, encode_chunk
+from cinderbank.bank.store.interface import for_each
 from tests.fakes.backups import VOLUME, describe
 
 

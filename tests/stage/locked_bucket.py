@@ -14,8 +14,8 @@ from minio.deleteobjects import DeleteObject
 
 from cinderbank import cli
 from cinderbank.errors import CinderbankError
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import SITE
 from tests.fakes.locked_site import DAY, LOCK, LockedSite, ravage
 from tests.rig import s3 as rig_s3

@@ -16,14 +16,14 @@ from tests.life.clock import MINUTE, ProcessClock
 clock = ProcessClock(1)
 
 from cinderbank.client.cluster import Cluster  # noqa: E402
-from cinderbank.client.specs import merged  # noqa: E402
+from cinderbank.client.spec_overrides import merged  # noqa: E402
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable  # noqa: E402
 from cinderbank.facts import JobFailed  # noqa: E402
 from cinderbank.kube.client import connect_as_user  # noqa: E402
 from cinderbank.kube.paths import object_path  # noqa: E402
-from cinderbank.ui.deeds import Deeds  # noqa: E402
 from cinderbank.ui.lists import lists_of  # noqa: E402
-from cinderbank.ui.mirror import item_of  # noqa: E402
+from cinderbank.ui.mutations import Deeds  # noqa: E402
+from cinderbank.ui.object_cache import item_of  # noqa: E402
 from tests.life.cluster import copied  # noqa: E402
 from tests.life.memo import remember_results  # noqa: E402
 from tests.life.site import Site  # noqa: E402

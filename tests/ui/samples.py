@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from cinderbank.facts import VolumeId
-from cinderbank.policy.selection import POLICY_LABEL, RUN_LABEL, VOLUME_LABEL, child_name, run_label
+from cinderbank.policy.volume_selection import POLICY_LABEL, RUN_LABEL, VOLUME_LABEL, child_name, run_label
 from tests.stage.namespace import GROUP, Object
 from tests.stage.site import CREDENTIALS
 

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.format.index import Geometry
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from tests.demo.sizes import MIB, DemoFailed, sizes

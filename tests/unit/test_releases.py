@@ -13,9 +13,9 @@ from pkgutil import resolve_name
 
 import pytest
 
-from cinderbank.cli import table
+from cinderbank.cli import registry
 from cinderbank.cli.command import flattened
-from cinderbank.cli.words import words_of
+from cinderbank.cli.help_cache import words_of
 from tests.stage.releases import RELEASES
 
 ROOT = Path(__file__).parents[2]
@@ -57,7 +57,7 @@ def abbreviations(meanings):
 def test_every_abbreviation_of_the_last_release_means_the_same_option():
     """If a new option takes one away, add the abbreviation as a hidden option."""
     released = re.findall(r"^option cinderbank (.+) (--[\w-]+)$", (FOLDER / f"{RELEASES[-1]}.txt").read_text(), re.M)
-    for command in {command for command, _ in released} - set(table.GROUPS):
+    for command in {command for command, _ in released} - set(registry.GROUPS):
         meanings = {flag: each.attribute for each in flattened(words_of(command).options) for flag in each.names}
         was = abbreviations({flag: meanings[flag] for of, flag in released if of == command} | {"--help": "help"})
         assert was.items() - abbreviations(meanings | {"--help": "help"}).items() == set(), command

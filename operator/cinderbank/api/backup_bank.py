@@ -11,8 +11,8 @@ from pydantic_core import PydanticCustomError
 
 from cinderbank.api.bank_check import SAMPLE_RULE, CheckLevel
 from cinderbank.api.bank_status import BackupBankStatus
-from cinderbank.bank.locks import MOST_DAYS
-from cinderbank.bank.versions import LockMode
+from cinderbank.bank.object_lock.locks import MOST_DAYS
+from cinderbank.bank.store.versions import LockMode
 from cinderbank.config import ENDPOINT_PATTERN, ROLE_PATTERN
 from cinderbank.facts import VolumeId
 from cinderbank.model import (

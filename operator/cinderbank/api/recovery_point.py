@@ -18,8 +18,8 @@ from typing import Annotated, Any
 
 from pydantic import Field
 
-from cinderbank.backup.server import Server
-from cinderbank.bank.choice import lineage_in
+from cinderbank.backup.server_metadata import Server
+from cinderbank.bank.catalog.selector import lineage_in
 from cinderbank.facts import Condition, PointKey
 from cinderbank.lineage import CLAIM_METADATA_TAG, CSI_CLAIM_NAME, ORIGIN, claim_of, origin_of
 from cinderbank.model import (

@@ -38,10 +38,10 @@ from cinderbank.model import (
     merge_conditions,
     rule,
 )
-from cinderbank.runs.claim import AccessMode, VolumeMode
-from cinderbank.runs.claim_creator import CreatorKind
-from cinderbank.runs.claim_metadata import MOST_KEY_CHARACTERS, MOST_NAMED
-from cinderbank.runs.record import TERMINAL_PHASES, Memory, Phase, Report
+from cinderbank.runs.pvc.creator import CreatorKind
+from cinderbank.runs.pvc.interface import AccessMode, VolumeMode
+from cinderbank.runs.pvc.metadata import MOST_KEY_CHARACTERS, MOST_NAMED
+from cinderbank.runs.state import TERMINAL_PHASES, Memory, Phase, Report
 
 TEMPORARIES_LIMIT = 64
 

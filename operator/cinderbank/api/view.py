@@ -32,7 +32,7 @@ from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, VolumeBackupSpe
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeBackupPolicyStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.model import ApiModel, Condition, Conditions, Time
-from cinderbank.runs.record import Phase
+from cinderbank.runs.state import Phase
 
 Model = TypeVar("Model", bound=ApiModel)
 Spec = TypeVar("Spec", bound=ApiModel)

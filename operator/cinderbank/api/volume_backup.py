@@ -9,10 +9,10 @@ from typing import Annotated, Literal, Self
 from pydantic import AfterValidator, Field, ValidationError
 
 from cinderbank.api.bank_status import COPIED
-from cinderbank.api.deprecated import COPIES_RULES, MOST_COPIES, CopyStatuses, CopyTarget
+from cinderbank.api.compat import COPIES_RULES, MOST_COPIES, CopyStatuses, CopyTarget
 from cinderbank.api.run_status import UNSEEN, RunStatus
 from cinderbank.backup import sets
-from cinderbank.backup.server import Server
+from cinderbank.backup.server_metadata import Server
 from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy, Earlier, EncryptedVolumes, Incremental
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, SnapshotId, VolumeId
@@ -45,7 +45,7 @@ from cinderbank.model import (
     parse_duration,
     rule,
 )
-from cinderbank.runs import record
+from cinderbank.runs import state
 
 VOLUME_NAME_ANNOTATION = f"{GROUP}/volume-name"
 """On a backup that names its volume by id: what people call the volume, until the status says it. Only clients read it."""
@@ -148,7 +148,7 @@ class VolumeBackupStatus(RunStatus):
     """Deprecated: use status.copies of the BackupBank. The copies of spec.copies; condition Copied is True when all
     exist."""
 
-    def with_deprecated(self, memory: record.Memory, previous: Mapping[str, object]) -> Self:
+    def with_deprecated(self, memory: state.Memory, previous: Mapping[str, object]) -> Self:
         """The copies have a reconciler of their own, so what it has written stays."""
         if previous.get("copies"):
             with suppress(ValidationError):
@@ -190,9 +190,9 @@ class Timeouts(ApiModel):
     attach: Duration = "5m"
     """For a Job with a device to start. After that, transport Auto continues through Glance."""
 
-    def to_domain(self) -> record.Timeouts:
+    def to_domain(self) -> state.Timeouts:
         """Raises InvalidSpec."""
-        return record.Timeouts(
+        return state.Timeouts(
             **{name: parse_duration(text, f"spec.timeouts.{camel_case(name)}") for name, text in self}
         )
 
@@ -416,7 +416,7 @@ class VolumeBackupSpec(ApiModel):
             timeouts=self.timeouts.to_domain(),
             retry_limit=self.retry_limit,
             incremental=self.incremental,
-            transport=record.Transport("Glance" if self.transport == "Qcow2" else self.transport),
+            transport=state.Transport("Glance" if self.transport == "Qcow2" else self.transport),
             encrypted_volumes=self.encrypted_volumes,
             tags=self.tags,
             server=None if self.server is None else self.server.to_text(),

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field, ValidationError, create_model
 
-from cinderbank.api.deprecated import DrillCounts, HistoryLimit, PolicyVerify, VerifyStatus, VolumeGroup
+from cinderbank.api.compat import DrillCounts, HistoryLimit, PolicyVerify, VerifyStatus, VolumeGroup
 from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.api.volume_restore import EmptyIfNone, Mappings
 from cinderbank.errors import InvalidSpec
@@ -42,7 +42,7 @@ from cinderbank.policy import retention as rules_of_retention
 from cinderbank.policy.age import AGE_ADVICE, AGE_FORM, parse_age
 from cinderbank.policy.retention import Why
 from cinderbank.policy.schedule import Concurrency, RunMemory, RunRules, jitter_of, read_timetable
-from cinderbank.policy.selection import is_foreign_label, trigger_digest
+from cinderbank.policy.volume_selection import is_foreign_label, trigger_digest
 
 MAX_LISTED = 20
 MOST_RELEASED = 10_000

@@ -8,7 +8,7 @@ from typing import Annotated, Literal, Self
 from pydantic import BeforeValidator, Field, PlainSerializer, WithJsonSchema, model_validator
 
 from cinderbank import facts
-from cinderbank.api.deprecated import ByteBounds, Difference, DrillStatus
+from cinderbank.api.compat import ByteBounds, Difference, DrillStatus
 from cinderbank.api.run_status import UNSEEN, AccessModes, RunStatus, StorageClassName
 from cinderbank.api.volume_backup import CancelSwitch, RetryLimit, ShortName, Timeouts
 from cinderbank.errors import InvalidSpec
@@ -41,10 +41,10 @@ from cinderbank.model import (
 )
 from cinderbank.restore.drill import read_back_as
 from cinderbank.restore.placement import Wanted
+from cinderbank.restore.pvc_state import MOST_CAUSE_CHARACTERS, MOST_MEMBERS, ClaimMode, Decision, SwapStage, Undone
 from cinderbank.restore.steps import ClaimRequest, OnDelete, RestoreMemory, RestoreRequest
-from cinderbank.restore.swap_facts import MOST_CAUSE_CHARACTERS, MOST_MEMBERS, ClaimMode, Decision, SwapStage, Undone
-from cinderbank.runs import intents, record
-from cinderbank.runs.claim import MOST_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode, is_object_name
+from cinderbank.runs import intents, state
+from cinderbank.runs.pvc.interface import MOST_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode, is_object_name
 
 CinderText = Annotated[str, Field(max_length=255)]
 """Cinder's limit for names, descriptions and metadata values."""
@@ -350,7 +350,7 @@ class VolumeRestoreStatus(RunStatus):
             vars(self)["different"] = Ranges(count=found.count, bytes=found.different_bytes, ranges=ranges)
         return self
 
-    def with_deprecated(self, memory: record.Memory, previous: abc.Mapping[str, object]) -> Self:
+    def with_deprecated(self, memory: state.Memory, previous: abc.Mapping[str, object]) -> Self:
         assert isinstance(memory, RestoreMemory)
         plan, placed = self.plan, self.placement
         if plan is not None:
@@ -371,9 +371,9 @@ def _drill_status(memory: RestoreMemory) -> DrillStatus:
         ranges = tuple(ByteBounds(first_byte=first, last_byte=last) for first, last in found.ranges)
         different = Difference(count=found.count, different_bytes=found.lost_bytes, ranges=ranges)
     return DrillStatus(
-        transport="Raw" if transport is record.Transport.RAW else "Vdi",
+        transport="Raw" if transport is state.Transport.RAW else "Vdi",
         transport_reason=memory.transport_reason if transport is memory.transport else None,
-        compared=found is not None or (memory.outcome is not None and memory.outcome.phase is record.Phase.COMPLETED),
+        compared=found is not None or (memory.outcome is not None and memory.outcome.phase is state.Phase.COMPLETED),
         different=different,
     )
 
@@ -572,7 +572,7 @@ class VolumeRestoreSpec(ApiModel):
             size_gib=target.size_gib,
             metadata=target.metadata,
             bootable=target.bootable,
-            transport=record.Transport(self.transport),
+            transport=state.Transport(self.transport),
             bank_name=bank_name,
             selector=selector,
             warnings=tuple(each.to(facts.Warned) for each in (bank and bank.warnings) or ()),

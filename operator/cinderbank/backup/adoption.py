@@ -10,10 +10,10 @@ from cinderbank.backup.steps import BackupMemory, BackupObserved, DeletionPolicy
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import GIB, BankFacts, Condition, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.runs.claim import ClaimedVolume, from_tags, is_object_name
-from cinderbank.runs.failure import concluded
 from cinderbank.runs.properties import LEFT_OUT_TAG
-from cinderbank.runs.record import Outcome, Phase, known
+from cinderbank.runs.pvc.interface import ClaimedVolume, from_tags, is_object_name
+from cinderbank.runs.retry import concluded
+from cinderbank.runs.state import Outcome, Phase, known
 from cinderbank.runs.steps import Step, TickContext, Wait
 
 ADOPTED = "Adopted"

@@ -16,9 +16,9 @@ from cinderbank.backup.steps import BackupObserved, EncryptedVolumes
 from cinderbank.errors import InvalidSpec, Unsupported
 from cinderbank.facts import ImageFacts, ImageId, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.device import why_no_device
-from cinderbank.runs.record import Memory, Transport, known
+from cinderbank.runs.state import Memory, Transport, known
 from cinderbank.runs.steps import DeleteImage, DeleteSecret, Step
+from cinderbank.runs.transport.device import why_no_device
 
 PROVIDERS = frozenset({"luks", "luks2"})
 """With these the volume contains a LUKS container, which records its own cipher."""

@@ -18,7 +18,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
 | source | no source volume is pinned yet | BackOff, Conclude(Failed), AddFinalizer, Wait (hooks and a busy volume), PinSource |
 | guarded | someone removed our finalizer | AddFinalizer |
-| queued | nothing is created yet, and other backups come first (`Turns` in kube/queue.py) | BackOff |
+| queued | nothing is created yet, and other backups come first (`Turns` in kube/work_queue.py) | BackOff |
 | quota | the quota has no room for the backup, or for its temporary volume | see room.py |
 | session | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | transport | no transport is chosen yet | ChooseTransport |
@@ -36,9 +36,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.backup.adoption import adopting
+from cinderbank.backup.compat import leaving_glance
 from cinderbank.backup.encryption import key_first, own_image_ids, refuse_source, refuse_upload, require_device
-from cinderbank.backup.former_shortcut import leaving_glance
-from cinderbank.backup.room import quota_step
+from cinderbank.backup.quota import quota_step
 from cinderbank.backup.set_rules import busy_reason, set_step
 from cinderbank.backup.size import with_disk_size
 from cinderbank.backup.steps import (
@@ -67,12 +67,11 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import BANK_GONE, GIB, Device, ImageFacts, JobRunning, TransferSucceeded, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.claim import source_problem
-from cinderbank.runs.clean_up import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of, is_hopeless
-from cinderbank.runs.device import clean_device, device_choice, device_kept, device_of, not_attached
-from cinderbank.runs.failure import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
+from cinderbank.runs.cleanup import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of, is_hopeless
+from cinderbank.runs.image_format import ENCRYPTED_AS_RAW, for_backup
 from cinderbank.runs.properties import not_backed_up
-from cinderbank.runs.record import Outcome, Phase, Transport, TransportChoice, known
+from cinderbank.runs.pvc.interface import source_problem
+from cinderbank.runs.retry import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
 from cinderbank.runs.rules import (
     HELD,
     HELD_BEAT_SECONDS,
@@ -99,6 +98,7 @@ from cinderbank.runs.rules import (
     untouched,
     wait_until_settled,
 )
+from cinderbank.runs.state import Outcome, Phase, Transport, TransportChoice, known
 from cinderbank.runs.steps import (
     AddFinalizer,
     BackOff,
@@ -111,8 +111,8 @@ from cinderbank.runs.steps import (
     Step,
     Wait,
 )
-from cinderbank.runs.transport import ENCRYPTED_AS_RAW, for_backup
-from cinderbank.runs.upload import (
+from cinderbank.runs.transport.device import clean_device, device_choice, device_kept, device_of, not_attached
+from cinderbank.runs.transport.glance import (
     Upload,
     UploadToImage,
     finished_image,

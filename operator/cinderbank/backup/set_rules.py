@@ -24,21 +24,18 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 # A release offered these three constants here. A pure module cannot import cinderbank.moved.
-from cinderbank.backup.freeze import ASK_SECONDS as ASK_SECONDS
-from cinderbank.backup.freeze import SHARE_OF_FREEZE as SHARE_OF_FREEZE
-from cinderbank.backup.freeze import SLOW_ANSWER as SLOW_ANSWER
-from cinderbank.backup.freeze import EndSnapshots, FindPods, Freeze, Thaw, awaited_hook, thawing
-from cinderbank.backup.room import backup_standing
+from cinderbank.backup.freeze_hooks import EndSnapshots, FindPods, Freeze, Thaw, awaited_hook, thawing
+from cinderbank.backup.quota import backup_standing
 from cinderbank.backup.sets import Hooks, Member, OnError, Problem, SetFacts, SetMemory, Sets, Stage
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
 from cinderbank.errors import CinderbankError, ResourceFailed, Retryable, StoreFull, needs_human
 from cinderbank.facts import Condition
 from cinderbank.runs import intents
-from cinderbank.runs.failure import poll_seconds
 from cinderbank.runs.quota import SHARED_READING, Need, Part
-from cinderbank.runs.record import M, known
-from cinderbank.runs.room import TOO_SMALL_SINCE, WAITING_FOR_QUOTA, with_quota, without_quota
+from cinderbank.runs.quota_steps import TOO_SMALL_SINCE, WAITING_FOR_QUOTA, with_quota, without_quota
+from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import age_seconds, guarded
+from cinderbank.runs.state import M, known
 from cinderbank.runs.steps import Step, TickContext, Wait
 
 MISSING_MEMBER = timedelta(minutes=2)

@@ -1,4 +1,4 @@
-"""Learns how many bytes a backup has, which may be more than its snapshot has in Cinder (runs/disk_size.py).
+"""Learns how many bytes a backup has, which may be more than its snapshot has in Cinder (runs/transport/disk_size.py).
 
 | what shows it | when |
 |---|---|
@@ -15,9 +15,9 @@ from dataclasses import replace
 from cinderbank.backup.steps import BackupMemory, BackupObserved
 from cinderbank.facts import GIB, ImageFacts
 from cinderbank.runs import intents
-from cinderbank.runs.disk_size import disk_in, in_cinder_bytes, is_disk_of
+from cinderbank.runs.image_format import CONVERTED
 from cinderbank.runs.rules import USELESS_VOLUME, first_usable
-from cinderbank.runs.transport import CONVERTED
+from cinderbank.runs.transport.disk_size import disk_in, in_cinder_bytes, is_disk_of
 
 
 def with_disk_size(o: BackupObserved, memory: BackupMemory) -> BackupMemory:

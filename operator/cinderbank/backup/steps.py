@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import Any
 
 from cinderbank.backup.sets import SetFacts, SetMemory, SetRequest, tags_of
-from cinderbank.backup.subject import NOT_DESCRIBED, Subject
+from cinderbank.backup.source import NOT_DESCRIBED, Subject
 from cinderbank.errors import CinderbankError, OverQuota
 from cinderbank.facts import (
     BackupId,
@@ -27,10 +27,10 @@ from cinderbank.lineage import MAKER_TAGS
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
-from cinderbank.runs.claim import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
-from cinderbank.runs.clean_up import is_hopeless
+from cinderbank.runs.cleanup import is_hopeless
 from cinderbank.runs.properties import NOT_BACKED_UP, not_backed_up, storable
-from cinderbank.runs.record import Memory, Observed, Request, known
+from cinderbank.runs.pvc.interface import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
+from cinderbank.runs.state import Memory, Observed, Request, known
 from cinderbank.runs.steps import Effect, Step, TickContext
 
 
@@ -101,7 +101,7 @@ class BackupMemory(Memory):
     loss: Loss | None = None
     """Written by `banks.losses`; ticks only keep it."""
     source_tags: Mapping[str, str] | None = None
-    """With the next field and `claim`: what `backup.subject` has found."""
+    """With the next field and `claim`: what `backup.source` has found."""
     server_description: str | None = None
     adopted: bool | None = None
     ignores_delete: bool | None = None

@@ -20,24 +20,29 @@ from functools import partial
 from itertools import islice
 from uuid import uuid4
 
-from cinderbank.bank import commit, deletion, layout, scrub, shelves, state, twice
-from cinderbank.bank import manifest as manifests
-from cinderbank.bank.absence import Absence
-from cinderbank.bank.catalog import FUTURE, first_id
-from cinderbank.bank.choice import Point
-from cinderbank.bank.chunk import is_envelope
-from cinderbank.bank.commit import Beats, choose_base, previous_backup
-from cinderbank.bank.crypto import KeyEncryptionKey, WrappedKey, key_missing, list_keys
-from cinderbank.bank.keyring import BackupKeys, Keyring
-from cinderbank.bank.locks import Lock, LockingKeys, require_locking
-from cinderbank.bank.manifest import MAX_MANIFEST_BYTES
-from cinderbank.bank.marks import BankHeader, BaseRef, Intent
-from cinderbank.bank.past import AsOf
-from cinderbank.bank.reader import BackupReader, find_chunks
-from cinderbank.bank.recall import Recall
-from cinderbank.bank.selection import Search, read_point
-from cinderbank.bank.state import observe, site_of
-from cinderbank.bank.store import (
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import volume_listing
+from cinderbank.bank.catalog.absence import Absence
+from cinderbank.bank.catalog.listing import FUTURE, first_id
+from cinderbank.bank.catalog.search import Search, read_point
+from cinderbank.bank.catalog.search_cache import Recall
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.data import commit
+from cinderbank.bank.data.commit import Beats, choose_base, previous_backup
+from cinderbank.bank.data.reader import BackupReader, find_chunks
+from cinderbank.bank.format import manifest as manifests
+from cinderbank.bank.format.chunk import is_envelope
+from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey, key_missing, list_keys
+from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES
+from cinderbank.bank.format.records import BankHeader, BaseRef, Intent
+from cinderbank.bank.history.point_in_time import AsOf
+from cinderbank.bank.maintenance import deletion
+from cinderbank.bank.metadata import damage_reports, state
+from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
+from cinderbank.bank.metadata.state import observe, site_of
+from cinderbank.bank.object_lock.locks import Lock, LockingKeys, require_locking
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import (
     MAX_CONTROL_BYTES,
     ObjectStore,
     TimedStore,
@@ -45,7 +50,7 @@ from cinderbank.bank.store import (
     first_versions,
     is_empty,
 )
-from cinderbank.bank.versions import SEE_THE_PAST, VersionedStore, versioned
+from cinderbank.bank.store.versions import SEE_THE_PAST, VersionedStore, versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunksFound, PointKey, Selection, VolumeId
 from cinderbank.ports.bank import BackupDescription, Choice, Described, Newest, Unreadable
@@ -85,7 +90,7 @@ def _read_header(store: ObjectStore, *, mends: bool) -> BankHeader | None:
             raise _not_ours(store, error) from error
 
     try:
-        (twice.mend if mends else twice.read)(store, layout.BANK, MAX_CONTROL_BYTES, parse)
+        (redundancy.mend if mends else redundancy.read)(store, layout.BANK, MAX_CONTROL_BYTES, parse)
     except CinderbankError as error:
         if whole:
             # This happens on a full store, and with S3 keys for our own site only.
@@ -107,7 +112,7 @@ CORRECT_THE_PLACE = "correct its location (endpoint, bucket and prefix, or direc
 def no_bank(store: ObjectStore) -> InvalidSpec:
     """The error for a place at which `find_header` has found none."""
     why = f"{CORRECT_THE_PLACE}. {SEE_THE_PAST}"
-    if isinstance(store, AsOf) and twice.is_there(store.originals, layout.BANK):
+    if isinstance(store, AsOf) and redundancy.is_there(store.originals, layout.BANK):
         why = "it was created later, or emptied before. `cinderbank bank history` gives a time for `at`"
     return InvalidSpec(f"{store.where()} holds no bank; {why}", reason="BankNotFound")
 
@@ -173,7 +178,7 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
             reason="BankIdMismatch",
         )
     header = BankHeader(bank_id, now.astimezone(UTC).isoformat(timespec="seconds"))
-    twice.put(store, layout.BANK, header.dump())
+    redundancy.put(store, layout.BANK, header.dump())
     return header
 
 
@@ -181,15 +186,15 @@ def _bank_ids(store: ObjectStore) -> Counter[str]:
     """Count the bank ids that the objects name: those in wrapped keys, else those in the first unencrypted manifests.
     Manifests are listed by volume id, which is random, so these are of all ages."""
     found: Counter[str] = Counter()
-    for name in twice.names(store, layout.KEYS):
+    for name in redundancy.names(store, layout.KEYS):
         if layout.parse_wrapped_key(name) is not None:
             with suppress(DataCorrupt, Unsupported):
-                key = twice.read(store, name, MAX_CONTROL_BYTES, partial(WrappedKey.parse, where=name))
+                key = redundancy.read(store, name, MAX_CONTROL_BYTES, partial(WrappedKey.parse, where=name))
                 found.update([] if key is None else [key.bank_id])
     if found:
         return found
     prefixes = [layout.backups_prefix(site) for site in state.sites(store)]
-    rows = (row.key for prefix in twice.both(*prefixes) for row in store.list_keys(prefix))
+    rows = (row.key for prefix in redundancy.both(*prefixes) for row in store.list_keys(prefix))
     for place in islice((key for key in rows if key.endswith("/manifest")), MAX_READ_MANIFESTS):
         with suppress(DataCorrupt, Unsupported):
             body = store.get(place, MAX_MANIFEST_BYTES)
@@ -435,7 +440,7 @@ class StoredBank:
         found whole. Raises the error of a report that cannot be read: then the list would be incomplete."""
         self.open()
         damaged: set[tuple[str, BackupId]] = set()
-        for _, report in scrub.read_reports(self.within(LOOK_SECONDS), self.site):
+        for _, report in damage_reports.read_reports(self.within(LOOK_SECONDS), self.site):
             if isinstance(report, CinderbankError):
                 raise report
             damaged.update(report.damage.backups)
@@ -449,7 +454,7 @@ class StoredBank:
         self.open()
         if not self.read_only:
             backup = layout.SealKey(site, backup_id, volume_id)
-            scrub.report_drill(self.store, self.site, drill, backup, self.now())
+            damage_reports.report_drill(self.store, self.site, drill, backup, self.now())
         return not self.read_only
 
     def pin(self, site: str, backup_id: BackupId, reader: str) -> None:
@@ -536,7 +541,7 @@ class StoredCatalog:
         def candidates() -> Iterator[_Ranked]:
             nonlocal count
             for site in sorted(choice.sites) or state.sites(self._in_time()):
-                for key in shelves.keys(self._in_time(), site, now, choice.since):
+                for key in volume_listing.keys(self._in_time(), site, now, choice.since):
                     if choice.volume_ids and key.volume_id not in choice.volume_ids:
                         continue
                     if key in passed:
@@ -547,7 +552,7 @@ class StoredCatalog:
                         (key.backup_id < future, key.backup_id, key),
                         (site, key.volume_id),
                     )
-                    if volume in of_volumes or len(of_volumes) < shelves.MOST_VOLUMES:
+                    if volume in of_volumes or len(of_volumes) < volume_listing.MOST_VOLUMES:
                         of_volumes[volume] = sorted([ranked, *of_volumes.get(volume, ())], reverse=True)[:OF_A_VOLUME]
                     yield ranked
 
@@ -582,7 +587,7 @@ class StoredCatalog:
 
     def damaged(self, among: Set[PointKey]) -> frozenset[PointKey]:
         found: set[PointKey] = set()
-        for _, report in scrub.read_reports(self._in_time(), self._bank.site):
+        for _, report in damage_reports.read_reports(self._in_time(), self._bank.site):
             if not isinstance(report, CinderbankError):  # a BankCheck reports this error
                 backups = report.damage.backups.items()
                 found |= among & {PointKey(*session, volume) for session, volume in backups}

@@ -5,9 +5,9 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
-from cinderbank.cli import streams
 from cinderbank.cli.dispatch import run
 from cinderbank.cli.exit_codes import LOCAL_FILE, OK, USAGE
+from cinderbank.cli.output import streams
 
 USAGE_ERROR = USAGE
 

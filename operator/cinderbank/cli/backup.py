@@ -8,23 +8,23 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict
 
-from cinderbank.cli.agreement import Sheet, show_sheet
-from cinderbank.cli.answers import Row, print_json
-from cinderbank.cli.backend import Backend, Order, Project
+from cinderbank.cli.backends.interface import Backend, Order, Project
+from cinderbank.cli.backends.select import SHARED, backend_of
 from cinderbank.cli.cluster import say
 from cinderbank.cli.command import AGREEMENT, Option, names, options, pairs
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.names import Named, project_if_reachable, resolved
-from cinderbank.cli.where import SHARED, backend_of
+from cinderbank.cli.output.formats import Row, print_json
+from cinderbank.cli.restore.confirm import Sheet, show_sheet
+from cinderbank.cli.volume_lookup import Named, project_if_reachable, resolved
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import new
 from cinderbank.client.run_specs import backup_spec, backup_specs
-from cinderbank.client.specs import merged
+from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.lineage import BATCH_TAG
-from cinderbank.policy.selection import Pattern, select
+from cinderbank.policy.volume_selection import Pattern, select
 
 MOST_TAGS = 32
 """Of a VolumeBackup."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import argparse
 
+from cinderbank.cli.backends.select import LOCAL, backend_of
 from cinderbank.cli.cluster import OBJECTS
 from cinderbank.cli.command import AGREEMENT, CLUSTER, options
-from cinderbank.cli.where import LOCAL, backend_of
 
 
 @options(OBJECTS, AGREEMENT, *LOCAL, *CLUSTER)

@@ -9,8 +9,8 @@ import textwrap
 from collections.abc import Iterable
 from typing import TextIO
 
-from cinderbank.cli.answers import clean
 from cinderbank.cli.command import Option, pairs
+from cinderbank.cli.output.formats import clean
 from cinderbank.cli.suggestions import COMMAND, aimed, shell_line
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import WITHOUT_CLUSTER, Cluster, credentials_named

@@ -15,10 +15,9 @@ from inspect import getdoc
 from typing import Any, NoReturn, TypeVar
 
 from cinderbank.bank import layout
-from cinderbank.cli.bank_place import FILE_VARIABLE as FILE_VARIABLE
-from cinderbank.cli.bank_place import place_of
+from cinderbank.cli.bank_config.location import FILE_VARIABLE, place_of
 from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, USAGE, exit_code
-from cinderbank.cli.terminal import printable
+from cinderbank.cli.output.sanitize import printable
 from cinderbank.durations import EXAMPLES, read_duration
 from cinderbank.errors import CinderbankError
 

@@ -6,11 +6,11 @@ import argparse
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
-from cinderbank.cli import table
+from cinderbank.cli import registry
 from cinderbank.cli.command import CLUSTER, Option, flattened, options, parser_of
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.terminal import Verbatim
-from cinderbank.cli.words import words_of
+from cinderbank.cli.help_cache import words_of
+from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.errors import CinderbankError
 
 SCRIPTS = {
@@ -49,11 +49,11 @@ def complete(words: Sequence[str]) -> int:
 
 
 def _candidates(before: list[str], last: str) -> Iterable[str]:
-    line = table.split(before)
-    if line.name in table.GROUPS:
-        if table.split([*before, "-"]).rest != ["-"]:  # after an unknown word, or in the place of an option's value
+    line = registry.split(before)
+    if line.name in registry.GROUPS:
+        if registry.split([*before, "-"]).rest != ["-"]:  # after an unknown word, or in the place of an option's value
             return ()
-        names = (name.rpartition(" ") for name in table.COMMANDS if name not in table.DEPRECATED)
+        names = (name.rpartition(" ") for name in registry.COMMANDS if name not in registry.DEPRECATED)
         return [word for group, _, word in names if group == line.name]
     declared = [each for each in flattened(words_of(line.name).options) if each.is_offered]
     known = {word: option for option in declared for word in option.names}

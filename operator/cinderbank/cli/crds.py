@@ -9,10 +9,10 @@ from pathlib import Path
 from cinderbank.api.crds import HEADER, render_all, render_reference
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.help_cache import FILE
+from cinderbank.cli.help_cache import render as render_words
+from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.reference import commands_reference
-from cinderbank.cli.terminal import Verbatim
-from cinderbank.cli.words import FILE
-from cinderbank.cli.words import render as render_words
 from cinderbank.config import settings_reference
 from cinderbank.metrics import metrics_reference
 

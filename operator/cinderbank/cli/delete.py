@@ -9,19 +9,19 @@ from collections.abc import Sequence
 
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.layout import is_backup_id
-from cinderbank.cli.agreement import asked
-from cinderbank.cli.answers import print_json
-from cinderbank.cli.bank_place import is_without_cluster
+from cinderbank.cli.backends.select import TIMEOUT
+from cinderbank.cli.bank_config.location import is_without_cluster
 from cinderbank.cli.cluster import cluster_of, command, print_labeled, problem_lines, say
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
-from cinderbank.cli.look import names_of, needs_attention
-from cinderbank.cli.where import TIMEOUT
+from cinderbank.cli.object_lookup import names_of, needs_attention
+from cinderbank.cli.output.formats import print_json
+from cinderbank.cli.restore.confirm import asked
 from cinderbank.client.advice import problems
-from cinderbank.client.catalog_sync import synced
+from cinderbank.client.catalog.from_cluster import point_of
+from cinderbank.client.catalog.sync import synced
 from cinderbank.client.cluster import KINDS, Cluster, kind_and_name, title
 from cinderbank.client.deletion import Deletion, begin, deletion_of, forget_points, namespace_of, withdrawn
-from cinderbank.client.points import point_of
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 

@@ -10,17 +10,17 @@ from datetime import UTC, datetime
 
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.api.view import BackupBank, Run, VolumeBackup, VolumeBackupPolicy, VolumeRestore, typed
-from cinderbank.cli.answers import print_json
 from cinderbank.cli.cluster import OBJECTS, cluster_of, print_labeled, problem_lines
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.look import NEWEST, age_of, catalogue_state, cells_of, named_objects, next_step
+from cinderbank.cli.object_lookup import NEWEST, age_of, catalogue_state, cells_of, named_objects, next_step
+from cinderbank.cli.output.formats import print_json
 from cinderbank.client.advice import activity, explained, problems, remarks
 from cinderbank.client.cluster import at, title
-from cinderbank.client.locks import shown_lock
-from cinderbank.client.operators import absence, has_worked_lately
-from cinderbank.client.policy_changes import manager_of
-from cinderbank.client.policy_words import retention_in_words, schedule_in_words, selection_in_words
+from cinderbank.client.diagnostics.operator_status import absence, has_worked_lately
+from cinderbank.client.object_lock import shown_lock
+from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
+from cinderbank.client.policy.updates import manager_of
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import Raw, time_of
 from cinderbank.kube.paths import events_path

@@ -7,17 +7,18 @@ import sys
 from collections.abc import Sequence
 from itertools import takewhile
 
-from cinderbank.cli import streams, table
+from cinderbank.cli import registry
 from cinderbank.cli.command import guarded, parse, parser_of, warn_deprecated
 from cinderbank.cli.exit_codes import OK, USAGE
+from cinderbank.cli.help_cache import words_of
+from cinderbank.cli.output import streams
+from cinderbank.cli.output.sanitize import filtered
 from cinderbank.cli.suggestions import aimed
-from cinderbank.cli.terminal import filtered
-from cinderbank.cli.words import words_of
 
 
 def run(words: Sequence[str]) -> int:
     """Returns the exit code. Raises SystemExit after the --help of a command, and for wrong arguments."""
-    line = table.split(words)
+    line = registry.split(words)
     match line.name, line.rest:
         case "", ["__complete", *typed]:
             from cinderbank.cli.completion import complete
@@ -25,27 +26,27 @@ def run(words: Sequence[str]) -> int:
             return complete([*line.early.get("", ()), *typed])
         case "", ["--version", *_]:
             return run(["version"])
-        case name, rest if name in table.GROUPS:
+        case name, rest if name in registry.GROUPS:
             return _list_commands(name, rest[0] if rest else "")
         case name, rest if {"-h", "--help"} & set(takewhile("--".__ne__, rest)):
             parser_of(f"cinderbank {name}", *words_of(name)).parse_known_args(line.arguments)
-    if line.name in table.SERVICES:
+    if line.name in registry.SERVICES:
         with streams.stdout_required():
             return _run_line(line)
-    with streams.stdout_required() if line.name in table.NEED_A_READER else streams.hangup_ignored():
+    with streams.stdout_required() if line.name in registry.NEED_A_READER else streams.hangup_ignored():
         return guarded(line.name, lambda: _run_line(line))
 
 
-def _run_line(line: table.Line) -> int:
-    with table.importing():
-        function = table.load(line.name)
+def _run_line(line: registry.Line) -> int:
+    with registry.importing():
+        function = registry.load(line.name)
     arguments = parse(line.name, function, line.arguments)
-    if successor := table.DEPRECATED.get(line.name):
+    if successor := registry.DEPRECATED.get(line.name):
         warn_deprecated(line.name, "this command", successor)
     for group in line.early:
-        if successor := table.GROUPS[group].early_successor:
+        if successor := registry.GROUPS[group].early_successor:
             warn_deprecated(line.name, "an option before the verb", successor)
-    if line.name in table.SERVICES:  # their output is a log or a protocol, with its own escapes
+    if line.name in registry.SERVICES:  # their output is a log or a protocol, with its own escapes
         return main(line.name, arguments)
     with filtered(lambda text: aimed(text, arguments)):
         return guarded(line.name, lambda: main(line.name, arguments))
@@ -53,13 +54,13 @@ def _run_line(line: table.Line) -> int:
 
 def main(command: str, arguments: argparse.Namespace) -> int:
     """Runs a command whose arguments are parsed already, and returns its exit code. Raises CinderbankError."""
-    return table.load(command)(arguments)
+    return registry.load(command)(arguments)
 
 
 def _list_commands(name: str, word: str) -> int:
     """`word` came in the place of a command of this group."""
-    group, program = table.GROUPS[name], f"cinderbank {name}".rstrip()
-    commands = listing({words: each.summary for words, each in table.below(name).items()})
+    group, program = registry.GROUPS[name], f"cinderbank {name}".rstrip()
+    commands = listing({words: each.summary for words, each in registry.below(name).items()})
     parser = parser_of(program, f"{group.description}\n\ncommands:\n{commands}", group.early)
     parser.usage = f"{program} {group.usage}"
     parser.epilog = f"`{program} {group.usage.split()[0]} --help` shows the options of a command."

@@ -8,20 +8,20 @@ from dataclasses import asdict, replace
 from itertools import chain
 
 from cinderbank.api.view import BackupBank
-from cinderbank.cli.answers import print_json
-from cinderbank.cli.bank_file import open_store
-from cinderbank.cli.bank_place import ClusterBank, is_without_cluster
+from cinderbank.cli.bank_config.file import open_store
+from cinderbank.cli.bank_config.location import ClusterBank, is_without_cluster
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, cluster_of, print_labeled
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.client import exposure
+from cinderbank.cli.output.formats import print_json
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.doctor import Finding, examine
-from cinderbank.client.findings import tried
+from cinderbank.client.diagnostics import s3_permissions
+from cinderbank.client.diagnostics.doctor import Finding, examine
+from cinderbank.client.diagnostics.findings import tried
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.store import S3Store
 
 
 @options(BANK_NAME, CREDENTIALS, *CLUSTER, OUTPUT)
@@ -41,15 +41,15 @@ def _of_banks(cluster: Cluster, arguments: argparse.Namespace) -> Iterator[Findi
         if arguments.bank in (None, name := BackupBank(raw).metadata.name):
             place = ClusterBank(name, cluster.namespace, *(vars(arguments).get(it) for it in ("context", "kubeconfig")))
             # The operator can use the bank, so an error here stops no backup.
-            found = tried(exposure.TOPIC, _of_keys(place))
+            found = tried(s3_permissions.TOPIC, _of_keys(place))
             yield from (replace(each, level="warning") if each.level == "problem" else each for each in found)
 
 
 def _of_keys(place: ClusterBank) -> Iterator[Finding]:
     with open_store(place) as (file, store):
         assert isinstance(store, S3Store)  # a BackupBank names no directory
-        found = exposure.exposure_of(file.bank(store, writes=True), store)
-    yield from exposure.findings(found, str(place))
+        found = s3_permissions.exposure_of(file.bank(store, writes=True), store)
+    yield from s3_permissions.findings(found, str(place))
 
 
 def print_findings(findings: Iterable[Finding], output: str) -> int:

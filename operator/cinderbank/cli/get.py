@@ -6,16 +6,16 @@ import argparse
 from contextlib import suppress
 
 from cinderbank.api.view import typed
-from cinderbank.cli.answers import print_json, print_table
+from cinderbank.cli.backends.select import CLOUD
 from cinderbank.cli.cluster import CREDENTIALS, cluster_of, command, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.look import NEWEST, catalogue_state, cells_of, moment_of, names_of, needs_attention
-from cinderbank.cli.volumes import get_volumes
-from cinderbank.cli.where import CLOUD
+from cinderbank.cli.get_volumes import get_volumes
+from cinderbank.cli.object_lookup import NEWEST, catalogue_state, cells_of, moment_of, names_of, needs_attention
+from cinderbank.cli.output.formats import print_json, print_table
+from cinderbank.client.catalog.from_cluster import claim_in, point_of
+from cinderbank.client.catalog.restored_volumes import restored_text
 from cinderbank.client.cluster import WORDS, kind_named, title
-from cinderbank.client.points import claim_in, point_of
-from cinderbank.client.restored import restored_text
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 

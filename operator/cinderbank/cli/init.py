@@ -25,36 +25,36 @@ from cinderbank.api.backup_bank import (
 )
 from cinderbank.api.view import BackupBank, view
 from cinderbank.bank.bank import find_header, no_bank
-from cinderbank.bank.crypto import encoded_kek
-from cinderbank.bank.keyring import read_key_file
-from cinderbank.bank.locks import MOST_DAYS, Lock, require_enabled
-from cinderbank.bank.past import AsOf, shown
-from cinderbank.bank.store import ObjectStore
-from cinderbank.bank.versions import LockMode
-from cinderbank.cli import failover
-from cinderbank.cli.agreement import asked
-from cinderbank.cli.bank_place import is_without_cluster
+from cinderbank.bank.format.crypto import encoded_kek
+from cinderbank.bank.history.point_in_time import AsOf, shown
+from cinderbank.bank.metadata.keyring import read_key_file
+from cinderbank.bank.object_lock.locks import MOST_DAYS, Lock, require_enabled
+from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.bank.store.versions import LockMode
+from cinderbank.cli import init_failover
+from cinderbank.cli.bank_config.location import is_without_cluster
+from cinderbank.cli.bank_config.warnings import of_first_key, of_lock, of_new_bank
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines, say
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, SITE_NAME, Option, number, options
-from cinderbank.cli.consequences import of_first_key, of_lock, of_new_bank
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.moments import AT
+from cinderbank.cli.restore.confirm import asked
+from cinderbank.cli.time_options import AT
 from cinderbank.client.advice import is_ready, problems
 from cinderbank.client.clouds import MOST_CA_BYTES, connected, read_cloud
 from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, credentials_text, title
-from cinderbank.client.doctor import examine_cloud, examine_objects, is_out_of_reach
-from cinderbank.client.specs import merged, with_fields
-from cinderbank.controllers.context import CACERT, CLOUDS_YAML, location_of
+from cinderbank.client.diagnostics.doctor import examine_cloud, examine_objects, is_out_of_reach
+from cinderbank.client.spec_overrides import merged, with_fields
+from cinderbank.controllers.context.clients import CACERT, CLOUDS_YAML, location_of
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, secret_path
 from cinderbank.model import API_VERSION
 from cinderbank.openstack.session import load_clouds, parse_cloud, whereabouts
 from cinderbank.process import secret_files
-from cinderbank.s3.http import S3Credentials
-from cinderbank.s3.store import S3Store
-from cinderbank.s3.user_keys import (
+from cinderbank.stores.s3.signed_http import S3Credentials
+from cinderbank.stores.s3.store import S3Store
+from cinderbank.stores.s3.user_credentials import (
     MOST_FILE_BYTES,
     PLACES,
     SCHEME,
@@ -65,7 +65,7 @@ from cinderbank.s3.user_keys import (
     usual_keys,
     usual_store,
 )
-from cinderbank.saved_text import read_text
+from cinderbank.text_files import read_text
 
 _S3_ONLY = "The operator needs S3; a bank in a directory needs no init (docs/directory-banks.md)"
 VALIDATION_SECONDS = 180.0
@@ -187,7 +187,7 @@ def _fail_over(arguments: argparse.Namespace) -> int:
             backups, is_complete = [], False
         started += [(cluster, backups, own)] if backups else []
         failed += [] if is_complete else [cluster.namespace]
-    return failover.conclude(started, failed, arguments)
+    return init_failover.conclude(started, failed, arguments)
 
 
 def _take_over(cluster: Cluster, model: Raw, arguments: argparse.Namespace) -> tuple[list[Raw], bool]:
@@ -196,14 +196,14 @@ def _take_over(cluster: Cluster, model: Raw, arguments: argparse.Namespace) -> t
         raise InvalidSpec(
             f"{title(model)} is a point-in-time view of its bucket; begin a new bank (docs/stolen-keys.md)"
         )
-    restores = failover.restores_from(cluster, arguments.failover_from, arguments.site)
+    restores = init_failover.restores_from(cluster, arguments.failover_from, arguments.site)
     if (written := _write_bank(cluster, arguments.bank, arguments, model)) is None:
         return [], arguments.dry_run
     bank, credentials = written
     if not is_ready(bank):
         print_labeled((line for each in problems(bank) for line in problem_lines(each)), sys.stderr)
         return [], False
-    return failover.protect(cluster, arguments.bank, credentials, restores, arguments)
+    return init_failover.protect(cluster, arguments.bank, credentials, restores, arguments)
 
 
 def _write_bank(

@@ -22,16 +22,16 @@ from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
+from cinderbank.address_filter import deny
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.format.index import Geometry
 from cinderbank.cli.command import Option, options, parse
-from cinderbank.cli.table import importing
+from cinderbank.cli.registry import importing
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, naming
 from cinderbank.facts import JobFailed, TransferSucceeded
 from cinderbank.jobs import heap
+from cinderbank.jobs.credential_renewal import keys_in
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, Result, load, tell, termination_message
-from cinderbank.jobs.renewal import keys_in
-from cinderbank.network import deny
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import (
     BackupTransfer,
@@ -43,10 +43,10 @@ from cinderbank.ports.jobs import (
     device_in,
 )
 from cinderbank.process import secret_files
-from cinderbank.s3.http import S3Location
-from cinderbank.s3.renewal import Renewal
 from cinderbank.stores import opening
 from cinderbank.stores.config import BankConfig
+from cinderbank.stores.s3.credential_renewal import Renewal
+from cinderbank.stores.s3.signed_http import S3Location
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter

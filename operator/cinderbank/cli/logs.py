@@ -6,15 +6,15 @@ import argparse
 import sys
 from contextlib import suppress
 
-from cinderbank.cli.answers import clean, print_json
 from cinderbank.cli.bank.arguments import moment
 from cinderbank.cli.cluster import cluster_of, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.look import named_objects
-from cinderbank.cli.terminal import Verbatim
+from cinderbank.cli.object_lookup import named_objects
+from cinderbank.cli.output.formats import clean, print_json
+from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.client.cluster import Cluster, is_over, title
-from cinderbank.client.object_logs import Line, log_of
+from cinderbank.client.diagnostics.object_logs import Line, log_of
 from cinderbank.client.times import told
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.objects import Raw

@@ -9,7 +9,7 @@ from typing import get_args
 
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import USAGE
-from cinderbank.cli.table import importing
+from cinderbank.cli.registry import importing
 from cinderbank.config import LogFormat, LogLevel, SettingsError, load_settings
 
 

@@ -9,17 +9,17 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeRestore
-from cinderbank.cli.answers import bar_text, clean, print_json, print_table
 from cinderbank.cli.cluster import print_labeled, problem_lines, say
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.look import run_of
-from cinderbank.cli.terminal import Verbatim
+from cinderbank.cli.object_lookup import run_of
+from cinderbank.cli.output.formats import bar_text, clean, print_json, print_table
+from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.client.advice import Problem, activity, has_delivered, is_ready, problems
 from cinderbank.client.cluster import title
-from cinderbank.client.locks import shown_lock
+from cinderbank.client.object_lock import shown_lock
 from cinderbank.kube.objects import Raw
-from cinderbank.restore.swap_facts import PUTTING_BACK, SwapStage
-from cinderbank.runs.record import Phase
+from cinderbank.restore.pvc_state import PUTTING_BACK, SwapStage
+from cinderbank.runs.state import Phase
 
 BAR_CHARACTERS = 20
 _STAGES: dict[str, str] = {

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from inspect import getdoc
 from textwrap import dedent
 
-from cinderbank.cli import table
+from cinderbank.cli import registry
 from cinderbank.cli.command import options_of
 
 
@@ -18,16 +18,16 @@ def commands_reference() -> str:
         "failed or needs you, and 75 that `--timeout` has passed or a server does not answer. The other exit codes are\n"
         "those of [`cinderbank bank`](../bank-cli.md).\n"
     )
-    names = [name for name in table.COMMANDS if name not in table.GROUPS]
+    names = [name for name in registry.COMMANDS if name not in registry.GROUPS]
     return "\n".join([head, *(line for name in names for line in _section(name))])
 
 
 def _section(name: str) -> Iterator[str]:
-    function = table.load(name)
+    function = registry.load(name)
     text, declared = getdoc(function) or "", [each for each in options_of(function) if not each.is_hidden]
     description, _, examples = text.partition("\n\nExamples:\n")
     yield f"## cinderbank {name}\n\n{description}\n"
-    if successor := table.DEPRECATED.get(name):
+    if successor := registry.DEPRECATED.get(name):
         yield f"This command is deprecated; {successor}.\n"
     if examples:
         yield f"```\n{dedent(examples)}\n```\n"

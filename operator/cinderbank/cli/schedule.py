@@ -14,20 +14,19 @@ import yaml
 
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
-from cinderbank.cli.agreement import asked
-from cinderbank.cli.answers import print_json
-from cinderbank.cli.bank_place import OF_CLUSTER, is_without_cluster
+from cinderbank.cli.backends.in_cluster import InCluster
+from cinderbank.cli.bank_config.location import OF_CLUSTER, is_without_cluster
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines, say
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, Option, duration, names, options, pairs, text, typed_by
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.in_cluster import InCluster
-from cinderbank.cli.keep_options import KEEP, retention_of, zone_of
-from cinderbank.cli.names import Named, resolved
-from cinderbank.cli.terminal import Verbatim
+from cinderbank.cli.output.formats import print_json
+from cinderbank.cli.output.sanitize import Verbatim
+from cinderbank.cli.restore.confirm import asked
+from cinderbank.cli.retention_options import KEEP, retention_of, zone_of
+from cinderbank.cli.volume_lookup import Named, resolved
 from cinderbank.client.cluster import credentials_named, new, title
-from cinderbank.client.one_run import some
-from cinderbank.client.policy_changes import change_policy, change_warnings, with_schedule
-from cinderbank.client.policy_specs import (
+from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
+from cinderbank.client.policy.specs import (
     NIGHTLY,
     labels_in,
     next_runs,
@@ -37,14 +36,15 @@ from cinderbank.client.policy_specs import (
     selector_of,
     usual_rpo,
 )
-from cinderbank.client.policy_words import retention_in_words, schedule_in_words, selection_in_words
-from cinderbank.client.specs import merged, with_fields
-from cinderbank.client.stateful_set_labels import labels_of_stateful_set
+from cinderbank.client.policy.stateful_set_labels import labels_of_stateful_set
+from cinderbank.client.policy.updates import change_policy, change_warnings, with_schedule
+from cinderbank.client.restore.common_run import some
+from cinderbank.client.spec_overrides import merged, with_fields
 from cinderbank.client.times import time_of_day
 from cinderbank.durations import duration_text
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
-from cinderbank.policy.selection import POLICY_LABEL, select
+from cinderbank.policy.volume_selection import POLICY_LABEL, select
 
 WIDTH = 15
 _NAME = text(lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", given)), "name: use a-z, 0-9 and -")

@@ -13,21 +13,21 @@ from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.backup.sets import MOST_MEMBERS
-from cinderbank.bank.choice import LOCKED, PASSED_OVER, Point
+from cinderbank.bank.catalog.selector import LOCKED, PASSED_OVER, Point
 from cinderbank.cli.cluster import print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.client.advice import is_ready
 from cinderbank.client.clouds import connected
 from cinderbank.client.cluster import POLL_SECONDS, title
-from cinderbank.client.plan import Planned
-from cinderbank.client.servers import Member, ServerSet, choose
+from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.servers import Member, ServerSet, choose
 from cinderbank.errors import CinderbankError, InvalidSpec, OutcomeUnknown, SourceGone, Unavailable
 from cinderbank.facts import BackupSelector, ServerFacts, Warned
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
-from cinderbank.openstack.new_server import NewServer, ServerCreator
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.policy.selection import run_label
+from cinderbank.openstack.server_creation import NewServer, ServerCreator
+from cinderbank.policy.volume_selection import run_label
 
 BUILD_SECONDS = 1800.0
 

@@ -12,10 +12,10 @@ import re
 import shlex
 from collections.abc import Iterable, Mapping
 
-from cinderbank.cli import table
-from cinderbank.cli.bank_place import FILE_VARIABLE, OF_CLUSTER, ClusterBank, is_without_cluster
+from cinderbank.cli import registry
+from cinderbank.cli.bank_config.location import FILE_VARIABLE, OF_CLUSTER, ClusterBank, is_without_cluster
 from cinderbank.cli.command import flattened
-from cinderbank.cli.words import words_of
+from cinderbank.cli.help_cache import words_of
 from cinderbank.logs import redact
 
 COMMAND = re.compile(r"`(cinderbank|kubectl) ([^`]+)`")
@@ -66,8 +66,8 @@ def _for_kubectl(words: list[str], arguments: argparse.Namespace) -> Mapping[str
 
 
 def _for_cinderbank(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
-    name = table.split(words).name
-    if name in table.GROUPS or name in table.SERVICES:
+    name = registry.split(words).name
+    if name in registry.GROUPS or name in registry.SERVICES:
         return {}
     offered = {each.attribute: each for each in flattened(words_of(name).options) if each.is_offered}
     place = vars(arguments).get("bank")

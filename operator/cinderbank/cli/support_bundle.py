@@ -9,11 +9,11 @@ import tarfile
 import time
 from functools import partial
 
-from cinderbank.cli.answers import print_json
 from cinderbank.cli.cluster import cluster_of, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.client.bundle import collect
+from cinderbank.cli.output.formats import print_json
+from cinderbank.client.diagnostics.support_bundle import collect
 
 
 @options(

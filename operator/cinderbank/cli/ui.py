@@ -9,19 +9,19 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 
-from cinderbank.cli.bank_file import open_backup, open_bank
-from cinderbank.cli.bank_in_cluster import bank_file_of
-from cinderbank.cli.bank_place import ClusterBank
+from cinderbank.cli.bank_config.file import open_backup, open_bank
+from cinderbank.cli.bank_config.from_cluster import bank_file_of
+from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.cluster import cluster_of, say
 from cinderbank.cli.command import CLUSTER, Option, options
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import BackupId
-from cinderbank.files.guestfish import require_program
-from cinderbank.files.volume import Volume, opened
+from cinderbank.file_restore.filesystems import Volume, opened
+from cinderbank.file_restore.guestfish import require_program
 from cinderbank.ui.actions import Actions
-from cinderbank.ui.browsing import Browsing, Source
+from cinderbank.ui.appliance import Machine
 from cinderbank.ui.downloads import Downloads
-from cinderbank.ui.machine import Machine
+from cinderbank.ui.file_browser import Browsing, Source
 from cinderbank.ui.server import Server
 
 

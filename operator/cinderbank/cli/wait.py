@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import argparse
 
+from cinderbank.cli.backends.select import LOCAL, TIMEOUT, backend_of
 from cinderbank.cli.cluster import OBJECTS
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
-from cinderbank.cli.where import LOCAL, TIMEOUT, backend_of
 
 
 @options(OBJECTS, TIMEOUT, *LOCAL, *CLUSTER, OUTPUT)

@@ -31,7 +31,7 @@ from cinderbank.client.cluster import WORDS, credentials_of
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS, reworded, without_cluster
 from cinderbank.client.reasons import BAD_IF_TRUE, Verdict, of_condition, of_outcome, of_trouble
 from cinderbank.kube.objects import Raw
-from cinderbank.restore.swap_facts import ClaimMode, SwapStage
+from cinderbank.restore.pvc_state import ClaimMode, SwapStage
 from cinderbank.runs.conditions import PHASE_MESSAGES
 
 UNSEEN_LIMIT = timedelta(seconds=30)

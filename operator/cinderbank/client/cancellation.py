@@ -6,9 +6,9 @@ from enum import Enum, auto
 
 from cinderbank.api.view import VolumeBackup, VolumeRestore
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.swaps import ClaimRestore
+from cinderbank.client.pvc.swaps import ClaimRestore
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
-from cinderbank.restore.swap_facts import Decision
+from cinderbank.restore.pvc_state import Decision
 
 _NO_WAY_FORWARD = ("ClaimHasOtherVolume", "ClaimIncompatible")
 """With these, a cancel ends even a confirmed swap."""

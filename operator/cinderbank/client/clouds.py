@@ -18,7 +18,7 @@ from cinderbank.openstack.session import SYSTEM_AUTHORITIES, Connection, auth_pl
 from cinderbank.openstack.user_clouds import FOLDERS as FOLDERS
 from cinderbank.openstack.user_clouds import VARIABLES, UserCloud, find_cloud, unusable_variables
 from cinderbank.process import secret_files
-from cinderbank.saved_text import read_text
+from cinderbank.text_files import read_text
 
 MOST_CA_BYTES = 4 << 20
 

@@ -23,8 +23,8 @@ from cinderbank.api.view import (
 from cinderbank.client.advice import has_failed, problems
 from cinderbank.client.cluster import Cluster, new, title
 from cinderbank.client.creation import create_once
-from cinderbank.client.locks import after_deletion, is_locked, shown_time
-from cinderbank.client.swaps import ClaimRestore, digest
+from cinderbank.client.object_lock import after_deletion, is_locked, shown_time
+from cinderbank.client.pvc.swaps import ClaimRestore, digest
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 from cinderbank.lineage import ADOPT_ANNOTATION, NOT_OWNER, OBJECT_TAG

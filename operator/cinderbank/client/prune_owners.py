@@ -16,8 +16,8 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from cinderbank.bank.catalog import begun_at
-from cinderbank.client.bank_points import Listed
+from cinderbank.bank.catalog.listing import begun_at
+from cinderbank.client.catalog.from_bank import Listed
 from cinderbank.client.pruning import is_of_an_operator
 from cinderbank.errors import InvalidSpec
 from cinderbank.lineage import IMPORTER_TAG, maker_of

@@ -9,11 +9,11 @@ from zoneinfo import ZoneInfo
 
 from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
-from cinderbank.bank.catalog import FUTURE, begun_at
-from cinderbank.client.bank_points import Listed
+from cinderbank.bank.catalog.listing import FUTURE, begun_at
+from cinderbank.client.catalog.from_bank import Listed
 from cinderbank.facts import VolumeId
 from cinderbank.policy.retention import LEAST_DELETES_PER_RUN, Retention, Verdict, judge, needed_together
-from cinderbank.policy.selection import Child, ChildState
+from cinderbank.policy.volume_selection import Child, ChildState
 
 
 def verdicts_on(backups: Sequence[Listed], retention: Retention, zone: ZoneInfo, now: datetime) -> tuple[Verdict, ...]:

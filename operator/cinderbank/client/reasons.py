@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from enum import IntEnum
 
-from cinderbank.runs.record import Phase
+from cinderbank.runs.state import Phase
 
 
 class Verdict(IntEnum):

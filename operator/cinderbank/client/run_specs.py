@@ -8,10 +8,10 @@ from typing import Protocol
 
 from cinderbank.bank.layout import is_backup_id, is_uuid
 from cinderbank.client.cluster import kind_and_name
-from cinderbank.client.specs import merged, with_fields
+from cinderbank.client.spec_overrides import merged, with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.runs import claim
+from cinderbank.runs.pvc import interface as pvc_interface
 
 
 class RunArguments(Protocol):
@@ -109,7 +109,7 @@ def claim_spec(
     arguments: RestoreArguments, bank: str, credentials: Raw, source: tuple[str, str], until: datetime | None = None
 ) -> Raw:
     """Returns the spec that restores the newest backup of this namespace and claim, up to `until` and to --as-of."""
-    selector: Raw = {"tags": {f"{claim.TAG}namespace": source[0], f"{claim.TAG}name": source[1]}}
+    selector: Raw = {"tags": {f"{pvc_interface.TAG}namespace": source[0], f"{pvc_interface.TAG}name": source[1]}}
     if until:
         selector["asOf"] = min(until, arguments.as_of or until).isoformat()
     return restore_spec(arguments, selected(arguments, bank, selector), credentials)

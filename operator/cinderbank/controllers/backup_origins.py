@@ -18,15 +18,15 @@ from datetime import datetime, timedelta
 from cinderbank import lineage
 from cinderbank.api.view import AnyKind, VolumeBackup, VolumeBackupPolicy
 from cinderbank.backup.steps import BackupRequest, Earlier
-from cinderbank.bank import layout, makers
+from cinderbank.bank import layout, owners
 from cinderbank.bank.bank import StoredBank
-from cinderbank.controllers.context import Context
+from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec
-from cinderbank.kube.known import child_of
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import namespace_path, object_path
-from cinderbank.policy.earlier import Home, group_of, predecessor
-from cinderbank.policy.selection import CREATED_ANNOTATION, POLICY_LABEL, Child, read_run_label, run_label
+from cinderbank.kube.summaries import child_of
+from cinderbank.policy.adoption import Home, group_of, predecessor
+from cinderbank.policy.volume_selection import CREATED_ANNOTATION, POLICY_LABEL, Child, read_run_label, run_label
 
 PROMPT = timedelta(minutes=10)
 """An object that is created this soon after the time in its name, or in CREATED_ANNOTATION, needs no word of its policy."""
@@ -84,7 +84,7 @@ def _of_run(
     meant_at = read_run_label(metadata.annotations.get(CREATED_ANNOTATION, "")) or child.run_at
     is_due = created_at - meant_at <= PROMPT or _is_asked_for(context, backup, child, created_at)
     try:
-        for made in makers.made_since(bank, child.volume_id, child.run_at) if layout.is_uuid(child.volume_id) else ():
+        for made in owners.made_since(bank, child.volume_id, child.run_at) if layout.is_uuid(child.volume_id) else ():
             # Without a namespace it may be the backup of the same run by a policy of the same name next door.
             is_ours = made.namespace == metadata.namespace if made.namespace else made.begun_at < created_at
             if made.name == child.name and is_ours and not (is_due and home and home.lives_beside(made)):
@@ -116,7 +116,7 @@ def _of_name(
     context: Context, bank: StoredBank, backup: VolumeBackup, request: BackupRequest, home: Home
 ) -> Earlier | None:
     metadata, now = backup.metadata, context.clock.now()
-    if not makers.has_any_before(bank, home.created_at):
+    if not owners.has_any_before(bank, home.created_at):
         return None
     groups, found = {group_of(metadata.name), group_of(request.backup_name)}, None
     # An old survey rules a predecessor out. Only a new one shows that this namespace has made no backup since.
@@ -129,7 +129,7 @@ def _of_name(
             return None
     assert found is not None
     made = found.made
-    if not makers.take_name(bank, home.uid, made.name, metadata.uid):
+    if not owners.take_name(bank, home.uid, made.name, metadata.uid):
         return None
     if not found.is_certain:
         doubt = "does not show that it is of the same object and source"

@@ -24,18 +24,19 @@ from functools import cached_property
 
 from cinderbank import lineage
 from cinderbank.api.view import BackupBank, VolumeBackup
-from cinderbank.bank import health, state
 from cinderbank.bank.bank import LOOK_SECONDS, StoredBank
-from cinderbank.bank.catalog import begun_at
+from cinderbank.bank.catalog.listing import begun_at
+from cinderbank.bank.metadata import state
+from cinderbank.bank.verify import store_check
 from cinderbank.controllers.backup_origins import home_of
-from cinderbank.controllers.context import Context, read_cluster_uid
+from cinderbank.controllers.context.clients import Context, read_cluster_uid
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupId
 from cinderbank.kube.client import may_exist
 from cinderbank.kube.objects import BACKUP_BANK
 from cinderbank.kube.paths import object_path
 from cinderbank.lineage import Maker
-from cinderbank.policy.earlier import Home
+from cinderbank.policy.adoption import Home
 
 SETTLING = timedelta(hours=1)
 """After an outage of the store, or one that has stopped this operator too, other clusters get this long to write their
@@ -90,7 +91,7 @@ class Ownership:
             return ""
         # Our own marker has the store's time, so a wrong clock here makes nobody look silent.
         own_times = [at for writer, at in self._markers.items() if writer not in others and not bank.read_only]
-        if why := health.active_writer(others, bank.site, max(own_times, default=bank.now())):
+        if why := store_check.active_writer(others, bank.site, max(own_times, default=bank.now())):
             return why
         ready_at = self._object.condition("Ready").last_transition_time
         if self._context.clock.now() - max(ready_at, self._context.started_at or ready_at) < SETTLING:
@@ -113,7 +114,7 @@ class Ownership:
 
     @cached_property
     def _markers(self) -> Mapping[str, datetime]:
-        return health.markers(self._bank.within(LOOK_SECONDS), self._bank.site)
+        return store_check.markers(self._bank.within(LOOK_SECONDS), self._bank.site)
 
     @cached_property
     def _other_markers(self) -> Mapping[str, datetime]:

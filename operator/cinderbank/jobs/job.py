@@ -44,8 +44,8 @@ from cinderbank.ports.jobs import (
     CopyTransfer,
     RestoreTransfer,
 )
-from cinderbank.s3.http import S3Credentials
 from cinderbank.stores.config import BankConfig
+from cinderbank.stores.s3.signed_http import S3Credentials
 
 log = logging.getLogger(__name__)
 

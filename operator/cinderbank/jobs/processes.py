@@ -24,6 +24,7 @@ from typing import IO, Any, Generic, TypeVar
 
 from cinderbank.errors import Conflict, Unavailable
 from cinderbank.facts import JobAbsent, JobRunning
+from cinderbank.jobs.credential_renewal import new_keys, renewed_file
 from cinderbank.jobs.job import (
     CLAIM_SECONDS,
     MAX_LINE_BYTES,
@@ -36,8 +37,7 @@ from cinderbank.jobs.job import (
     Slots,
     refuse_start,
 )
-from cinderbank.jobs.renewal import new_keys, renewed_file
-from cinderbank.openstack.calls import tidy
+from cinderbank.openstack.http import tidy
 from cinderbank.ports.jobs import Jobs
 from cinderbank.process import write_secret_files
 
@@ -117,7 +117,7 @@ class JobProcesses(Generic[K]):
         return ObjectJobs(partial(self.observe, key), start, partial(self.forget, key))
 
     def renew(self, key: K, access: JobAccess) -> None:
-        """Write the S3 keys of `access` into the file of the running job, if they are new (jobs/renewal.py)."""
+        """Write the S3 keys of `access` into the file of the running job, if they are new (jobs/credential_renewal.py)."""
         with self._lock:
             child = self._children.get(key)
             if child is None or not child.is_running or not new_keys(child.offered, access):

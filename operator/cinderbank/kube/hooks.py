@@ -15,7 +15,7 @@ from functools import cache
 from importlib.resources import files
 from urllib.parse import quote
 
-from cinderbank.backup.freeze import BUSY
+from cinderbank.backup.freeze_hooks import BUSY
 from cinderbank.backup.sets import MOST_PODS, Answer, Hook, Problem, Target
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.client import KubeApi

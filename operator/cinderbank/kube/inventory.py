@@ -17,7 +17,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 from cinderbank.facts import BackupId, VolumeId
-from cinderbank.kube.known import Known, exceeds_rpo, known_of, next_try_at
 from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
@@ -29,9 +28,10 @@ from cinderbank.kube.objects import (
     Name,
     key_of,
 )
+from cinderbank.kube.summaries import Known, exceeds_rpo, known_of, next_try_at
 from cinderbank.metrics import Gauges
-from cinderbank.policy.selection import Child, ChildState
-from cinderbank.runs.record import Phase
+from cinderbank.policy.volume_selection import Child, ChildState
+from cinderbank.runs.state import Phase
 
 
 @dataclass(frozen=True, slots=True)

@@ -36,16 +36,16 @@ from typing import Any, Protocol
 
 from cinderbank.errors import CinderbankError, Conflict, Permanent, Unavailable
 from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning, TransferProgress
+from cinderbank.jobs.credential_renewal import new_keys, renewed_file
 from cinderbank.jobs.job import Events, Job, JobAccess, Kind, ObjectJobs, Request, Running, Slots, refuse_start
 from cinderbank.jobs.processes import KEPT_LINES, TERM_SECONDS, TUNING, describe_end
-from cinderbank.jobs.renewal import new_keys, renewed_file
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.paths import namespace_path, secret_path
 from cinderbank.model import GROUP
 from cinderbank.ports.jobs import Jobs, RestoreTransfer, device_in
-from cinderbank.runs.claim import CSI_DRIVER
-from cinderbank.s3.web_identity import WebIdentity
+from cinderbank.runs.pvc.interface import CSI_DRIVER
+from cinderbank.stores.s3.web_identity import WebIdentity
 
 log = logging.getLogger(__name__)
 
@@ -191,7 +191,7 @@ class KubeJobs:
             return seen.answer
 
     def _renew(self, job: Raw, seen: _Seen, access: JobAccess) -> None:
-        """Write the S3 keys of `access` into the Job's Secret, if they are new (jobs/renewal.py). If that fails, the job
+        """Write the S3 keys of `access` into the Job's Secret, if they are new (jobs/credential_renewal.py). If that fails, the job
         ends when its keys expire, and the next attempt has the new ones."""
         seen.secrets.update(access.secrets())
         if seen.offered is not None and not new_keys(seen.offered, access):

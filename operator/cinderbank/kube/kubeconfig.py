@@ -16,7 +16,7 @@ from kubernetes.config import kube_config
 
 from cinderbank import user_yaml
 from cinderbank.errors import InvalidSpec
-from cinderbank.saved_text import read_text
+from cinderbank.text_files import read_text
 
 _MOST_BYTES = 16 << 20
 _KINDS = ("context", "cluster", "user")

@@ -8,13 +8,13 @@ a person has one of two results:
 | before the first transfer | the run is cleaned up and Failed |
 | later, or during the clean-up | the run stops as it is, and a later command continues it |
 
-Other errors have the same results after PATIENT_TRIES, except in the middle of a run: there runs/delay.py limits them.
+Other errors have the same results after PATIENT_TRIES, except in the middle of a run: there runs/stall.py limits them.
 A backup whose bank stays full is cleaned up and Failed at any stage: its own chunks may be what fills the disk.
 
 The runs of one command reserve quota among themselves. Another command may hold some for a while, so a backup for which
 it is too small is tried PATIENT_TRIES times, too.
 
-runs/delay.py does not limit the waits before a run has created anything, or those of its clean-up. Here they have the same
+runs/stall.py does not limit the waits before a run has created anything, or those of its clean-up. Here they have the same
 results: the former once the run is Stalled, the latter after CLEAN_UP_SECONDS. So every command ends.
 """
 
@@ -29,9 +29,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
-from cinderbank.backup.room import backup_standings
+from cinderbank.backup.quota import backup_standings
+from cinderbank.backup.reconcile import BACKUP
 from cinderbank.backup.steps import BackupRequest
-from cinderbank.backup.tick import BACKUP
 from cinderbank.bank.bank import StoredBank
 from cinderbank.errors import BrokenInvariant, CinderbankError, StoreFull, needs_human
 from cinderbank.jobs.job import TRANSFER, JobAccess
@@ -44,18 +44,18 @@ from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.session import Connection, whereabouts
 from cinderbank.process import SystemClock, UlidMint
-from cinderbank.restore.room import restore_standings
-from cinderbank.restore.tick import RESTORE
+from cinderbank.restore.quota import restore_standings
+from cinderbank.restore.reconcile import RESTORE
 from cinderbank.runs import intents
-from cinderbank.runs.claim import Claims
-from cinderbank.runs.clean_up import IN_ORDER_SECONDS, SNAPSHOT_LAST_SECONDS
-from cinderbank.runs.delay import cause_of, is_lasting
-from cinderbank.runs.failure import concluded
-from cinderbank.runs.record import Memory, Outcome, Phase
-from cinderbank.runs.reservations import Reservations
-from cinderbank.runs.room import QUOTA_TOO_SMALL
+from cinderbank.runs.cleanup import IN_ORDER_SECONDS, SNAPSHOT_LAST_SECONDS
+from cinderbank.runs.pvc.interface import Claims
+from cinderbank.runs.quota_reservations import Reservations
+from cinderbank.runs.quota_steps import QUOTA_TOO_SMALL
+from cinderbank.runs.reconcile import Kind, TickResult, tick
+from cinderbank.runs.retry import concluded
+from cinderbank.runs.stall import cause_of, is_lasting
+from cinderbank.runs.state import Memory, Outcome, Phase
 from cinderbank.runs.steps import TickContext
-from cinderbank.runs.tick import Kind, TickResult, tick
 
 PATIENT_TRIES = 5
 BANK_FULL = StoreFull.default_reason

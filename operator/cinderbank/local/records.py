@@ -26,7 +26,7 @@ from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.model import FINALIZER
 from cinderbank.runs import intents
-from cinderbank.runs.record import Identity, Memory, Phase, Record, Report, Request
+from cinderbank.runs.state import Identity, Memory, Phase, Record, Report, Request
 
 Raw = dict[str, Any]
 

@@ -29,8 +29,7 @@ from cinderbank.facts import (
     VolumeOffer,
     VolumeTypeFacts,
 )
-from cinderbank.openstack.budget import ProjectLists, SharedList
-from cinderbank.openstack.calls import (
+from cinderbank.openstack.http import (
     ENTRIES_LIMIT,
     Body,
     Call,
@@ -45,6 +44,7 @@ from cinderbank.openstack.calls import (
     write,
 )
 from cinderbank.openstack.quota import QuotaReader, read_limits
+from cinderbank.openstack.rate_limit import ProjectLists, SharedList
 from cinderbank.openstack.token import Token
 from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
 

@@ -22,9 +22,9 @@ from cinderbank.errors import (
     Unsupported,
 )
 from cinderbank.facts import ImageFacts, ImageId
-from cinderbank.openstack import calls
-from cinderbank.openstack.budget import ProjectLists
-from cinderbank.openstack.calls import Call, made, mapped, oldest_first, pages, read, refusal, unexpected, uuid, write
+from cinderbank.openstack import http
+from cinderbank.openstack.http import Call, made, mapped, oldest_first, pages, read, refusal, unexpected, uuid, write
+from cinderbank.openstack.rate_limit import ProjectLists
 from cinderbank.ports.cloud import Body
 
 BLOCK_BYTES = 1 << 20
@@ -204,7 +204,7 @@ def _upload_refused(error: CinderbankError, image_id: ImageId) -> CinderbankErro
 def read_image(content: object, call: Call) -> ImageFacts:
     """An answer of GET /v2/images/{id}, or an entry of its list. A `queued` image may have neither formats nor
     sizes."""
-    body = calls.Body(content, call)
+    body = http.Body(content, call)
     return ImageFacts(
         id=ImageId(body.id()),
         name=body.text("name"),

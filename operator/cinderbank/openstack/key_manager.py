@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from openstack.connection import Connection
 
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unsupported
-from cinderbank.openstack.calls import (
+from cinderbank.openstack.http import (
     Body,
     Call,
     endpoint,

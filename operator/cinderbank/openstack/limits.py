@@ -11,7 +11,7 @@ from openstack.connection import Connection
 
 from cinderbank.errors import CinderbankError, Permanent
 from cinderbank.facts import VolumeTypeFacts
-from cinderbank.openstack.calls import Body, Call, is_uuid, mapped, optional_service, read, tidy
+from cinderbank.openstack.http import Body, Call, is_uuid, mapped, optional_service, read, tidy
 
 
 def newest_microversions(connection: Connection) -> dict[str, tuple[int, ...]]:

@@ -12,11 +12,11 @@ from contextlib import suppress
 
 from openstack.connection import Connection
 
-from cinderbank.backup.server import MOST_NAMES, MOST_PORTS, MOST_VOLUMES, AttachedVolume, Flavor, Port, Server
+from cinderbank.backup.server_metadata import MOST_NAMES, MOST_PORTS, MOST_VOLUMES, AttachedVolume, Flavor, Port, Server
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
 from cinderbank.facts import Attachment, ServerFacts, VolumeId
-from cinderbank.openstack.calls import Body, Call, endpoint, is_uuid, optional_service, pages, read
 from cinderbank.openstack.cinder import OpenStackCinder
+from cinderbank.openstack.http import Body, Call, endpoint, is_uuid, optional_service, pages, read
 from cinderbank.runs.intents import is_temporary
 
 log = logging.getLogger(__name__)

@@ -12,7 +12,7 @@ from openstack.connection import Connection
 
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone, Unsupported
 from cinderbank.facts import QuotaLeft, VolumeTypeFacts
-from cinderbank.openstack.calls import Body, Call, mapped, read
+from cinderbank.openstack.http import Body, Call, mapped, read
 
 SUMMARY_MICROVERSION = "3.12"
 OF_A_TYPE = ("volumes_", "snapshots_", "gigabytes_")

@@ -43,13 +43,13 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from requests.exceptions import ContentDecodingError
 
 from cinderbank import user_yaml
+from cinderbank.address_filter import AddressDenied, checked
 from cinderbank.cache import Cache
 from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec, Unavailable, naming
 from cinderbank.facts import MIB
-from cinderbank.network import AddressDenied, checked
-from cinderbank.openstack.calls import Call, mapped, optional_service, read, tidy, translated
-from cinderbank.runs.failure import Curve
-from cinderbank.saved_text import text_of
+from cinderbank.openstack.http import Call, mapped, optional_service, read, tidy, translated
+from cinderbank.runs.retry import Curve
+from cinderbank.text_files import text_of
 
 FILE_LIMIT_BYTES = 64 << 10
 

@@ -15,7 +15,7 @@ from typing import Any
 from keystoneauth1.session import Session
 
 from cinderbank.errors import CinderbankError
-from cinderbank.openstack.calls import Call, mapped
+from cinderbank.openstack.http import Call, mapped
 
 log = logging.getLogger(__name__)
 

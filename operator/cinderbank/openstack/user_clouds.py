@@ -30,7 +30,7 @@ from cinderbank.errors import InvalidSpec, naming
 from cinderbank.logs import redact
 from cinderbank.openstack.session import FILE_LIMIT_BYTES, OVERRIDES, auth_keys, clouds_of_text, known_in
 from cinderbank.process import secret_files
-from cinderbank.saved_text import read_text
+from cinderbank.text_files import read_text
 
 Entry = dict[str, Any]
 

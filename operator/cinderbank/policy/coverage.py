@@ -20,8 +20,8 @@ from datetime import datetime
 
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.lineage import ORIGIN, RESTORE_UID, RESTORED_FROM
-from cinderbank.policy.selection import Child, Identity, Selection, identity_of, protectable
-from cinderbank.policy.together import Lines
+from cinderbank.policy.consistency_groups import Lines
+from cinderbank.policy.volume_selection import Child, Identity, Selection, identity_of, protectable
 
 
 @dataclass(frozen=True, slots=True)

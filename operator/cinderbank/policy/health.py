@@ -8,7 +8,7 @@ from datetime import datetime
 
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.coverage import Coverage
-from cinderbank.policy.selection import Child, ChildState, Selection, newest_good
+from cinderbank.policy.volume_selection import Child, ChildState, Selection, newest_good
 
 MOST_NAMED = 3
 

@@ -12,15 +12,15 @@ from math import inf
 from zoneinfo import ZoneInfo
 
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
+from cinderbank.policy.consistency_groups import BOUND, Kind, Lines, complete_groups, histories, server_histories
 from cinderbank.policy.schedule import Timetable
-from cinderbank.policy.selection import Child, ChildState, newest_good
-from cinderbank.policy.together import BOUND, Kind, Lines, complete_groups, histories, server_histories
+from cinderbank.policy.volume_selection import Child, ChildState, newest_good
 
 # Retention: decides which backups are kept or deleted, and why. Pure functions.
 #
 # Each volume is judged alone, by the snapshot times of its backups. Only Completed backups count as copies. The current
 # time plays no role, so nothing is deleted just because time passes without a new backup. The exception is asked for
-# by expireGoneAfter (`policy.gone`).
+# by expireGoneAfter (`policy.deleted_volumes`).
 #
 # | a good backup is kept as | because |
 # |---|---|
@@ -28,7 +28,7 @@ from cinderbank.policy.together import BOUND, Kind, Lines, complete_groups, hist
 # | `MinGood` | it is among the newest minGood |
 # | `Last` `Hourly` `Daily` `Weekly` `Monthly` `Yearly` | it is among the newest keepLast, or the newest of its hour (day, ...), for the newest keepHourly (keepDaily, ...) hours that have one |
 # | `Within` | it is at most keepWithin older than the newest |
-# | `Adopted` | it was found in the bank, and may have had a hold, or be another cluster's (`policy.earlier`) |
+# | `Adopted` | it was found in the bank, and may have had a hold, or be another cluster's (`policy.adoption`) |
 # | `NotOwner` | another namespace or cluster owns it (`controllers.ownership`) |
 # | `WholeServer` `WholeSet` `Consistent` | it is in a group that is kept (`needed_together`) |
 # | `NewestFailed` | the last finished backup of its volume failed or was lost, so the older ones stay |

@@ -17,7 +17,7 @@ from cronsim import CronSim, CronSimError
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeId
-from cinderbank.policy.selection import Child, ChildState, trigger_digest
+from cinderbank.policy.volume_selection import Child, ChildState, trigger_digest
 
 # Converts a cron expression in a time zone to points in time.
 #

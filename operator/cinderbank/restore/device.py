@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import Device, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, VolumeId
 from cinderbank.restore.drill import StartComparison, believed
-from cinderbank.restore.fidelity import CINDERS_OWN
+from cinderbank.restore.image_properties import CINDERS_OWN
 from cinderbank.restore.steps import (
     CreateVolume,
     RestoreMemory,
@@ -25,12 +25,12 @@ from cinderbank.restore.steps import (
     require_backup,
 )
 from cinderbank.runs import intents
-from cinderbank.runs.device import MoveVolume, clean_device, detach, device_of, not_attached
+from cinderbank.runs.image_format import REFUSED_AS_RAW
 from cinderbank.runs.intents import UNFINISHED
-from cinderbank.runs.record import Transport
 from cinderbank.runs.rules import delete_volumes, transfer_step
+from cinderbank.runs.state import Transport
 from cinderbank.runs.steps import CancelTransfer, Effect, Step, TickContext
-from cinderbank.runs.transport import REFUSED_AS_RAW
+from cinderbank.runs.transport.device import MoveVolume, clean_device, detach, device_of, not_attached
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,14 +28,21 @@ from cinderbank.ports.jobs import CompareTransfer
 from cinderbank.restore.encryption import not_read_back
 from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, id_of
 from cinderbank.runs import intents
-from cinderbank.runs.clean_up import if_readable
-from cinderbank.runs.disk_size import MOST_EXTRA_BYTES, disk_in, is_disk_of
+from cinderbank.runs.cleanup import if_readable
+from cinderbank.runs.image_format import fallback
 from cinderbank.runs.intents import DRILL_TAG, RESTORE_TAG, drill_volume_name
-from cinderbank.runs.record import Outcome, Phase, Transport, known
 from cinderbank.runs.rules import transfer_step
+from cinderbank.runs.state import Outcome, Phase, Transport, known
 from cinderbank.runs.steps import CancelTransfer, Conclude, Effect, FallBack, Step, TickContext
-from cinderbank.runs.transport import fallback
-from cinderbank.runs.upload import Upload, UploadToImage, finished_image, not_readable, not_the_volume, upload_stage
+from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES, disk_in, is_disk_of
+from cinderbank.runs.transport.glance import (
+    Upload,
+    UploadToImage,
+    finished_image,
+    not_readable,
+    not_the_volume,
+    upload_stage,
+)
 
 NOT_REPORTED = "DifferenceNotReported"
 MOST_TRIES = 100

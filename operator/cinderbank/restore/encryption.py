@@ -19,11 +19,11 @@ from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.placement import Placement, Warned, Why
 from cinderbank.restore.steps import BEING_MADE, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.runs import intents
-from cinderbank.runs.device import why_no_device
-from cinderbank.runs.record import Transport, TransportChoice, known
+from cinderbank.runs.image_format import ENCRYPTED_AS_RAW
 from cinderbank.runs.rules import before_fresh_try, paced, remove_failed, settling, still_there
+from cinderbank.runs.state import Transport, TransportChoice, known
 from cinderbank.runs.steps import BackOff, DeleteImage, DeleteSecret, Effect, Step, TickContext
-from cinderbank.runs.transport import ENCRYPTED_AS_RAW
+from cinderbank.runs.transport.device import why_no_device
 
 
 @dataclass(frozen=True, slots=True)

@@ -67,16 +67,8 @@ from cinderbank.facts import (
 )
 from cinderbank.lineage import IMPORTER_TAG, run_of
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.restore.claim import (
-    claim_cleanup,
-    claim_kept,
-    claim_listed,
-    claim_stage,
-    claim_warnings,
-    planned_claim,
-    source_metadata,
-    volume_name,
-)
+from cinderbank.restore.compat.flattening import flattening
+from cinderbank.restore.compat.glance_shortcut import leaving_glance
 from cinderbank.restore.device import as_unfinished, given_up, unfinished, write_stage
 from cinderbank.restore.drill import drill_stage, read_back, report, scratch
 from cinderbank.restore.encryption import (
@@ -90,12 +82,26 @@ from cinderbank.restore.encryption import (
     secret_stage,
     wrong_image,
 )
-from cinderbank.restore.fidelity import put_back
-from cinderbank.restore.flattening import flattening
-from cinderbank.restore.former_shortcut import leaving_glance
 from cinderbank.restore.handover import give_image_back, restored_outcome
+from cinderbank.restore.image_properties import put_back
 from cinderbank.restore.placement import Offered, damage_of, make_plan, place, size_warnings, summary
-from cinderbank.restore.reservation import refuse_changed, refuse_taken, reserve_stage, swap_warnings
+from cinderbank.restore.pvc.binding import (
+    claim_cleanup,
+    claim_kept,
+    claim_listed,
+    claim_stage,
+    claim_warnings,
+    planned_claim,
+    source_metadata,
+    volume_name,
+)
+from cinderbank.restore.pvc.checks import for_claim
+from cinderbank.restore.pvc.reservation import refuse_changed, refuse_taken, reserve_stage, swap_warnings
+from cinderbank.restore.pvc.swap import leaves_volume, swap_cleanup, swapping
+from cinderbank.restore.pvc.swap_checks import refuse_blocked
+from cinderbank.restore.pvc.swap_set import set_failed
+from cinderbank.restore.pvc.without_backup import empty, if_none, undo, unseen_undo
+from cinderbank.restore.pvc_state import ClaimMode
 from cinderbank.restore.steps import (
     BEING_MADE,
     CreateImage,
@@ -112,20 +118,13 @@ from cinderbank.restore.steps import (
     source_of,
     target_gib,
 )
-from cinderbank.restore.swap import leaves_volume, swap_cleanup, swapping
-from cinderbank.restore.swap_checks import refuse_blocked
-from cinderbank.restore.swap_facts import ClaimMode
-from cinderbank.restore.swap_set import set_failed
-from cinderbank.restore.usable import for_claim
-from cinderbank.restore.without_backup import empty, if_none, undo, unseen_undo
 from cinderbank.runs import intents
-from cinderbank.runs.clean_up import each_of
-from cinderbank.runs.device import clean_device, device_choice, device_kept
-from cinderbank.runs.failure import COPY_FROM_IMAGE, SCHEDULE, cinder_failure, has_message_about, poll_seconds
+from cinderbank.runs.cleanup import each_of
+from cinderbank.runs.image_format import fallback, for_restore, with_way_out
 from cinderbank.runs.intents import RESTORE_TAG, without_tags
 from cinderbank.runs.properties import NOT_BACKED_UP, not_backed_up
-from cinderbank.runs.record import Outcome, Phase, Transport, TransportChoice, known
-from cinderbank.runs.room import without_quota
+from cinderbank.runs.quota_steps import without_quota
+from cinderbank.runs.retry import COPY_FROM_IMAGE, SCHEDULE, cinder_failure, has_message_about, poll_seconds
 from cinderbank.runs.rules import (
     DELETABLE_VOLUME,
     OUTAGES,
@@ -152,6 +151,7 @@ from cinderbank.runs.rules import (
     unwanted_image,
     wait_until_settled,
 )
+from cinderbank.runs.state import Outcome, Phase, Transport, TransportChoice, known
 from cinderbank.runs.steps import (
     IMAGE_IN_USE,
     AddFinalizer,
@@ -167,8 +167,8 @@ from cinderbank.runs.steps import (
     Step,
     Wait,
 )
-from cinderbank.runs.transport import fallback, for_restore, with_way_out
-from cinderbank.runs.upload import timed_out
+from cinderbank.runs.transport.device import clean_device, device_choice, device_kept
+from cinderbank.runs.transport.glance import timed_out
 
 NO_QCOW2 = frozenset({"ImageContentRefused", "SizeNotInSectors", "TooManyChunks"})
 """Reasons of a transfer: Glance answered 415, or the backup cannot be converted to qcow2."""

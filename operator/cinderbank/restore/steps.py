@@ -30,9 +30,11 @@ from cinderbank.facts import (
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
-from cinderbank.restore.swap_facts import ClaimMode, Peer, Swap, SwapSet, Undone
+from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapSet, Undone
 from cinderbank.runs import intents
-from cinderbank.runs.claim import (
+from cinderbank.runs.cleanup import is_hopeless
+from cinderbank.runs.image_format import with_choice
+from cinderbank.runs.pvc.interface import (
     ClaimedVolume,
     ClaimFacts,
     PersistentVolumeFacts,
@@ -41,11 +43,9 @@ from cinderbank.runs.claim import (
     SwapChecks,
     VolumeMode,
 )
-from cinderbank.runs.clean_up import is_hopeless
-from cinderbank.runs.record import Memory, Observed, Request, TransportChoice, known
+from cinderbank.runs.pvc.storage_class import ClassFacts
+from cinderbank.runs.state import Memory, Observed, Request, TransportChoice, known
 from cinderbank.runs.steps import Effect, Step, TickContext, refused_format
-from cinderbank.runs.storage_class import ClassFacts
-from cinderbank.runs.transport import with_choice
 
 
 class OnDelete(StrEnum):

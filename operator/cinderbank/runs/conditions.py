@@ -26,11 +26,11 @@ from typing import Any
 from cinderbank.errors import CinderbankError, Retryable, needs_human
 from cinderbank.facts import Condition
 from cinderbank.runs import intents
-from cinderbank.runs.clean_up import IN_ORDER_SECONDS
-from cinderbank.runs.delay import cause_of, is_lasting
-from cinderbank.runs.failure import NO_TRANSFER_SLOT
-from cinderbank.runs.record import LastError, Memory, Outcome, Phase, Temporary
+from cinderbank.runs.cleanup import IN_ORDER_SECONDS
+from cinderbank.runs.retry import NO_TRANSFER_SLOT
 from cinderbank.runs.rules import HELD, is_stubborn
+from cinderbank.runs.stall import cause_of, is_lasting
+from cinderbank.runs.state import LastError, Memory, Outcome, Phase, Temporary
 
 PHASE_MESSAGES = {
     Phase.PENDING: "checking what spec names",

@@ -16,7 +16,7 @@ from datetime import datetime
 from typing import Any
 
 from cinderbank.facts import BackupId, VolumeFacts
-from cinderbank.runs.record import Intent, M, Memory
+from cinderbank.runs.state import Intent, M, Memory
 
 SETTLE_SECONDS = 30.0
 """Longer than the lag of a read replica, counted from the moment when a request was given up."""

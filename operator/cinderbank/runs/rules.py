@@ -13,7 +13,7 @@ The clean-up of a backup deletes in this order: image, volume, snapshot. That of
 
 The order is that of Ceph: a snapshot with a clone is busy. Cinder accepts its delete with 202, and the snapshot becomes
 `available` again with only a user message. So a delete counts as done only once a listing no longer shows the resource.
-Until then it is repeated, with growing waits and without limit. A clean-up that is stuck leaves the order: runs/clean_up.py.
+Until then it is repeated, with growing waits and without limit. A clean-up that is stuck leaves the order: runs/cleanup.py.
 
 A transfer that runs, or has ended:
 
@@ -25,7 +25,7 @@ A transfer that runs, or has ended:
 | succeeded | None: what it created is checked |
 | failed because a right is missing, or the bank is another one | discard it, not counted, retried every 5 minutes |
 | failed, and not retryable for another reason | Failed |
-| failed because of an outage | discard it, not counted: retried with back-off, as long as runs/delay.py allows |
+| failed because of an outage | discard it, not counted: retried with back-off, as long as runs/stall.py allows |
 | failed for another reason | discard it, counted; Failed after `retry_limit` more attempts |
 
 The finalizer and `kubectl delete`:
@@ -40,7 +40,7 @@ The finalizer and `kubectl delete`:
 
 None of this needs the source volume to exist. The cloud and the bank must be reachable while resources of this object
 may exist there. Until then the finalizer stays, and a condition names what cannot be reached. Only an object whose
-namespace is being deleted is released earlier (controllers/left.py).
+namespace is being deleted is released earlier (controllers/context/orphans.py).
 """
 
 from __future__ import annotations
@@ -53,8 +53,9 @@ from typing import TypeVar
 from cinderbank.errors import CinderbankError, Forbidden, ResourceFailed, Retryable, Unavailable
 from cinderbank.facts import ImageFacts, JobAbsent, JobFailed, JobRunning, SnapshotFacts, TransferProgress, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.failure import NO_TRANSFER_SLOT, again_seconds, poll_seconds
-from cinderbank.runs.record import Memory, Observed, Outcome, Phase
+from cinderbank.runs.image_format import CONVERTED
+from cinderbank.runs.retry import NO_TRANSFER_SLOT, again_seconds, poll_seconds
+from cinderbank.runs.state import Memory, Observed, Outcome, Phase
 from cinderbank.runs.steps import (
     AddFinalizer,
     BackOff,
@@ -71,7 +72,6 @@ from cinderbank.runs.steps import (
     Step,
     Wait,
 )
-from cinderbank.runs.transport import CONVERTED
 
 L = TypeVar("L", bound=Observed)
 D = TypeVar("D", bound=Delete)

@@ -23,10 +23,11 @@ from cinderbank.ports.clock import Clock, Identities
 from cinderbank.ports.cloud import Cinder, Devices, Glance, KeyManager, Nova
 from cinderbank.ports.jobs import Transfers
 from cinderbank.runs import intents
-from cinderbank.runs.claim import Claims
-from cinderbank.runs.failure import concluded, last_error, transfer_ended
+from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED, fallback, fallen_back, with_choice, with_way_out
+from cinderbank.runs.pvc.interface import Claims
 from cinderbank.runs.quota import Question, Shortage, ask_alone
-from cinderbank.runs.record import (
+from cinderbank.runs.retry import concluded, last_error, transfer_ended
+from cinderbank.runs.state import (
     LastError,
     M,
     Memory,
@@ -38,7 +39,6 @@ from cinderbank.runs.record import (
     TransportChoice,
     known,
 )
-from cinderbank.runs.transport import IMAGE_FORMAT_REFUSED, fallback, fallen_back, with_choice, with_way_out
 
 
 class Records(Protocol):

@@ -8,11 +8,11 @@ from typing import Annotated
 
 from pydantic import Field
 
-from cinderbank.bank.chunk import DEFAULT_CHUNK_BYTES
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.locks import Lock
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.web_identity import WebIdentity
+from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.web_identity import WebIdentity
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,7 @@ from datetime import UTC, datetime
 from itertools import groupby, pairwise
 
 from cinderbank.bank import layout
-from cinderbank.bank.store import Body, DeleteFailure, Listed, Peeked, body_bytes
+from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, Peeked, body_bytes
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable
 from cinderbank.stores.host_lock import NO_ROOM, WRITERS, Host, HostLock
 

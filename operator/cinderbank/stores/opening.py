@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.flight import Line
-from cinderbank.bank.store import ObjectStore
+from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.bank.store.parallel import Line
 from cinderbank.errors import InvalidSpec
-from cinderbank.s3.http import Bandwidth
-from cinderbank.s3.renewal import Renewal
-from cinderbank.s3.store import S3Store
 from cinderbank.stores.config import BankConfig, Directory
 from cinderbank.stores.filesystem import FilesystemStore
+from cinderbank.stores.s3.credential_renewal import Renewal
+from cinderbank.stores.s3.signed_http import Bandwidth
+from cinderbank.stores.s3.store import S3Store
 
 Store = S3Store | FilesystemStore
 

@@ -7,24 +7,25 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from cinderbank.bank import layout, state
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.flight import meanwhile
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.keyring import BackupKeys
+from cinderbank.bank.data.patching import geometry_for
+from cinderbank.bank.data.writer import existing_manifest, sweep_journal
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import EscrowedKey, Manifest, SourceHash
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import EscrowedKey, Manifest, SourceHash
-from cinderbank.bank.patching import geometry_for
-from cinderbank.bank.writer import existing_manifest, sweep_journal
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.keyring import BackupKeys
+from cinderbank.bank.store.parallel import meanwhile
 from cinderbank.errors import BrokenInvariant, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import Device, ImageFacts, VolumeEncryption
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import BackupTransfer
-from cinderbank.runs.disk_size import is_disk_of
 from cinderbank.runs.intents import ENCRYPTION_TAG
+from cinderbank.runs.transport.disk_size import is_disk_of
 from cinderbank.transfer.device import device_limits, open_device
-from cinderbank.transfer.image import Extent, ImageSource, cut
+from cinderbank.transfer.image_reader import Extent, ImageSource, cut
 from cinderbank.transfer.pipeline import Attempt, Limits, UploadSlots
 from cinderbank.transfer.progress import ProgressMeter
 
@@ -47,7 +48,7 @@ def run_backup(
     Each attempt reads and hashes the whole device or image, and sends only chunks that neither the pinned base nor an
     earlier attempt has stored. Idempotent: when the manifest exists, nothing is left to do. Nothing is stored before
     status, format and size of the image were checked, and no manifest when length or hash differ. `key_manager` returns
-    the key of an encrypted volume. `uploads` is for a store that has no line of its own (`bank.flight`). Raises
+    the key of an encrypted volume. `uploads` is for a store that has no line of its own (`bank.store.parallel`). Raises
     DataCorrupt (ImageSizeMismatch, ManifestNotEncrypted among others), SourceGone (SessionBroken), Forbidden (objects
     of another site), Unsupported (an unsupported kind of image), and what bank and Glance raise.
     """

@@ -19,22 +19,23 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 
-from cinderbank.bank import layout, state
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.heartbeats import heartbeats
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.keyring import BackupKeys
+from cinderbank.bank.data.heartbeats import heartbeats
+from cinderbank.bank.data.patching import geometry_for
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.data.writer import existing_manifest, sweep_journal
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import Manifest
-from cinderbank.bank.patching import geometry_for
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import ObjectStore
-from cinderbank.bank.writer import existing_manifest, sweep_journal
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.keyring import BackupKeys
+from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import VolumeId
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.runs.intents import ENCRYPTION_TAG
-from cinderbank.transfer.image import Holes
+from cinderbank.transfer.image_reader import Holes
 from cinderbank.transfer.pipeline import Attempt, Limits, Unread, UploadSlots
 from cinderbank.transfer.progress import ProgressMeter
 

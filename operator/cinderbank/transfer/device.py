@@ -22,13 +22,13 @@ from functools import partial
 
 import numpy as np
 
-from cinderbank.bank.flight import MOST_WAITING
-from cinderbank.bank.index import ALLOCATION_BITS, Entry, Geometry, allocation_map
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import Buffer
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import ALLOCATION_BITS, Entry, Geometry, allocation_map
+from cinderbank.bank.store.interface import Buffer
+from cinderbank.bank.store.parallel import MOST_WAITING
 from cinderbank.errors import DataCorrupt, Retryable, Unsupported
 from cinderbank.facts import MIB, Device, LostRanges
-from cinderbank.transfer.body import RangeCollector
+from cinderbank.transfer.image_writer import RangeCollector
 from cinderbank.transfer.pipeline import IN_FLIGHT_BYTES, Limits, Unread, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 

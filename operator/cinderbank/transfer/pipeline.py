@@ -15,26 +15,12 @@ from itertools import islice
 from queue import SimpleQueue
 from typing import NamedTuple
 
-from cinderbank.bank import pace
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.block_hashes import Row, row_of_full
-from cinderbank.bank.chunk import Envelope
-from cinderbank.bank.commit import open_base
-from cinderbank.bank.flight import Flight, Line, lines_of
-from cinderbank.bank.groups import Group, Patched
-from cinderbank.bank.index import GROUP_CHUNKS, Geometry, StoredObject, allocation_map
-from cinderbank.bank.keyring import BackupKeys
-from cinderbank.bank.layout import AttemptRef, SessionRef
-from cinderbank.bank.locks import AttemptLocks
-from cinderbank.bank.manifest import EscrowedKey, Manifest, SourceHash
-from cinderbank.bank.marks import Intent
-from cinderbank.bank.pace import FEWEST as FEWEST
-from cinderbank.bank.pace import IN_FLIGHT_BYTES as IN_FLIGHT_BYTES
-from cinderbank.bank.pace import RECOVERY_SECONDS as RECOVERY_SECONDS
-from cinderbank.bank.patching import pack_bytes, patch_for
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import Body, Buffer
-from cinderbank.bank.writer import (
+from cinderbank.bank.data.commit import open_base
+from cinderbank.bank.data.pack_writer import Group, Patched
+from cinderbank.bank.data.patching import pack_bytes, patch_for
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.data.writer import (
     JOURNAL_ENTRIES,
     BackupWriter,
     EncodedChunk,
@@ -44,8 +30,20 @@ from cinderbank.bank.writer import (
     StoredChunk,
     encode_chunk,
 )
+from cinderbank.bank.format.block_hashes import Row, row_of_full
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.index import GROUP_CHUNKS, Geometry, StoredObject, allocation_map
+from cinderbank.bank.format.manifest import EscrowedKey, Manifest, SourceHash
+from cinderbank.bank.format.records import Intent
+from cinderbank.bank.layout import AttemptRef, SessionRef
+from cinderbank.bank.metadata.keyring import BackupKeys
+from cinderbank.bank.object_lock.locks import AttemptLocks
+from cinderbank.bank.store import concurrency
+from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
+from cinderbank.bank.store.interface import Body, Buffer
+from cinderbank.bank.store.parallel import Flight, Line, lines_of
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.transfer.image import Chunk, Holes
+from cinderbank.transfer.image_reader import Chunk, Holes
 from cinderbank.transfer.progress import PROGRESS_INTERVAL_SECONDS as PROGRESS_INTERVAL_SECONDS
 from cinderbank.transfer.progress import RATE_WINDOW_SECONDS as RATE_WINDOW_SECONDS
 from cinderbank.transfer.progress import ProgressMeter as ProgressMeter
@@ -101,7 +99,7 @@ class Limits(NamedTuple):
     computing: int
     """The number of chunks that are hashed and compressed at once."""
     in_flight: int
-    """The number of chunks that were read and are not stored yet. At a distance there are more (`bank.pace`)."""
+    """The number of chunks that were read and are not stored yet. At a distance there are more (`bank.store.concurrency`)."""
     journal_entries: int = JOURNAL_ENTRIES
     """The number of stored chunks after which the journal is written."""
 
@@ -158,7 +156,9 @@ class Pipeline:
         reserved_bytes = 2 * self._limits.computing * chunk_bytes
         reserved_bytes += 2 * pack_bytes(chunk_bytes) if self._geometry.block_bytes else 0
         if source is None:
-            return Flight(lines, chunk_bytes, self._limits.in_flight, pace.most_chunks(chunk_bytes, reserved_bytes))
+            return Flight(
+                lines, chunk_bytes, self._limits.in_flight, concurrency.most_chunks(chunk_bytes, reserved_bytes)
+            )
         return Flight([*lines, *source.lines], chunk_bytes, self._limits.in_flight, source.most_chunks(reserved_bytes))
 
     def _fail(self, error: BaseException) -> None:
@@ -339,7 +339,7 @@ class UploadSlots(Line):
         """Halve the limit, because the store returned SlowDown (503) or 429."""
         with self._changed:
             now = self._clock()
-            self.pace = pace.refused(self.pace, now, now - REFUSALS_SECONDS, self.limit)
+            self.pace = concurrency.refused(self.pace, now, now - REFUSALS_SECONDS, self.limit)
 
 
 class Attempt:

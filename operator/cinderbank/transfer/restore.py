@@ -13,20 +13,20 @@ from itertools import repeat
 
 import numpy as np
 
-from cinderbank.bank import state
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.flight import meanwhile
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import Buffer
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store.interface import Buffer
+from cinderbank.bank.store.parallel import meanwhile
 from cinderbank.errors import Conflict, DataCorrupt, SourceGone, Unsupported
 from cinderbank.facts import BackupId, Device, ImageFacts, ImageId, LostRanges
 from cinderbank.ports.cloud import ImageData
 from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
 from cinderbank.runs.intents import ENCRYPTION_TAG
-from cinderbank.transfer.body import Qcow2Body, RangeCollector, RawBody
 from cinderbank.transfer.device import compare_backup, write_backup
-from cinderbank.transfer.image import Chunk, Extent, ImageSource, cut
+from cinderbank.transfer.image_reader import Chunk, Extent, ImageSource, cut
+from cinderbank.transfer.image_writer import Qcow2Body, RangeCollector, RawBody
 from cinderbank.transfer.progress import ProgressMeter
 
 QUEUED_WAIT_SECONDS = 180.0

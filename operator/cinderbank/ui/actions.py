@@ -11,17 +11,17 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from cinderbank.client.catalog_sync import request_sync, synced
+from cinderbank.client.catalog.sync import request_sync, synced
 from cinderbank.client.cluster import Cluster, credentials_named
 from cinderbank.client.creation import create_once, with_name
-from cinderbank.client.plan import plan
+from cinderbank.client.restore.dry_run import plan
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.model import ApiModel, ObjectName
-from cinderbank.ui.deeds import Deeds
+from cinderbank.ui.backup_history import DAY_SECONDS
 from cinderbank.ui.lists import Lists, Row, lists_of
-from cinderbank.ui.mirror import Mirror
-from cinderbank.ui.nights import DAY_SECONDS
+from cinderbank.ui.mutations import Deeds
+from cinderbank.ui.object_cache import Mirror
 from cinderbank.ui.plans import Plans, refusal, suggested_credentials
 
 FRESH_SECONDS = 10

@@ -23,16 +23,15 @@ from cinderbank.api.view import (
     typed,
 )
 from cinderbank.api.volume_backup_policy import Unprotected
-from cinderbank.bank.choice import Point, bounded, passed_over, superseded
+from cinderbank.bank.catalog.selector import Point, bounded, passed_over, superseded
 from cinderbank.client.advice import activity, problems, word_for
-from cinderbank.client.catalog_sync import takes_requests
+from cinderbank.client.catalog.restored_volumes import restored_text
+from cinderbank.client.catalog.sync import takes_requests
 from cinderbank.client.cluster import WORDS
-from cinderbank.client.locks import shown_setting
-from cinderbank.client.policy_changes import manager_of
-from cinderbank.client.policy_words import retention_in_words, schedule_in_words, selection_in_words
-from cinderbank.client.restored import restored_text
+from cinderbank.client.object_lock import shown_setting
+from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
+from cinderbank.client.policy.updates import manager_of
 from cinderbank.facts import Warned
-from cinderbank.kube.known import rpo_seconds
 from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
@@ -42,10 +41,11 @@ from cinderbank.kube.objects import (
     VOLUME_RESTORE,
     Name,
 )
+from cinderbank.kube.summaries import rpo_seconds
 from cinderbank.lineage import RESTORED_FROM
-from cinderbank.runs.record import TERMINAL_PHASES
-from cinderbank.ui.mirror import Item, unix_time
-from cinderbank.ui.nights import Proofs, nights_of
+from cinderbank.runs.state import TERMINAL_PHASES
+from cinderbank.ui.backup_history import Proofs, nights_of
+from cinderbank.ui.object_cache import Item, unix_time
 
 Row = dict[str, Any]
 

@@ -7,18 +7,19 @@ from contextlib import suppress
 from typing import Literal
 
 from cinderbank.api.view import AnyKind, VolumeBackup, VolumeRestore
-from cinderbank.client import cancellation, deletion, live_claims
+from cinderbank.client import cancellation, deletion
 from cinderbank.client.cancellation import TooLate
 from cinderbank.client.cluster import Cluster, kind_named, title
 from cinderbank.client.creation import create_once, with_name
-from cinderbank.client.one_run import some
-from cinderbank.client.repeats import repeats_of
-from cinderbank.client.swaps import ClaimRestore, History
+from cinderbank.client.pvc import lookup
+from cinderbank.client.pvc.swaps import ClaimRestore, History
+from cinderbank.client.restore.common_run import some
+from cinderbank.client.retry import repeats_of
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import ObjectName
 from cinderbank.ui.lists import Lists, Row
-from cinderbank.ui.mirror import item_of
+from cinderbank.ui.object_cache import item_of
 from cinderbank.ui.plans import Deed, Plan, Right, done
 
 
@@ -59,7 +60,7 @@ class Retry(_OfObject):
             lines |= {"Data as of": status.snapshot_taken_at, "Cloud": status.cloud}
         if repeats.claims:
             History(cluster.all(VOLUME_RESTORE)).require_free(repeats.claims, None)
-            pods = live_claims.users_of(cluster, repeats.claims)
+            pods = lookup.users_of(cluster, repeats.claims)
             lines["Pods that restart"] = some([each.name for each in pods]) or "none"
 
         def start() -> Raw:

@@ -12,15 +12,15 @@ from pydantic import Field
 from cinderbank.api.view import VolumeBackupPolicy, view
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.client.cluster import Cluster, title
-from cinderbank.client.policy_changes import change_policy, change_warnings
-from cinderbank.client.policy_specs import next_runs
-from cinderbank.client.policy_words import described
+from cinderbank.client.policy.descriptions import described
+from cinderbank.client.policy.specs import next_runs
+from cinderbank.client.policy.updates import change_policy, change_warnings
 from cinderbank.errors import Conflict, InvalidSpec, SourceGone
-from cinderbank.kube.known import child_of
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.kube.summaries import child_of
 from cinderbank.model import ObjectName
 from cinderbank.policy.retention import Why, judge, needed_together
-from cinderbank.policy.selection import POLICY_LABEL, ChildState
+from cinderbank.policy.volume_selection import POLICY_LABEL, ChildState
 from cinderbank.ui.lists import Lists
 from cinderbank.ui.plans import Deed, Plan, Right, done
 from cinderbank.ui.policy_form import form_of, with_form

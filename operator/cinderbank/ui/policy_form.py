@@ -8,10 +8,10 @@ from contextlib import suppress
 from typing import Any
 
 from cinderbank.client.cluster import at
-from cinderbank.client.policy_changes import with_schedule
-from cinderbank.client.policy_specs import labels_in
-from cinderbank.client.policy_words import labels_text
-from cinderbank.client.specs import merged
+from cinderbank.client.policy.descriptions import labels_text
+from cinderbank.client.policy.specs import labels_in
+from cinderbank.client.policy.updates import with_schedule
+from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
 from cinderbank.model import shown

@@ -16,8 +16,8 @@ from cinderbank.api.volume_backup_policy import Keep, VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
 from cinderbank.client.cluster import Cluster, credentials_named, credentials_of, credentials_text, new, title
 from cinderbank.client.creation import create_once, with_name
-from cinderbank.client.policy_specs import NIGHTLY, policy_body, policy_spec, selector_of, usual_rpo
-from cinderbank.client.policy_words import schedule_in_words
+from cinderbank.client.policy.descriptions import schedule_in_words
+from cinderbank.client.policy.specs import NIGHTLY, policy_body, policy_spec, selector_of, usual_rpo
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.client import LIST_CHUNK
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw

@@ -7,19 +7,20 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from cinderbank.api.run_status import shown_bytes
-from cinderbank.bank.succession import SAME_RUN
-from cinderbank.client import live_claims, one_run
+from cinderbank.bank.catalog.name_resolution import SAME_RUN
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import Cluster, credentials_named, title
 from cinderbank.client.creation import create_once
-from cinderbank.client.one_run import some
-from cinderbank.client.plan import Planned, plan, quota_warning
-from cinderbank.client.swaps import History, digest, members, replacing
+from cinderbank.client.pvc import lookup
+from cinderbank.client.pvc.swaps import History, digest, members, replacing
+from cinderbank.client.restore import common_run
+from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.dry_run import Planned, plan, quota_warning
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 from cinderbank.model import ObjectName
-from cinderbank.restore.swap_facts import MOST_MEMBERS
+from cinderbank.restore.pvc_state import MOST_MEMBERS
 from cinderbank.ui.lists import Lists, Row
 from cinderbank.ui.plans import Deed, Plan, Right, done, suggested_credentials
 
@@ -46,20 +47,20 @@ class RollBack(Deed):
         claims = list(dict.fromkeys((self._claim(row), *self.others.replace(",", " ").split())))
         if len(claims) > MOST_MEMBERS:
             raise InvalidSpec(f"these are {len(claims)} claims, and one restart swaps at most {MOST_MEMBERS}")
-        history, volumes = History(cluster.all(VOLUME_RESTORE)), live_claims.volumes_of_claims(cluster)
+        history, volumes = History(cluster.all(VOLUME_RESTORE)), lookup.volumes_of_claims(cluster)
         history.require_free(claims, None)
         run = self._run(lists, row)
         plans = plan(cluster, {it: replacing(self._spec(row, it, run), it, volumes.get(it, "")) for it in claims})
         for each in plans:
             if problem := each.problem:
                 return replace(problem, message=f"claim {each.label}: {problem.message}")
-        if apart := [each.label for each in plans if one_run.run_of(each) != one_run.run_of(plans[0])]:
+        if apart := [each.label for each in plans if common_run.run_of(each) != common_run.run_of(plans[0])]:
             raise InvalidSpec(
                 f"the run of this backup has no usable backup of {some(apart)}. Choose another backup, or fewer claims",
                 reason="NoCommonRun",
             )
         newer = lists.warnings.get((self.namespace, self.bank, self.site, self.backup_id), ())
-        plans = [each.noting(one_run.apart(plans)) for each in (plans[0].noting(newer), *plans[1:])]
+        plans = [each.noting(common_run.apart(plans)) for each in (plans[0].noting(newer), *plans[1:])]
         specs = {each.label: each.body["spec"] for each in plans}
         order = digest(sorted(claims), self.backup_id)
         bodies = members(history.new_set_name(order, specs), order, specs)
@@ -71,7 +72,7 @@ class RollBack(Deed):
             created = [title(create_once(cluster, each)) for each in bodies.values()]
             return done(f"Created {some(created)}.", "activity", first["metadata"]["name"] if len(created) == 1 else "")
 
-        pods = [each.name for each in live_claims.users_of(cluster, claims)]
+        pods = [each.name for each in lookup.users_of(cluster, claims)]
         lines = _lines(plans, volumes) | {
             "Pods that restart": some(pods) or "none",
             "To go back": f"cinderbank restore --undo {title(first)} -n {self.namespace}",

@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.store import ObjectStore
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.stores.config import BankConfig, Directory
 from cinderbank.stores.filesystem import FilesystemStore
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import SITE
 from tests.fakes.object_store import MemoryStore
 from tests.rig import s3 as rig_s3

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.bank import layout, twice
-from cinderbank.bank.catalog import SealSizes, count
-from cinderbank.bank.health import validate
-from cinderbank.bank.store import ObjectStore
+from cinderbank.bank import layout
+from cinderbank.bank.catalog.listing import SealSizes, count
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.bank.verify.store_check import validate
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import StoreCapabilities
 from tests.fakes.backups import (
@@ -51,7 +52,7 @@ def test_the_life_of_a_backup(store: ObjectStore) -> None:
     assert bank.delete(SITE, BACKUP)
     assert vars_of(bank.observe(SITE, BACKUP)) == (False, False, False, True)
     left = {row.key for row in store.list_keys("")}
-    assert left == {*twice.both(layout.BANK), layout.tomb(SITE, BACKUP)}
+    assert left == {*redundancy.both(layout.BANK), layout.tomb(SITE, BACKUP)}
 
 
 def vars_of(facts: object) -> tuple[bool, bool, bool, bool]:
@@ -66,7 +67,7 @@ def test_discarding(store: ObjectStore) -> None:
     with pytest.raises(SourceGone):
         bank.seal(SITE, BACKUP, VOLUME)
     left = {row.key for row in store.list_keys("")}
-    assert left == {*twice.both(layout.BANK), layout.tomb(SITE, BACKUP)}
+    assert left == {*redundancy.both(layout.BANK), layout.tomb(SITE, BACKUP)}
 
 
 def test_the_self_test(store: ObjectStore) -> None:

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.marks import Tomb
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import ObjectStore, ask_clock
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.store.interface import ObjectStore, ask_clock
 from cinderbank.facts import JobFailed
 from cinderbank.jobs.job import COLLECTION, JobAccess
 from cinderbank.jobs.processes import JobProcesses

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.maintenance.gc import CollectRules, collect
 from cinderbank.facts import BackupId, JobFailed, JobRunning, TransferFacts, TransferSucceeded
 from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses

@@ -18,9 +18,9 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.health import validate
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.verify.store_check import validate
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.errors import StoreFull, Unavailable
 from cinderbank.facts import StoreCapabilities
 from cinderbank.stores.filesystem import FilesystemStore

@@ -6,9 +6,9 @@ import os
 
 import pytest
 
-from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import ObjectStore
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
+from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import InvalidSpec
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, back_up, bank_on, rotate_kek, sample
 

@@ -15,19 +15,20 @@ from minio.versioningconfig import VersioningConfig
 from minio.xml import unmarshal
 
 from cinderbank import cli
-from cinderbank.bank import layout, twice
-from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
-from cinderbank.bank.health import validate
-from cinderbank.bank.locks import Lock, lock_whole
-from cinderbank.bank.past import AsOf
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import for_each
-from cinderbank.bank.versions import LockMode, Retention
-from cinderbank.client.exposure import exposure_of, findings
+from cinderbank.bank import layout
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.history.point_in_time import AsOf
+from cinderbank.bank.object_lock.locks import Lock, lock_whole
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import for_each
+from cinderbank.bank.store.versions import LockMode, Retention
+from cinderbank.bank.verify.store_check import validate
+from cinderbank.client.diagnostics.s3_permissions import exposure_of, findings
 from cinderbank.errors import CinderbankError, Forbidden
-from cinderbank.s3.policy import lifecycle
-from cinderbank.s3.store import S3Store
-from cinderbank.s3.writing import Writing
+from cinderbank.stores.s3.bucket_policy import lifecycle
+from cinderbank.stores.s3.put_headers import Writing
+from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, ready
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, rotate_kek, sample
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite
@@ -259,7 +260,7 @@ def test_history_and_check_say_what_their_time_misses(server, monkeypatch, capsy
     summary, second_table = run(1, "history").split("`restore --all` misses it")
     assert deleted in second_table and damaged not in second_table
     assert "but NOT the 1 newer ones that are Unreadable" in summary
-    for each in twice.both(layout.manifest(SITE, damaged, hit.volume_id)):
+    for each in redundancy.both(layout.manifest(SITE, damaged, hit.volume_id)):
         store.put(each, b"?")
     assert "repair nothing" in run(1, "check", "--at", datetime.now(UTC).isoformat())
 
@@ -273,7 +274,7 @@ def test_no_lock_is_claimed_for_a_key_that_was_overwritten_before_it_got_the_new
     site.transfer(made := site.new_id())
     operator = site.bank(lock=LOCK)
     operator.previous(SITE, site.volume_id)  # it keeps the key in memory
-    for key in twice.both(*twice.names(store, layout.KEYS)):
+    for key in redundancy.both(*redundancy.names(store, layout.KEYS)):
         store.put(key, b"?")
     with pytest.raises(CinderbankError, match="overwritten or deleted before it could be locked"):
         operator.seal(SITE, made, site.volume_id)

@@ -17,8 +17,8 @@ import pytest
 import urllib3
 from minio import Minio
 
-from cinderbank.bank.health import probe
-from cinderbank.s3.store import S3Store
+from cinderbank.bank.verify.store_check import probe
+from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of
 from tests.fakes.backups import SITE
 from tests.rig.s3 import CHOICES, Store

@@ -10,11 +10,11 @@ import pytest
 from minio import Minio
 from moto.server import ThreadedMotoServer
 
-from cinderbank.bank.versions import LockMode, Retention
+from cinderbank.bank.store.versions import LockMode, Retention
 from cinderbank.errors import Unsupported
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
-from cinderbank.s3.web_identity import WebIdentity
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
+from cinderbank.stores.s3.web_identity import WebIdentity
 from tests.contract.bank.test_object_store import (  # noqa: F401
     test_a_new_object_is_of_an_instant_class_and_its_beginning_can_be_read,
     test_absent_things,

@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from cinderbank.bank.listing import INSTANT_CLASSES
-from cinderbank.bank.store import Listed, ObjectStore, Peeked, peek
+from cinderbank.bank.metadata.chunk_presence import INSTANT_CLASSES
+from cinderbank.bank.store.interface import Listed, ObjectStore, Peeked, peek
 from cinderbank.errors import DataCorrupt
 
 

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.bank.health import validate
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.verify.store_check import validate
 from cinderbank.errors import Forbidden
-from cinderbank.s3.http import S3Credentials
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Credentials
+from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, ready
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, sample
 from tests.rig import s3 as rig_s3

@@ -17,10 +17,10 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from minio.credentials.providers import AssumeRoleProvider
 
 from cinderbank.errors import AuthRefused
-from cinderbank.s3.http import S3Credentials
-from cinderbank.s3.renewal import Renewal
-from cinderbank.s3.store import S3Store
-from cinderbank.s3.web_identity import WebIdentity
+from cinderbank.stores.s3.credential_renewal import Renewal
+from cinderbank.stores.s3.signed_http import S3Credentials
+from cinderbank.stores.s3.store import S3Store
+from cinderbank.stores.s3.web_identity import WebIdentity
 from tests.contract.bank.conftest import location_of, ready
 from tests.fakes.s3_server import Answer, serving
 from tests.rig import s3 as rig_s3

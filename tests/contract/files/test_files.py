@@ -22,13 +22,13 @@ import psutil
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.crypto import encoded_kek
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import encoded_kek
 from cinderbank.errors import DataCorrupt, SourceGone, Unsupported
-from cinderbank.files.guestfish import GuestfishError
-from cinderbank.files.members import as_tar
-from cinderbank.files.target import write_tree
-from cinderbank.files.volume import opened
+from cinderbank.file_restore.archive import as_tar
+from cinderbank.file_restore.extract import write_tree
+from cinderbank.file_restore.filesystems import opened
+from cinderbank.file_restore.guestfish import GuestfishError
 from tests.contract.files.images import LATIN, MANY, NAMES, ODD_FOLDER, SIZE_BYTES, state_of
 from tests.fakes.backups import SITE, bank_on
 from tests.fakes.locked_site import KEK

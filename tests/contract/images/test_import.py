@@ -17,8 +17,8 @@ import pytest
 from cinderbank import cli
 from cinderbank.errors import DataCorrupt
 from cinderbank.transfer.backup import content_format
-from cinderbank.transfer.image_formats import HEAD_BYTES, format_of_content
-from cinderbank.transfer.local_disk import open_disk
+from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, format_of_content
+from cinderbank.transfer.disk_import.local_disk import open_disk
 from tests.contract.images.test_qemu_img import qemu_img
 from tests.stage.cloud import until
 from tests.stage.operator_process import ROOT

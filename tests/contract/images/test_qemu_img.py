@@ -11,8 +11,8 @@ import numpy as np
 import pytest
 
 from cinderbank.errors import Unsupported
-from cinderbank.transfer.body import Layout
-from cinderbank.transfer.image import decode_vdi
+from cinderbank.transfer.image_reader import decode_vdi
+from cinderbank.transfer.image_writer import Layout
 from tests.fakes.disk_images import cut, joined, qcow2_with
 from tests.stage.required import missing
 

@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.reader import BackupReader
-from cinderbank.disk.server import MOST_CLIENTS, served, uri_of
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.nbd.server import MOST_CLIENTS, served, uri_of
 from tests.fakes.backups import SITE, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import CREDENTIALS, serving

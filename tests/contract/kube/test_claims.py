@@ -11,8 +11,8 @@ import pytest
 
 from cinderbank.errors import Conflict, Forbidden
 from cinderbank.facts import VolumeId
-from cinderbank.kube.claims import KubeClaims
-from cinderbank.runs.claim import (
+from cinderbank.kube.pvc.client import KubeClaims
+from cinderbank.runs.pvc.interface import (
     ClaimedVolume,
     Claims,
     NewClaim,
@@ -22,7 +22,7 @@ from cinderbank.runs.claim import (
     claimed,
     is_bound,
 )
-from cinderbank.runs.claim_metadata import ClaimMetadata
+from cinderbank.runs.pvc.metadata import ClaimMetadata
 from tests.fakes.claims import NAMESPACE, FakeClaims
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud

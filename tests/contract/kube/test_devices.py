@@ -7,12 +7,12 @@ from uuid import uuid4
 
 import pytest
 
-from cinderbank.controllers.context import DeviceSettings
-from cinderbank.controllers.devices import KubeDevices
+from cinderbank.controllers.context.clients import DeviceSettings
+from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.client import connect
 from cinderbank.kube.objects import Key
-from cinderbank.runs.claim import CSI_DRIVER
+from cinderbank.runs.pvc.interface import CSI_DRIVER
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.context import FakeContext

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from cinderbank.errors import AuthRefused, Forbidden, InvalidSpec, OverQuota
-from cinderbank.openstack.calls import Call, refusal
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
-from cinderbank.restore.fidelity import CINDERS_OWN
+from cinderbank.openstack.http import Call, refusal
+from cinderbank.restore.image_properties import CINDERS_OWN
 from tests.contract.openstack.site import RealSite, connected
 
 

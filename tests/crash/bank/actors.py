@@ -8,18 +8,21 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
 
-from cinderbank.bank import commit, layout, state, twice
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.chunk import Envelope
-from cinderbank.bank.collect import CollectReport, CollectRules, collect
-from cinderbank.bank.commit import open_base
-from cinderbank.bank.index import Geometry, allocation_map
+from cinderbank.bank.data import commit
+from cinderbank.bank.data.commit import open_base
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.data.writer import BackupWriter, StoredChunk, encode_chunk
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.index import Geometry, allocation_map
+from cinderbank.bank.format.manifest import SourceHash
+from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import SourceHash
-from cinderbank.bank.marks import BaseRef
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import ObjectStore
-from cinderbank.bank.writer import BackupWriter, StoredChunk, encode_chunk
+from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import DataCorrupt, SourceGone
 from cinderbank.facts import BackupId
 from tests.crash.bank.patched import BLOCK, after_nights, store_with_patches
@@ -120,7 +123,7 @@ def needs(store: MemoryStore, key: layout.SealKey) -> set[str]:
     decisive = [layout.manifest(site, backup_id, volume)]
     for number, part in enumerate(reader.manifest.parts):
         decisive.append(layout.index_part(site, backup_id, volume, part.attempt, number))
-    found = set(twice.both(*decisive))
+    found = set(redundancy.both(*decisive))
     for entry in reader.entries():
         if not entry.is_hole:
             found.update(each.key for each in reader.manifest.objects(entry))

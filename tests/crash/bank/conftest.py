@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from cinderbank.bank.store import THREADS
+from cinderbank.bank.store.interface import THREADS
 from tests.crash.bank.scheduler import Shuffled
 
 

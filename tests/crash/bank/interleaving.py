@@ -7,8 +7,9 @@ from contextlib import suppress
 from datetime import timedelta
 from itertools import count
 
-from cinderbank.bank import layout, state
-from cinderbank.bank.marks import BaseRef
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import BaseRef
+from cinderbank.bank.metadata import state
 from cinderbank.errors import BrokenInvariant, DataCorrupt, SourceGone, Unavailable
 from cinderbank.facts import BackupId
 from tests.crash.bank.actors import (

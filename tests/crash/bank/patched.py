@@ -6,12 +6,12 @@ import random
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from cinderbank.bank.block_hashes import row_of_full
-from cinderbank.bank.chunk import Envelope
-from cinderbank.bank.groups import Group, Patched
-from cinderbank.bank.index import allocation_map
-from cinderbank.bank.patching import patch_for
-from cinderbank.bank.writer import BackupWriter, StoredChunk, encode_chunk
+from cinderbank.bank.data.pack_writer import Group, Patched
+from cinderbank.bank.data.patching import patch_for
+from cinderbank.bank.data.writer import BackupWriter, StoredChunk, encode_chunk
+from cinderbank.bank.format.block_hashes import row_of_full
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.index import allocation_map
 from tests.fakes.backups import CHUNK
 
 BLOCK = 64

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from cinderbank.bank.store import THREADS, Body, DeleteFailure, Listed, joined
+from cinderbank.bank.store.interface import THREADS, Body, DeleteFailure, Listed, joined
 from cinderbank.errors import CinderbankError, Unavailable
 from tests.fakes.object_store import Crash, MemoryStore
 

@@ -7,10 +7,11 @@ from itertools import count
 
 import pytest
 
-from cinderbank.bank import deletion, layout
-from cinderbank.bank.collect import CollectReport
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import BaseRef, Roll, Tomb
 from cinderbank.bank.layout import SealKey
-from cinderbank.bank.marks import BaseRef, Roll, Tomb
+from cinderbank.bank.maintenance import deletion
+from cinderbank.bank.maintenance.gc import CollectReport
 from cinderbank.errors import SourceGone
 from cinderbank.facts import BackupId
 from tests.crash.bank.actors import Invariant, collection, sealed_backups, write

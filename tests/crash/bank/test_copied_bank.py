@@ -9,8 +9,8 @@ from itertools import product
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.marks import BaseRef
-from cinderbank.bank.repair import Kind, Repair
+from cinderbank.bank.format.records import BaseRef
+from cinderbank.bank.maintenance.repair import Kind, Repair
 from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
 from tests.crash.bank.whole_bank import DAY, PARIS, ROME, WholeBank, copy_of, make
 from tests.fakes.backups import BACKUP as OLD

@@ -8,10 +8,11 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
-from cinderbank.bank import catalog, layout
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.maintenance.gc import CollectRules, collect
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, back_up, sample
 from tests.fakes.copies import Pair, chunk_puts, read_all
 from tests.fakes.object_store import Crash, MemoryStore
@@ -86,7 +87,7 @@ def test_killed_at_every_request_of_both_banks(when: str, incremental: bool, enc
             with suppress(Crash):
                 pair.copy(len(CHANGED), OTHER_BACKUP)
             died = has_died()
-        listed = [key.backup_id for key in catalog.sealed_keys(pair.target)]
+        listed = [key.backup_id for key in listing.sealed_keys(pair.target)]
         if OTHER_BACKUP in listed:
             assert pair.read(OTHER_BACKUP) == CHANGED, "what is listed is whole"
         own = layout.session_chunks_prefix(SITE, OTHER_BACKUP)

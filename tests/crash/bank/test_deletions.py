@@ -8,9 +8,10 @@ from itertools import count
 
 import pytest
 
-from cinderbank.bank import commit, layout
-from cinderbank.bank.collect import collect
-from cinderbank.bank.marks import BaseRef, Tomb
+from cinderbank.bank import layout
+from cinderbank.bank.data import commit
+from cinderbank.bank.format.records import BaseRef, Tomb
+from cinderbank.bank.maintenance.gc import collect
 from cinderbank.errors import Unavailable
 from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
 from tests.crash.bank.scheduler import Scheduler, SteppedStore

@@ -12,8 +12,8 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.marks import Tomb
+from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.maintenance.gc import CollectRules, collect
 from cinderbank.stores.filesystem import TEMPORARY, FilesystemStore
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.copies import read_all

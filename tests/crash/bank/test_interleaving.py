@@ -11,12 +11,14 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank import index, inventory, needs
-from cinderbank.bank.inventory import Inventory, read_rolls
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format import index
+from cinderbank.bank.format.records import BaseRef, Roll
 from cinderbank.bank.layout import SealKey
-from cinderbank.bank.marks import BaseRef, Roll
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import THREADS
+from cinderbank.bank.maintenance import references
+from cinderbank.bank.metadata import inventory
+from cinderbank.bank.metadata.inventory import Inventory, read_rolls
+from cinderbank.bank.store.interface import THREADS
 from tests.crash.bank.actors import CHUNKS, Invariant, Lost, collection, eight_layers, restore, sealed_backups, write
 from tests.crash.bank.interleaving import Interleaving
 from tests.crash.bank.patched import BLOCK, after_nights
@@ -89,7 +91,7 @@ def test_a_collection_that_ignores_packs_is_caught(monkeypatch: pytest.MonkeyPat
         return index.named_objects(rows, with_hashes=with_hashes)
 
     schedule = Interleaving(1, has_patches=True)
-    monkeypatch.setattr(needs, "named_objects", without_packs)
+    monkeypatch.setattr(references, "named_objects", without_packs)
     with pytest.raises(Lost):
         schedule.run()
 

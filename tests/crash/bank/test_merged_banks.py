@@ -6,8 +6,8 @@ import os
 
 import pytest
 
-from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.errors import InvalidSpec
 from tests.crash.bank.whole_bank import DAY, DISK, HOME, PARIS, ROME, WholeBank, chunks, numbered
 

@@ -7,7 +7,7 @@ from itertools import product
 
 import pytest
 
-from cinderbank.bank.chunk import Header, Holds
+from cinderbank.bank.format.chunk import Header, Holds
 from tests.crash.bank.whole_bank import DAY, PARIS, ROME, WholeBank, copy_of, make
 from tests.fakes.object_store import MemoryStore
 from tests.sweeps import sample_and_all

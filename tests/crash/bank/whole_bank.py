@@ -10,18 +10,18 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.check import Checker, Level, Plan
-from cinderbank.bank.chunk import Envelope
-from cinderbank.bank.collect import CollectReport, CollectRules, collect
-from cinderbank.bank.commit import open_base
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.health import sign
-from cinderbank.bank.index import Geometry, allocation_map
+from cinderbank.bank.data.commit import open_base
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.data.writer import BackupWriter, Journal, SourceIdentity, encode_chunk
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry, allocation_map
+from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import SourceHash
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.state import read_intent
-from cinderbank.bank.writer import BackupWriter, Journal, SourceIdentity, encode_chunk
+from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.metadata.state import read_intent
+from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.bank.verify.store_check import sign
 from cinderbank.facts import BackupId, VolumeId
 from tests.crash.bank.patched import BLOCK, store_with_patches
 from tests.fakes.backups import CHUNK, describe

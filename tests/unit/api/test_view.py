@@ -9,7 +9,7 @@ from cinderbank.api.backup_bank import AccessMode
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import EPOCH, BackupBank, VolumeBackup, VolumeRestore, or_empty, stored, typed, view
 from cinderbank.model import ApiModel, ObjectRef
-from cinderbank.runs.record import Phase
+from cinderbank.runs.state import Phase
 
 TIME = "2026-03-01T02:00:00Z"
 JUNK = [

@@ -24,10 +24,10 @@ from cinderbank.facts import (
     VolumeId,
 )
 from cinderbank.runs import steps
-from cinderbank.runs.record import LastError, Memory, Outcome, Phase, Transport
 from cinderbank.runs.rules import still_there
+from cinderbank.runs.state import LastError, Memory, Outcome, Phase, Transport
 from cinderbank.runs.steps import ChooseTransport
-from cinderbank.runs.upload import UploadToImage
+from cinderbank.runs.transport.glance import UploadToImage
 from tests.builders import (
     BACKUP_ID,
     LONG_AGO,

@@ -8,9 +8,10 @@ from typing import Any
 import pytest
 
 from cinderbank import lineage
-from cinderbank.bank import absence, layout, shelves
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.marks import Intent
+from cinderbank.bank.catalog import absence, volume_listing
+from cinderbank.bank.format.records import Intent
 from cinderbank.errors import Unavailable
 from cinderbank.facts import PointKey, VolumeId
 from tests.fakes.backups import NOW, SITE
@@ -106,7 +107,7 @@ def test_a_running_backup_counts_once_its_manifest_names_the_claim(world: World)
 
 def test_a_large_bank_costs_two_manifests_for_each_steady_volume(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(absence, "MOST_BETWEEN", 5)
-    monkeypatch.setattr(shelves, "FEW_BACKUPS", 5)
+    monkeypatch.setattr(volume_listing, "FEW_BACKUPS", 5)
     for number in range(10, 50):
         world.add(number, "steady")
     world.store.now = NOW + timedelta(seconds=60)
@@ -125,7 +126,7 @@ def test_a_limit_is_a_doubt_and_an_outage_an_error(world: World, monkeypatch: py
     with pytest.raises(Unavailable):
         world.doubt()
     with monkeypatch.context() as patch:
-        patch.setattr(shelves, "MOST_VOLUMES", 0)
+        patch.setattr(volume_listing, "MOST_VOLUMES", 0)
         assert "more than 0 volumes" in world.doubt()
     world.store.after_request = lambda *_: setattr(world.store, "now", world.store.now + timedelta(seconds=5))
     assert "not searched to its end" in world.doubt()

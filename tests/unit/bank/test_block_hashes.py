@@ -10,7 +10,7 @@ import pytest
 from blake3 import blake3
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
-from cinderbank.bank.block_hashes import hash_blocks
+from cinderbank.bank.format.block_hashes import hash_blocks
 
 KEY = bytes(range(16))
 

@@ -9,9 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.bank import catalog, layout
-from cinderbank.bank.catalog import Filter
-from cinderbank.bank.marks import Seal, Tomb
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.catalog.listing import Filter
+from cinderbank.bank.format.records import Seal, Tomb
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, VolumeId
 from tests.fakes.backups import BACKUP, NOW, VOLUME, back_up, sample
@@ -25,7 +26,7 @@ SEALED = Seal("OK", DIGEST, 4096, 100)
 def backup_id(number: int) -> BackupId:
     """Begun `number` seconds after NOW."""
     moment = NOW + timedelta(seconds=number)
-    return BackupId(f"{catalog._id_prefix(moment)}{number:016d}")
+    return BackupId(f"{listing._id_prefix(moment)}{number:016d}")
 
 
 def bank_of(numbers: list[int], site: str = "site-a", **tombs: list[int]) -> MemoryStore:
@@ -59,12 +60,12 @@ def test_seals_minus_tombs_within_times(
     for site, number in tombs:
         tomb(store, site, number)
     wanted = Filter(since=NOW + timedelta(seconds=since), until=NOW + timedelta(seconds=until))
-    found = [(e.site, e.backup_id) for e in catalog.oldest_first(store, wanted)]
+    found = [(e.site, e.backup_id) for e in listing.oldest_first(store, wanted)]
     expected = {(site, backup_id(number)) for site, number in set(seals) - set(tombs) if since <= number < until}
     assert set(found) == expected
     assert len(found) == len(expected)
     assert [i for _, i in found] == sorted(i for _, i in found)
-    newest, more = catalog.newest_first(store, 3, wanted)
+    newest, more = listing.newest_first(store, 3, wanted)
     assert [e.backup_id for e in newest] == [i for _, i in reversed(found)][:3]
     assert more == (len(found) > 3)
 
@@ -72,20 +73,20 @@ def test_seals_minus_tombs_within_times(
 def test_by_site_and_volume() -> None:
     store = bank_of([1, 2, 3])
     add(store, "site-b", 5)
-    of_volume = catalog.oldest_first(store, Filter(volume_id=VOLUME))
+    of_volume = listing.oldest_first(store, Filter(volume_id=VOLUME))
     assert [e.backup_id for e in of_volume] == [backup_id(n) for n in (1, 3, 5)]
-    assert [e.site for e in catalog.oldest_first(store, Filter(site="site-b"))] == ["site-b"]
-    assert list(catalog.oldest_first(store, Filter(site="nowhere"))) == []
+    assert [e.site for e in listing.oldest_first(store, Filter(site="site-b"))] == ["site-b"]
+    assert list(listing.oldest_first(store, Filter(site="nowhere"))) == []
 
 
 def test_an_entry_says_when_and_how_much() -> None:
     store = MemoryStore()
     back_up(store, sample("tz"))
-    [found] = catalog.oldest_first(store)
+    [found] = listing.oldest_first(store)
     assert (found.backup_id, found.volume_id, found.size_bytes) == (BACKUP, VOLUME, 8192)
     assert found.begun.year == 2025
-    assert catalog.begun_at("7ZZZZZZZZZ").year == 9999
-    assert catalog.begun_at(backup_id(7)) == NOW + timedelta(seconds=7)
+    assert listing.begun_at("7ZZZZZZZZZ").year == 9999
+    assert listing.begun_at(backup_id(7)) == NOW + timedelta(seconds=7)
 
 
 def test_void_and_unreadable_seals_hide_nothing() -> None:
@@ -95,7 +96,7 @@ def test_void_and_unreadable_seals_hide_nothing() -> None:
     store.put("sites/site-a/seals/readme", b"?")
     store.put("sites/site-a/tombs/readme", b"?")
     add(store, "site-a", 4)
-    one, broken, four = catalog.oldest_first(store)
+    one, broken, four = listing.oldest_first(store)
     assert (one.problem, four.problem) == (None, None)
     assert broken.backup_id == backup_id(3)
     assert broken.problem is not None
@@ -106,11 +107,11 @@ def test_a_store_that_fails_is_no_damage() -> None:
     store = bank_of([1])
     store.fail_next("GET")
     with pytest.raises(Unavailable):
-        list(catalog.oldest_first(store))
+        list(listing.oldest_first(store))
 
 
 def test_the_first_rows_cost_no_more_than_they_need() -> None:
     store = bank_of(list(range(500)))
     before = len(store.requests)
-    assert len(list(islice(catalog.oldest_first(store), 3))) == 3
+    assert len(list(islice(listing.oldest_first(store), 3))) == 3
     assert len(store.requests) - before <= 7

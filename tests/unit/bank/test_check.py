@@ -8,13 +8,15 @@ from datetime import timedelta
 
 import pytest
 
-from cinderbank.bank import layout, repair, scrub
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.catalog import Filter
-from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.catalog.listing import Filter
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.records import Cause, Tomb
 from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.marks import Cause, Tomb
+from cinderbank.bank.maintenance import repair
+from cinderbank.bank.metadata import damage_reports
+from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.errors import SourceGone, Unavailable
 from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen
 from cinderbank.ports.jobs import CheckProgress
@@ -138,7 +140,7 @@ def test_damage_is_reported_in_the_bank_and_known_to_who_lends(store: MemoryStor
     store.flip(chunk(2), 400)
     check(store)
     assert len(reports(store)) == 1
-    known = scrub.known_damage(store)
+    known = damage_reports.known_damage(store)
     assert known.has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
     assert known.has_backup(SITE, BACKUP)
     assert bank_on(store).damaged_backups() == {(SITE, BACKUP)}
@@ -165,7 +167,7 @@ def test_one_of_two_that_is_mended_leaves_the_other(store: MemoryStore) -> None:
     check(store)
     store.flip(chunk(2), 400)
     assert check(store, backup_id=BACKUP)[BACKUP].outcome is Outcome.OK
-    known = scrub.known_damage(store)
+    known = damage_reports.known_damage(store)
     assert not known.has_backup(SITE, BACKUP)
     assert known.has_backup(SITE, OTHER_BACKUP)
     assert not known.has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
@@ -190,7 +192,7 @@ def test_a_check_that_could_not_read_a_manifest_forgets_nothing(store: MemorySto
         del store.objects[key]
     assert check(store)[BACKUP].outcome is Outcome.DAMAGED
     store.objects.update(away)
-    assert scrub.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
+    assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
     assert list(check(store)[BACKUP].bad) == [(2, 2)]
 
 
@@ -202,7 +204,7 @@ def test_damage_stays_known_when_one_copy_of_its_report_is_lost(store: MemorySto
     [report] = reports(store)
     lost = report if which == "first" else layout.second(report)
     body = store.objects.pop(lost)
-    assert scrub.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
+    assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
     assert repair.mend_copies(store) == 1
     assert store.objects[lost] == body
 
@@ -217,7 +219,7 @@ def test_a_damaged_report_goes_once_every_chunk_was_read(store: MemoryStore) -> 
     assert damaged in reports(store)
     assert check(store, Level.FULL)[BACKUP].outcome is Outcome.DAMAGED
     assert damaged not in reports(store)
-    assert scrub.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
+    assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
 
 
 @pytest.mark.parametrize("lost", ["seal", "tomb"])
@@ -231,14 +233,14 @@ def test_a_note_stays_while_anything_may_need_the_chunk(store: MemoryStore, lost
         store.objects[layout.tomb(SITE, BACKUP)] = Tomb(VOLUME, Cause.DELETING).dump()
     store.now += timedelta(days=2)
     check(store)
-    assert scrub.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
+    assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
 
 
 def test_thousands_of_damaged_backups_make_few_reports(monkeypatch: pytest.MonkeyPatch) -> None:
     """In small: a report that holds 5 backups, and 23 damaged ones. Older reports are brought together."""
-    monkeypatch.setattr(scrub, "MAX_BACKUPS", 5)
-    monkeypatch.setattr("cinderbank.bank.scrub.MAX_BACKUPS", 5)
-    monkeypatch.setattr("cinderbank.bank.scrub.FEW_REPORTS", 5)
+    monkeypatch.setattr(damage_reports, "MAX_BACKUPS", 5)
+    monkeypatch.setattr("cinderbank.bank.metadata.damage_reports.MAX_BACKUPS", 5)
+    monkeypatch.setattr("cinderbank.bank.metadata.damage_reports.FEW_REPORTS", 5)
     store, ids = MemoryStore(), [BackupId(f"01KAPZ5J3VQ6Z0C4M8T2R7W9{n:02d}") for n in range(23)]
     for backup_id in ids:
         back_up(store, sample("t"), backup_id=backup_id)
@@ -272,11 +274,11 @@ def test_a_check_that_dies_leaves_what_was_known(store: MemoryStore) -> None:
         try:
             check(store)
         except Unavailable:
-            assert scrub.known_damage(_calm(store)).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
+            assert damage_reports.known_damage(_calm(store)).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
         else:
             break
     assert stop > 10
-    assert next(iter(scrub.known_damage(_calm(store)).chunks.values())).count() == 1
+    assert next(iter(damage_reports.known_damage(_calm(store)).chunks.values())).count() == 1
 
 
 def _calm(store: MemoryStore) -> MemoryStore:
@@ -418,7 +420,7 @@ def test_a_shared_chunk_is_read_once_and_counts_for_all_that_need_it() -> None:
     assert found.tally.chunks_read == 9
     assert list(found[BACKUPS[0]].bad) == [(2, 2), (4, 4)]
     assert list(found[BACKUPS[1]].bad) == [(2, 2)]
-    known = scrub.known_damage(volume.store)
+    known = damage_reports.known_damage(volume.store)
     assert {ref.backup_id for ref in known.backups} == set(BACKUPS[:2])
 
 
@@ -438,7 +440,7 @@ def test_the_next_backup_after_a_check_heals() -> None:
 
 def test_many_sessions_are_asked_for_by_few_lists(monkeypatch: pytest.MonkeyPatch) -> None:
     """More sessions than listings may be open: still right, only dearer."""
-    monkeypatch.setattr("cinderbank.bank.reader.OPEN_LISTINGS", 2)
+    monkeypatch.setattr("cinderbank.bank.data.reader.OPEN_LISTINGS", 2)
     volume = Volume(sample("rrrrrrrr"))
     for number in range(6):
         volume.write((number % 7) * CHUNK, bytes([number + 1]) * 50)
@@ -538,12 +540,14 @@ def test_a_difference_stays_beside_damage_that_a_check_finds(store: MemoryStore)
 def test_reports_that_are_joined_leave_those_of_drills_alone(store: MemoryStore) -> None:
     bank_on(store).report_difference(SITE, BACKUP, VOLUME, DRILL)
     del store.objects[chunk(2)]
-    for number in range(scrub.FEW_REPORTS + 2):
-        damage = scrub.Damage()
+    for number in range(damage_reports.FEW_REPORTS + 2):
+        damage = damage_reports.Damage()
         damage.add_chunk(AttemptRef(SITE, BACKUP, 1), 2)
-        store.put(layout.scrub(SITE, layout.ulid(number)), scrub.Report(NOW, "full", damage).dump())
+        store.put(layout.scrub(SITE, layout.ulid(number)), damage_reports.Report(NOW, "full", damage).dump())
     check(store, Level.EXISTENCE)
-    levels = [report.level for _, report in scrub.read_reports(store) if isinstance(report, scrub.Report)]
+    levels = [
+        report.level for _, report in damage_reports.read_reports(store) if isinstance(report, damage_reports.Report)
+    ]
     assert sorted(levels) == ["drill", "existence"]
 
 

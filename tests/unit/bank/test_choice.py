@@ -6,11 +6,12 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.api.recovery_point import PointState, status_of
-from cinderbank.bank import choice, layout, selection
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.marks import Seal
-from cinderbank.client import points
-from cinderbank.controllers.recovery_points import present_of
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import search, selector
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.records import Seal
+from cinderbank.client.catalog import from_cluster
+from cinderbank.controllers.bank.recovery_points import present_of
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector
 from cinderbank.ports.bank import Described
@@ -57,7 +58,7 @@ def bank_with(*volumes):
     return store
 
 
-F, P, S = choice.FOLLOWED, choice.PASSED_OVER, choice.VOLUME_SUPERSEDED
+F, P, S = selector.FOLLOWED, selector.PASSED_OVER, selector.VOLUME_SUPERSEDED
 INTO_CLAIM = of(B, [30], CSI | restored(20), "restored-b", tags=TAGS)
 TRIAL = CSI | {lineage.CSI_CLAIM_NAME: "trial"} | restored(20)
 HISTORIES = {
@@ -148,9 +149,9 @@ def test_an_unverified_backup_is_named():
 
 
 def test_a_limit_that_may_hide_a_newer_backup_is_told(monkeypatch):
-    monkeypatch.setattr(selection, "MAX_MANIFESTS", 5)
+    monkeypatch.setattr(search, "MAX_MANIFESTS", 5)
     found = chosen(bank_with(of(A, [1], CSI), of(B, range(10, 20))), BY_CLAIM)
-    assert [each.reason for each in found.warnings] == [choice.NOT_ALL_SEARCHED]
+    assert [each.reason for each in found.warnings] == [selector.NOT_ALL_SEARCHED]
 
 
 def with_locked(*volumes):
@@ -204,7 +205,7 @@ def test_a_plain_backup_in_an_encrypted_bank_is_named():
 
 def test_only_replaced_volumes_count_as_superseded():
     store = bank_with(of(A, [10], CSI), INTO_CLAIM, of(C, [40]))
-    found = choice.superseded(each.point for each in points.in_bank(bank_on(store, now=lambda: LATER), 9))
+    found = selector.superseded(each.point for each in from_cluster.in_bank(bank_on(store, now=lambda: LATER), 9))
     assert list(found) == [("site-a", A)]
     assert backup_id(30) in found["site-a", A].message
 

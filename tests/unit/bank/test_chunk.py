@@ -9,8 +9,8 @@ import zstandard
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.bank import chunk
-from cinderbank.bank.chunk import HEADER_BYTES, Envelope
+from cinderbank.bank.format import chunk
+from cinderbank.bank.format.chunk import HEADER_BYTES, Envelope
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
 
 TEXT = b"all work and no play makes jack " * 32

@@ -6,9 +6,10 @@ from datetime import timedelta
 
 import pytest
 
-from cinderbank.bank import layout, reader
+from cinderbank.bank import layout
+from cinderbank.bank.data import reader
 from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.scrub import Damage, Ranges, Report
+from cinderbank.bank.metadata.damage_reports import Damage, Ranges, Report
 from cinderbank.errors import SourceGone
 from cinderbank.facts import ChunksFound
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, back_up, bank_on, sample

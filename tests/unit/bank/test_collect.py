@@ -10,9 +10,9 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank import manifest as manifests
-from cinderbank.bank.collect import CollectReport, CollectRules, collect
-from cinderbank.bank.marks import BaseRef, Intent, Tomb
+from cinderbank.bank.format import manifest as manifests
+from cinderbank.bank.format.records import BaseRef, Intent, Tomb
+from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
 from cinderbank.facts import BackupId
 from tests.crash.bank.actors import write
 from tests.fakes.backups import (
@@ -285,7 +285,7 @@ def test_a_pin_keeps_a_deleted_backup_until_its_reader_is_silent() -> None:
 
 
 def base_ref():  # type: ignore[no-untyped-def]
-    from cinderbank.bank.marks import BaseRef
+    from cinderbank.bank.format.records import BaseRef
 
     return BaseRef(SITE, BACKUP, VOLUME)
 
@@ -333,7 +333,7 @@ def test_leftovers_of_earlier_attempts_go_a_month_after_the_seal() -> None:
 
 @pytest.mark.parametrize("window", [1, 2, 3, 64])
 def test_windows_of_any_size_find_the_same(monkeypatch: pytest.MonkeyPatch, window: int) -> None:
-    monkeypatch.setattr("cinderbank.bank.deletion.WINDOW_PLACES", window)
+    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.WINDOW_PLACES", window)
     store = deleted_backup()
     for index in range(9):
         store.put(layout.chunk(SITE, OTHER_BACKUP, 3, index), b"x")
@@ -344,7 +344,7 @@ def test_windows_of_any_size_find_the_same(monkeypatch: pytest.MonkeyPatch, wind
 
 
 def test_a_plan_is_bounded_and_the_rest_goes_in_the_next_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.bank.deletion.Planner.__init__.__defaults__", (2,))
+    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.Planner.__init__.__defaults__", (2,))
     store = deleted_backup()
     report = run(store)
     assert not report.complete
@@ -372,7 +372,7 @@ def test_memory_is_eight_bytes_for_a_chunk_that_goes(monkeypatch: pytest.MonkeyP
 
 def _lazily(store: MemoryStore):  # type: ignore[no-untyped-def]
     """The fake makes a whole listing at once; a store streams it."""
-    from cinderbank.bank.store import Listed
+    from cinderbank.bank.store.interface import Listed
 
     class Rows(list):  # type: ignore[type-arg]
         def __init__(self, prefix: str, delimiter: str, start_after: str) -> None:
@@ -400,7 +400,7 @@ def _lazily(store: MemoryStore):  # type: ignore[no-untyped-def]
 def test_columns_lie_where_an_entry_has_its_fields() -> None:
     import numpy as np
 
-    from cinderbank.bank.index import ENTRY_COLUMNS, Entry, pack_entry
+    from cinderbank.bank.format.index import ENTRY_COLUMNS, Entry, pack_entry
 
     row = np.frombuffer(pack_entry(Entry(7, b"h" * 32, 1, 5, 3, 2)), ENTRY_COLUMNS)[0]
     assert (row["index"], row["session"], row["attempt"], row["flags"]) == (7, 3, 2, 0)

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.bank.check import Level, Outcome, Plan
-from cinderbank.bank.index import Geometry, PartBuilder, hole
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import Geometry, PartBuilder, hole
+from cinderbank.bank.verify.check import Level, Outcome, Plan
 from cinderbank.errors import DataCorrupt
 from tests.fakes.backups import BACKUP, CHUNK, SITE, back_up, content_hash_of, data_bytes_of, reseal, sample
 from tests.fakes.object_store import MemoryStore

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.bank import catalog, layout
-from cinderbank.bank.catalog import SealSizes, count
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.marks import SEAL_VOID, Seal
-from cinderbank.bank.state import MAX_CATALOG_MANIFEST_BYTES
-from cinderbank.bank.store import TimedStore
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.catalog.listing import SealSizes, count
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.records import SEAL_VOID, Seal
+from cinderbank.bank.metadata.state import MAX_CATALOG_MANIFEST_BYTES
+from cinderbank.bank.store.interface import TimedStore
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupCount, BackupId
 from tests.fakes.backups import BACKUP, NOW, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
@@ -88,7 +89,7 @@ def test_a_seal_is_read_once_and_the_manifest_of_the_newest() -> None:
 
 
 def test_a_bank_of_many_is_counted_at_once_and_weighed_bit_by_bit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(catalog, "SEALS_AT_ONCE", 10)
+    monkeypatch.setattr(listing, "SEALS_AT_ONCE", 10)
     store, sizes = MemoryStore(), SealSizes()
     for number in range(25):
         add(store, SITE, number)
@@ -107,7 +108,7 @@ def test_a_bank_of_many_is_counted_at_once_and_weighed_bit_by_bit(monkeypatch: p
 
 
 def test_a_bank_that_does_not_end_is_not_listed_to_its_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(catalog, "MOST_SEALS", 20)
+    monkeypatch.setattr(listing, "MOST_SEALS", 20)
     store = MemoryStore()
     for number in range(25):
         add(store, SITE, number)
@@ -128,7 +129,7 @@ def test_a_damaged_seal_is_a_backup_and_an_outage_is_none() -> None:
 
 def test_a_look_at_a_slow_store_goes_on_in_the_next_one(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each read takes a second; a look has 20 for its seals."""
-    monkeypatch.setattr(catalog, "READERS", 1)
+    monkeypatch.setattr(listing, "READERS", 1)
     store, sizes, clock = MemoryStore(), SealSizes(), FakeClock()
     for number in range(50):
         add(store, SITE, number)

@@ -10,10 +10,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cinderbank.bank import chunk, layout
-from cinderbank.bank.chunk import HEADER_BYTES, Envelope
-from cinderbank.bank.crypto import DataKey, KeyEncryptionKey, WrappedKey, encoded_kek, parse_kek, unwrap
-from cinderbank.bank.keyring import Keyring
+from cinderbank.bank import layout
+from cinderbank.bank.format import chunk
+from cinderbank.bank.format.chunk import HEADER_BYTES, Envelope
+from cinderbank.bank.format.crypto import DataKey, KeyEncryptionKey, WrappedKey, encoded_kek, parse_kek, unwrap
+from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupId
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, sample, write_chunks

@@ -11,13 +11,15 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank import catalog, layout, state
-from cinderbank.bank import manifest as manifests
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.chunk import HEADER, MAGIC
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.keyring import Keyring, add_kek
-from cinderbank.bank.marks import Seal
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.format import manifest as manifests
+from cinderbank.bank.format.chunk import HEADER, MAGIC
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.records import Seal
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.keyring import Keyring, add_kek
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
 from cinderbank.facts import BackupId, BankFacts
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample, write_chunks
@@ -274,7 +276,7 @@ def test_a_copy_of_the_objects_and_one_key_is_enough() -> None:
         elsewhere.put(row.key, body)
     copied = len(elsewhere.requests)
     bank = bank_on(elsewhere, "site-z", read_only=True, keks=[other])
-    found = list(catalog.sealed_keys(elsewhere))
+    found = list(listing.sealed_keys(elsewhere))
     assert [key.backup_id for key in found] == [BACKUP, OTHER_BACKUP]
     for key, content in zip(found, (CONTENT, CHANGED), strict=True):
         about = bank.find(key.backup_id)

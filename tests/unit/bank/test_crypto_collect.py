@@ -10,11 +10,11 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.bank.collect import collect
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.keyring import EPOCH_SECONDS, data_key_rows
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.maintenance.gc import collect
+from cinderbank.bank.metadata.keyring import EPOCH_SECONDS, data_key_rows
+from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.facts import BackupId
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import ProgressMeter

@@ -12,8 +12,8 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
-from cinderbank.bank.keyring import (
+from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
+from cinderbank.bank.metadata.keyring import (
     EPOCH_SECONDS,
     Keyring,
     add_kek,

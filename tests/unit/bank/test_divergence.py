@@ -5,9 +5,10 @@ from dataclasses import replace
 import pytest
 
 from cinderbank import lineage
-from cinderbank.backup.server import AttachedVolume, Server
-from cinderbank.bank import choice
-from cinderbank.client import bank_points, servers
+from cinderbank.backup.server_metadata import AttachedVolume, Server
+from cinderbank.bank.catalog import selector
+from cinderbank.client.catalog import from_bank
+from cinderbank.client.restore import servers
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector
 from tests.fakes.backups import back_up, bank_on, sample
@@ -38,7 +39,7 @@ def refusals(store):
         server_in(store)
     found = [none(store, each) for each in (BY_NAME, BY_CLAIM)]
     assert {each.reason for each in found} == {"SelectorAmbiguous"}
-    [warned] = {*choice.diverged(bank_points.history_in_bank(bank_on(store, now=lambda: LATER), None)).values()}
+    [warned] = {*selector.diverged(from_bank.history_in_bank(bank_on(store, now=lambda: LATER), None)).values()}
     assert all("--site a or --site b" in each.message for each in (raised.value, *found))
     return [each.message for each in (raised.value, warned, *found)]
 
@@ -89,7 +90,7 @@ def test_a_name_is_unambiguous(history):
     store = bank_with(*volumes)
     for found in (chosen(store, each) for each in (BY_NAME, BY_CLAIM)):
         assert found.backup_id == server_in(store) == backup_id(number)
-        assert choice.DIVERGED not in [each.reason for each in found.warnings]
+        assert selector.DIVERGED not in [each.reason for each in found.warnings]
 
 
 def test_a_time_before_the_return_of_a_is_unambiguous():

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
 from tests.fakes.backups import SITE
 from tests.golden.make_patches import make
 from tests.stage.releases import RELEASES, unpack

@@ -6,9 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from cinderbank.bank import layout, twice
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank import layout
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.store import redundancy
 from cinderbank.errors import SourceGone, StoreFull
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, READER, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.s3_server import Answer, S3Server, error, on, serving
@@ -62,7 +63,7 @@ def chunks_of(server: S3Server, backup_id: str) -> list[str]:
 def test_a_deletion_makes_room(server: S3Server) -> None:
     bank = bank_on(server.client())
     assert bank.delete(SITE, BACKUP)
-    assert set(server.store.objects) == {*twice.both(layout.BANK)}
+    assert set(server.store.objects) == {*redundancy.both(layout.BANK)}
 
 
 def test_a_deletion_spares_what_is_shared_and_is_completed_when_there_is_room(server: S3Server) -> None:

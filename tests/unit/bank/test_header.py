@@ -6,10 +6,11 @@ import os
 
 import pytest
 
-from cinderbank.bank import layout, twice
+from cinderbank.bank import layout
 from cinderbank.bank.bank import rebuild_header
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.marks import BankHeader
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.records import BankHeader
+from cinderbank.bank.store import redundancy
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
 from tests.fakes.backups import BACKUP, NOW, OTHER_BACKUP, READER, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.object_store import MemoryStore
@@ -135,5 +136,5 @@ def test_two_copies_of_two_banks_the_first_one_counts() -> None:
 def test_a_new_bank_has_both_copies() -> None:
     store = MemoryStore()
     bank_on(store).open()
-    assert set(store.objects) == set(twice.both(layout.BANK))
+    assert set(store.objects) == set(redundancy.both(layout.BANK))
     assert store.objects[layout.BANK] == store.objects[SECOND]

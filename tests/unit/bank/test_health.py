@@ -7,10 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.bank import layout, twice
-from cinderbank.bank.chunk import max_object_bytes
-from cinderbank.bank.health import RACERS, read, require_fit, validate
-from cinderbank.bank.store import Body
+from cinderbank.bank import layout
+from cinderbank.bank.format.chunk import max_object_bytes
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import Body
+from cinderbank.bank.verify.store_check import RACERS, read, require_fit, validate
 from cinderbank.errors import CinderbankError, Forbidden, StoreFull, Unsupported
 from cinderbank.facts import StoreCapabilities
 from tests.fakes.backups import bank_on
@@ -24,7 +25,7 @@ def test_a_good_store() -> None:
     health = validate(bank_on(store))
     assert health.capabilities == ALL
     assert health.problems == ()
-    assert set(store.objects) == set(twice.both(layout.BANK))
+    assert set(store.objects) == set(redundancy.both(layout.BANK))
 
 
 @pytest.mark.parametrize("verb", ["PUT", "DELETE"])
@@ -103,7 +104,7 @@ def test_a_full_store_is_told_so_and_may_be_deleted_from() -> None:
                 use(bank)
         else:
             use(bank)
-    assert set(store.objects) == {*twice.both(layout.BANK)}
+    assert set(store.objects) == {*redundancy.both(layout.BANK)}
 
 
 def test_read_only_writes_nothing() -> None:

@@ -2,7 +2,7 @@
 
 import threading
 
-from cinderbank.bank.heartbeats import heartbeats
+from cinderbank.bank.data.heartbeats import heartbeats
 from cinderbank.errors import Unavailable
 
 

@@ -9,13 +9,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cinderbank.bank import layout, state, writer
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.commit import choose_base
+from cinderbank.bank import layout
+from cinderbank.bank.data import writer
+from cinderbank.bank.data.commit import choose_base
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.records import BaseRef, Intent, Seal
 from cinderbank.bank.layout import AttemptRef, SessionRef
-from cinderbank.bank.marks import BaseRef, Intent, Seal
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.scrub import Damage, Report
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.damage_reports import Damage, Report
 from cinderbank.errors import DataCorrupt, SourceGone, Unavailable
 from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME, bank_on, reseal, sample
 from tests.fakes.object_store import MemoryStore

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.index import Geometry
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import ProgressMeter
 from tests.fakes.backups import (

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.bank import chunk
-from cinderbank.bank.index import ENTRY, Entry, Geometry, PartBuilder, allocation_map, hole, read_part
+from cinderbank.bank.format import chunk
+from cinderbank.bank.format.index import ENTRY, Entry, Geometry, PartBuilder, allocation_map, hole, read_part
 from cinderbank.errors import CinderbankError, DataCorrupt
 
 

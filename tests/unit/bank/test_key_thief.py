@@ -14,11 +14,12 @@ from datetime import timedelta
 
 import pytest
 
-from cinderbank.bank import layout, twice
-from cinderbank.bank.chunk import HEADER_BYTES, Header, is_envelope
-from cinderbank.bank.crypto import RETIRED_NAME, DataKey, KeyEncryptionKey, WrappedKey, list_keys, unwrap
-from cinderbank.bank.keyring import EPOCH_SECONDS, Keyring, add_kek, opening, remove_kek
-from cinderbank.bank.marks import to_json
+from cinderbank.bank import layout
+from cinderbank.bank.format.chunk import HEADER_BYTES, Header, is_envelope
+from cinderbank.bank.format.crypto import RETIRED_NAME, DataKey, KeyEncryptionKey, WrappedKey, list_keys, unwrap
+from cinderbank.bank.format.records import to_json
+from cinderbank.bank.metadata.keyring import EPOCH_SECONDS, Keyring, add_kek, opening, remove_kek
+from cinderbank.bank.store import redundancy
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from tests.fakes.backups import BACKUP, NOW, OTHER_BACKUP, back_up, bank_on, rotate_kek, sample
 from tests.fakes.object_store import MemoryStore
@@ -70,7 +71,7 @@ class Theft:
         made = DataKey.new(self.bank_id, milliseconds)
         self.known[made.id] = made
         key = layout.wrapped_key(made.id.hex(), self.stolen.id)
-        twice.put(self.store, key, WrappedKey.make(made, self.stolen).dump())
+        redundancy.put(self.store, key, WrappedKey.make(made, self.stolen).dump())
         return made
 
     def reads(self, key: str) -> bool:

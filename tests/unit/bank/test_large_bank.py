@@ -8,12 +8,15 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank import catalog, choice, layout, recall, selection, shelves, twice
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank, StoredCatalog
+from cinderbank.bank.catalog import listing, search, search_cache, volume_listing
+from cinderbank.bank.catalog import selector as catalog_selector
+from cinderbank.bank.format.records import Intent
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.marks import Intent
-from cinderbank.bank.scrub import Damage, Report
-from cinderbank.client import points
+from cinderbank.bank.metadata.damage_reports import Damage, Report
+from cinderbank.bank.store import redundancy
+from cinderbank.client.catalog import from_cluster
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, PointKey
 from cinderbank.ports.bank import Choice
@@ -49,7 +52,7 @@ class World:
         return found.reason
 
     def add(self, volume: int, begun_before: timedelta, named: int = 7, **about: Any) -> PointKey:
-        key = PointKey(SITE, BackupId(catalog.first_id(self.store.now - begun_before)), volume_id(volume))
+        key = PointKey(SITE, BackupId(listing.first_id(self.store.now - begun_before)), volume_id(volume))
         seal_one(self.store, key, volume_name=f"vol-{named}", tags=claim_tags(named), **about)
         return key
 
@@ -57,8 +60,8 @@ class World:
 @pytest.fixture
 def world(monkeypatch: pytest.MonkeyPatch) -> World:
     """A bank that counts as large, and that was searched a moment ago."""
-    monkeypatch.setattr(shelves, "FEW_BACKUPS", 20)
-    monkeypatch.setattr(shelves, "RANGE_BACKUPS", 30)
+    monkeypatch.setattr(volume_listing, "FEW_BACKUPS", 20)
+    monkeypatch.setattr(volume_listing, "RANGE_BACKUPS", 30)
     found = World()
     found.chosen(BY_NAME)
     return found
@@ -90,9 +93,9 @@ def test_ranges_list_each_backup_once(world: World) -> None:
     world.store.delete_many([layout.seal(*world.store.key(100)), layout.second(layout.seal(*world.store.key(101)))])
     world.add(7, -timedelta(days=400))
     for since in (None, NOW + 3 * RUN):
-        expected = list(catalog.sealed_keys(world.store, catalog.Filter(since=since)))
-        assert sorted(shelves.keys(world.store, SITE, world.store.now, since)) == expected
-    found = shelves.of_site(world.store, SITE, world.store.now)
+        expected = list(listing.sealed_keys(world.store, listing.Filter(since=since)))
+        assert sorted(volume_listing.keys(world.store, SITE, world.store.now, since)) == expected
+    found = volume_listing.of_site(world.store, SITE, world.store.now)
     assert list(found.deleted) == [key.backup_id for key in deleted]
     assert sum(len(each.ids) for each in found.volumes.values()) == 395
 
@@ -106,7 +109,7 @@ def test_a_further_search_costs_the_same_few_requests_for_any_volume(world: Worl
 @every_selector
 def test_a_new_backup_is_found_even_if_its_id_is_not_the_latest(world: World, selector: BackupSelector) -> None:
     world.add(8, timedelta(minutes=1), named=8)
-    world.store.now += recall.LISTING_AGE * 2
+    world.store.now += search_cache.LISTING_AGE * 2
     world.chosen(BY_NAME)
     key = world.add(7, timedelta(minutes=30))
     assert world.chosen(selector).backup_id == key.backup_id
@@ -119,7 +122,7 @@ def test_a_deleted_backup_is_not_chosen(world: World, selector: BackupSelector, 
     if how == "tombstone":
         world.store.put(layout.tomb(*key[:2]), b"")
     else:
-        twice.delete(world.store, [layout.seal(*key)])
+        redundancy.delete(world.store, [layout.seal(*key)])
     found = world.chosen(selector)
     assert (found.backup_id, found.warnings) == (world.store.key(307).backup_id, ())
 
@@ -129,29 +132,31 @@ def test_a_deleted_backup_is_not_chosen(world: World, selector: BackupSelector, 
 def test_a_damaged_backup_is_passed_over_with_a_warning(world: World, selector: BackupSelector, how: str) -> None:
     key = world.store.newest(7)
     if how == "manifest":
-        twice.put(world.store, layout.manifest(*key), b"{")
+        redundancy.put(world.store, layout.manifest(*key), b"{")
     elif how == "lost":
-        twice.delete(world.store, [layout.manifest(*key), layout.index_part(*key, 1, 0)])
+        redundancy.delete(world.store, [layout.manifest(*key), layout.index_part(*key, 1, 0)])
     else:
         report = Report(NOW, "full", Damage(backups={SessionRef(*key[:2]): key.volume_id}))
         world.store.put(layout.scrub(SITE, key.backup_id), report.dump())
     found = world.chosen(selector)
     assert found.backup_id == world.store.key(307).backup_id
-    assert [(each.reason, key.backup_id in each.message) for each in found.warnings] == [(choice.PASSED_OVER, True)]
+    assert [(each.reason, key.backup_id in each.message) for each in found.warnings] == [
+        (catalog_selector.PASSED_OVER, True)
+    ]
 
 
 @pytest.mark.parametrize("selector", [BY_NAME, BY_CLAIM], ids=["name", "claim"])
 @pytest.mark.parametrize("seen_by", ["its id", "its intent", "a new listing"])
 def test_another_volume_that_takes_the_name_is_noticed(world: World, selector: BackupSelector, seen_by: str) -> None:
     age = timedelta(minutes=1) if seen_by == "its id" else 3.5 * RUN
-    intent = layout.intent(SITE, catalog.first_id(world.store.now - age))
+    intent = layout.intent(SITE, listing.first_id(world.store.now - age))
     if seen_by == "its intent":
         world.store.put(intent, Intent(volume_id(99), ()).dump())
     assert "other volumes as listed at" in world.chosen(selector).message
     world.add(99, age)
     world.store.delete_many([intent])
     if seen_by == "a new listing":
-        world.store.now += recall.LOOK_GAP * 2
+        world.store.now += search_cache.LOOK_GAP * 2
     assert world.refusal(selector) == "SelectorAmbiguous"
 
 
@@ -178,7 +183,7 @@ def test_a_volume_that_has_lost_its_name_is_noticed(world: World) -> None:
 
 
 def test_other_tags_are_not_taken_from_what_is_kept(world: World) -> None:
-    key = PointKey(SITE, BackupId(catalog.first_id(world.store.now)), volume_id(7))
+    key = PointKey(SITE, BackupId(listing.first_id(world.store.now)), volume_id(7))
     seal_one(world.store, key, volume_name="vol-7", tags={"app": "db"})
     world.chosen(BY_NAME)
     assert world.chosen(replace(BY_NAME, tags={"app": "db"})).backup_id == key.backup_id
@@ -187,7 +192,7 @@ def test_other_tags_are_not_taken_from_what_is_kept(world: World) -> None:
 def test_a_volume_that_has_left_the_claim_is_found_among_too_many(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(selection, "MAX_MANIFESTS", 20)
+    monkeypatch.setattr(search, "MAX_MANIFESTS", 20)
     world.add(7, timedelta(minutes=1), named=77)
     assert world.chosen(BY_CLAIM).backup_id == world.store.newest(7).backup_id
     assert world.refusal(BackupSelector(tags=claim_tags(-1))) == "NoBackupFits"
@@ -196,15 +201,15 @@ def test_a_volume_that_has_left_the_claim_is_found_among_too_many(
 
 
 def test_a_bank_beyond_the_limits_is_still_searched_by_volume_id(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shelves, "MOST_BACKUPS", 100)
+    monkeypatch.setattr(volume_listing, "MOST_BACKUPS", 100)
     world.reopen()
     assert world.refusal(BY_NAME) == "SelectorTooWide"
     assert world.chosen(BY_ID).backup_id == world.store.newest(7).backup_id
 
 
 def test_all_volumes_are_listed_with_their_newest_backups(world: World) -> None:
-    assert points.volumes_in_bank(world.bank, None) == sorted((SITE, volume_id(each)) for each in range(50))
-    history = [each.key for each in points.history_in_bank(world.bank, NOW + 4.5 * RUN)]
+    assert from_cluster.volumes_in_bank(world.bank, None) == sorted((SITE, volume_id(each)) for each in range(50))
+    history = [each.key for each in from_cluster.history_in_bank(world.bank, NOW + 4.5 * RUN)]
     assert sorted(history) == [world.store.key(each) for each in (*range(50), *range(150, 250))]
     newest = StoredCatalog(world.bank).newest(Choice(1), frozenset(), world.store.now)
     assert {own[0] for own in newest.of_volumes} == set(map(world.store.newest, range(50)))

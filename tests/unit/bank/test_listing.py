@@ -6,10 +6,11 @@ import random
 
 import pytest
 
-from cinderbank.bank import layout, state
-from cinderbank.bank.chunk import Envelope
+from cinderbank.bank import layout
+from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.layout import AttemptRef, SessionRef
-from cinderbank.bank.listing import OPEN_LISTINGS, ChunkListing
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.chunk_presence import OPEN_LISTINGS, ChunkListing
 from cinderbank.errors import Unavailable
 from tests.fakes.backups import BACKUP, SITE
 from tests.fakes.far_store import FarStore

@@ -10,9 +10,10 @@ from threading import Lock
 
 import pytest
 
-from cinderbank.bank import layout, twice
-from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
-from cinderbank.bank.keyring import add_kek, remove_kek, replace_kek
+from cinderbank.bank import layout
+from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
+from cinderbank.bank.metadata.keyring import add_kek, remove_kek, replace_kek
+from cinderbank.bank.store import redundancy
 from cinderbank.errors import DataCorrupt, Forbidden
 from tests.fakes.locked_site import DAY, LOCK, ravage
 from tests.fakes.object_store import Crash
@@ -109,7 +110,7 @@ def test_a_second_attempt_may_follow_a_seal_that_was_killed_at_any_request(lock,
         kill_from(site.store, math.inf)
         if layout.seal(SITE, made, site.volume_id) in site.store.objects:
             break
-        site.store.delete_many([*twice.both(layout.manifest(SITE, made, site.volume_id))])
+        site.store.delete_many([*redundancy.both(layout.manifest(SITE, made, site.volume_id))])
         site.transfer(made, attempt=2)
         assert_locked(site, site.seal(made))
     assert requests > 20
@@ -136,7 +137,9 @@ def test_the_seal_locks_a_key_that_was_added_without_a_lock_since_the_transfer()
 @pytest.mark.parametrize("work", ["transfer", "seal"])
 @pytest.mark.parametrize("is_removed", [True, False], ids=["removed", "only marked"])
 def test_a_key_that_is_written_again_for_another_mode_neither_returns_nor_vanishes(work, is_removed, monkeypatch):
-    monkeypatch.setattr("cinderbank.bank.locks.AT_ONCE", 1)  # a removal beside the other copy's PUT ends in Conflict
+    monkeypatch.setattr(
+        "cinderbank.bank.object_lock.locks.AT_ONCE", 1
+    )  # a removal beside the other copy's PUT ends in Conflict
     site, new = new_site(chunks=3, is_encrypted=True), KeyEncryptionKey(bytes(32))
     site.nights(1)
     store, made, first = site.store, site.new_id(), Lock()
@@ -154,7 +157,7 @@ def test_a_key_that_is_written_again_for_another_mode_neither_returns_nor_vanish
         site.transfer(made)
     site.seal(made)
     assert first.locked() and site.read(made) == site.content
-    assert [key in store.objects for key in twice.both(wrapped)] == [not is_removed] * 2
+    assert [key in store.objects for key in redundancy.both(wrapped)] == [not is_removed] * 2
 
 
 def test_an_added_key_is_locked_if_all_that_is_read_is_older_than_the_versioning():
@@ -203,7 +206,7 @@ def test_a_move_is_noticed_if_bank_json_is_older_than_the_versioning_of_both_buc
     site.bank().open()
     for _ in range(2):
         move(site)
-        for key in twice.both(layout.BANK):
+        for key in redundancy.both(layout.BANK):
             [kept] = site.store.kept[key]
             kept.version = replace(kept.version, id="null")
         assert_locked(site, site.back_up())

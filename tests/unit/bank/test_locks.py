@@ -13,17 +13,18 @@ from itertools import count, product
 
 import pytest
 
-from cinderbank.bank import layout, state
-from cinderbank.bank.check import Checker, Level, Plan
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.commit import Beats
-from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
-from cinderbank.bank.health import sign, validate
-from cinderbank.bank.locks import Lock, lock_whole
-from cinderbank.bank.marks import Seal, with_sum
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.repair import Kind, Repair
-from cinderbank.bank.versions import LockMode, Retention
+from cinderbank.bank import layout
+from cinderbank.bank.data.commit import Beats
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
+from cinderbank.bank.format.records import Seal, with_sum
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.repair import Kind, Repair
+from cinderbank.bank.metadata import state
+from cinderbank.bank.object_lock.locks import Lock, lock_whole
+from cinderbank.bank.store.versions import LockMode, Retention
+from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.bank.verify.store_check import sign, validate
 from cinderbank.errors import Forbidden, Unsupported
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy

@@ -12,11 +12,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.bank import manifest as manifests
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.format import manifest as manifests
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import Manifest, PartRef, SourceHash
+from cinderbank.bank.format.records import BankHeader, BaseRef, Intent, Seal, Tomb
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import Manifest, PartRef, SourceHash
-from cinderbank.bank.marks import BankHeader, BaseRef, Intent, Seal, Tomb
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, describe
 

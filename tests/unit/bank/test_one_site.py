@@ -6,8 +6,8 @@ import pytest
 
 from cinderbank.bank import bank as banks
 from cinderbank.bank import layout
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.marks import Seal
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.records import Seal
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import VolumeId
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, back_up, bank_on, sample

@@ -9,15 +9,16 @@ from itertools import product
 
 import pytest
 
-from cinderbank.bank import catalog, layout
-from cinderbank.bank.check import Checker, Level, Plan
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.history import Fate, best_time, first_damage
-from cinderbank.bank.marks import BankHeader, LockClaim, Seal
-from cinderbank.bank.past import AsOf
-from cinderbank.bank.repair import Repair
-from cinderbank.bank.versions import Retention, versions_of
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.records import BankHeader, LockClaim, Seal
+from cinderbank.bank.history.losses import Fate, best_time, first_damage
+from cinderbank.bank.history.point_in_time import AsOf
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.repair import Repair
+from cinderbank.bank.store.versions import Retention, versions_of
+from cinderbank.bank.verify.check import Checker, Level, Plan
 from cinderbank.errors import Forbidden, InvalidSpec
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, rotate_kek
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, lives_of, ravage
@@ -52,7 +53,7 @@ def aged(store, nights=15, keeps=100, **options):
 
 
 def listed(bank):
-    return [key.backup_id for key in catalog.sealed_keys(bank.store)]
+    return [key.backup_id for key in listing.sealed_keys(bank.store)]
 
 
 def test_the_view_is_what_the_store_showed_at_each_time():

@@ -10,15 +10,15 @@ from itertools import product
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.check import Level, Outcome, Plan
-from cinderbank.bank.chunk import Header, Holds
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.index import MOST_PATCHES, Geometry
-from cinderbank.bank.marks import BankHeader
-from cinderbank.bank.patching import geometry_for
-from cinderbank.bank.reader import BackupReader
-from cinderbank.client.doctor import examine_objects
-from cinderbank.client.specs import merged
+from cinderbank.bank.data.patching import geometry_for
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.chunk import Header, Holds
+from cinderbank.bank.format.index import MOST_PATCHES, Geometry
+from cinderbank.bank.format.records import BankHeader
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.verify.check import Level, Outcome, Plan
+from cinderbank.client.diagnostics.doctor import examine_objects
+from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import DataCorrupt, Unavailable
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy

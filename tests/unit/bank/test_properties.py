@@ -7,9 +7,11 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from cinderbank.bank import catalog, layout, state
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import Body, joined
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store.interface import Body, joined
 from cinderbank.errors import CinderbankError, Unavailable
 from tests.fakes.backups import CHUNK, SITE, VOLUME, bank_on, sample
 from tests.fakes.object_store import MemoryStore
@@ -60,7 +62,7 @@ def check_p11(store: MemoryStore) -> int:
     whole = 0
     quiet = MemoryStore()
     quiet.objects = store.objects
-    for key in catalog.sealed_keys(quiet):
+    for key in listing.sealed_keys(quiet):
         sealed = state.read_seal(quiet, *key.session)
         if sealed is None or not sealed.is_ok or state.read_tomb(quiet, *key.session):
             continue

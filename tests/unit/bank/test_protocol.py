@@ -7,12 +7,14 @@ from itertools import count
 
 import pytest
 
-from cinderbank.bank import catalog, layout, twice
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.collect import collect
-from cinderbank.bank.manifest import MAX_MANIFEST_BYTES
-from cinderbank.bank.marks import VOID, Cause, Tomb
-from cinderbank.bank.store import Listed
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES
+from cinderbank.bank.format.records import VOID, Cause, Tomb
+from cinderbank.bank.maintenance.gc import collect
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import Listed
 from cinderbank.errors import (
     BrokenInvariant,
     CinderbankError,
@@ -126,7 +128,7 @@ def test_a_discard_that_crashes_anywhere_is_finished_by_the_next_call() -> None:
 def _assert_free(store: MemoryStore) -> None:
     """But for a roll, which the next collection takes away."""
     left = {key for key in store.objects if "/rolls/" not in key}
-    assert left == {*twice.both(layout.BANK), layout.tomb(SITE, BACKUP)}
+    assert left == {*redundancy.both(layout.BANK), layout.tomb(SITE, BACKUP)}
     collect(store, SITE)
     assert set(store.objects) == left
 
@@ -243,8 +245,8 @@ def test_sealed_ones_are_not_discarded_and_unknown_ones_are_gone() -> None:
 
 
 def test_deletion_takes_bounded_steps_and_spares_foreign_keys(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.bank.deletion.BATCH_KEYS", 1)
-    monkeypatch.setattr("cinderbank.bank.deletion.BATCHES_PER_CALL", 1)
+    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.BATCH_KEYS", 1)
+    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.BATCHES_PER_CALL", 1)
     store = MemoryStore()
     bank = back_up(store, sample("trsrt"))
     foreign = layout.backup_prefix(SITE, BACKUP, VOLUME) + "notes.txt"
@@ -264,8 +266,8 @@ def test_a_pinned_backup_is_tombed_and_its_data_left_alone() -> None:
     before = set(store.objects)
     assert bank.delete(SITE, BACKUP)
     roll, seal = layout.roll(SITE, BACKUP, VOLUME), layout.seal(SITE, BACKUP, VOLUME)
-    assert set(store.objects) - before == {layout.tomb(SITE, BACKUP), *twice.both(roll)}
-    assert before - set(store.objects) == set(twice.both(seal))
+    assert set(store.objects) - before == {layout.tomb(SITE, BACKUP), *redundancy.both(roll)}
+    assert before - set(store.objects) == set(redundancy.both(seal))
     assert bank.find(BACKUP) is None
     bank_on(store, "site-b").unpin(READER)
     assert bank.delete(SITE, BACKUP)
@@ -278,7 +280,7 @@ def test_a_pin_that_can_not_be_read_pins_everything() -> None:
     store.objects[layout.intent("site-b", READER)] = b"{}"
     before = set(store.objects)
     assert bank.delete(SITE, BACKUP)
-    assert before - set(store.objects) == set(twice.both(layout.seal(SITE, BACKUP, VOLUME)))
+    assert before - set(store.objects) == set(redundancy.both(layout.seal(SITE, BACKUP, VOLUME)))
 
 
 def test_a_pin_that_comes_too_late_is_taken_back() -> None:
@@ -371,7 +373,7 @@ def test_foreign_keys_in_listings_are_passed_over() -> None:
         store.objects[key] = b"?"
     found = bank.find(BACKUP)
     assert found is not None
-    assert list(catalog.sealed_keys(store)) == [layout.SealKey(SITE, BACKUP, VOLUME)]
+    assert list(listing.sealed_keys(store)) == [layout.SealKey(SITE, BACKUP, VOLUME)]
 
 
 def test_a_damaged_manifest_without_a_seal_can_still_be_discarded() -> None:

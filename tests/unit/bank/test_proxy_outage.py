@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.collect import CollectRules, collect
+from cinderbank.bank.maintenance.gc import CollectRules, collect
 from cinderbank.errors import CinderbankError, Retryable
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample, write_chunks
 from tests.fakes.object_store import MemoryStore

@@ -7,10 +7,10 @@ from itertools import combinations
 
 import pytest
 
-from cinderbank.bank.chunk import Holds
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.remains import Remains
-from cinderbank.bank.traces import find_traces
+from cinderbank.bank.format.chunk import Holds
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.salvage.backup import Remains
+from cinderbank.bank.salvage.lookup import find_traces
 from cinderbank.cli.bank.export import Salvage
 from cinderbank.errors import Unavailable
 from cinderbank.ports.jobs import RestoreTransfer

@@ -6,13 +6,16 @@ from datetime import timedelta
 
 import pytest
 
-from cinderbank.bank import catalog, layout, repair, twice
-from cinderbank.bank.collect import collect
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.keyring import Keyring
-from cinderbank.bank.marks import VOID, BaseRef, Cause, Intent, Tomb
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.repair import Flaw, Kind
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.records import VOID, BaseRef, Cause, Intent, Tomb
+from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance.gc import collect
+from cinderbank.bank.maintenance.repair import Flaw, Kind
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.store import redundancy
 from cinderbank.facts import VolumeId
 from tests.fakes.backups import BACKUP, CHUNK, READER, SITE, VOLUME, back_up, bank_on, sample, write_chunks
 from tests.fakes.object_store import MemoryStore
@@ -186,7 +189,7 @@ def test_a_backup_without_a_whole_manifest_is_named(store: MemoryStore, how: str
 
 def test_a_backup_that_is_completed_after_the_listing_has_its_manifest(store: MemoryStore) -> None:
     whole = dict(store.objects)
-    for copy in twice.both(MANIFEST):
+    for copy in redundancy.both(MANIFEST):
         del store.objects[copy]
 
     def complete(number: int, verb: str, key: str) -> None:
@@ -201,7 +204,7 @@ def test_a_backup_that_is_completed_after_the_listing_has_its_manifest(store: Me
 @pytest.mark.parametrize("copy", [SEAL, layout.second(SEAL)])
 def test_a_backup_is_listed_while_one_copy_of_its_seal_is_there(store: MemoryStore, copy: str) -> None:
     del store.objects[copy]
-    found, _ = catalog.newest_first(store, 10)
+    found, _ = listing.newest_first(store, 10)
     assert [(entry.backup_id, entry.problem) for entry in found] == [(BACKUP, None)]
 
 

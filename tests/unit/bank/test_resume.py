@@ -8,12 +8,13 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.bank import catalog, layout
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.index import Entry, Geometry
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.data.writer import JOURNAL_BYTES, OPEN_AT_MOST, Journal, Resumption, SourceIdentity
+from cinderbank.bank.format.index import Entry, Geometry
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.writer import JOURNAL_BYTES, OPEN_AT_MOST, Journal, Resumption, SourceIdentity
+from cinderbank.bank.maintenance.gc import CollectRules, collect
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unavailable
 from tests.fakes.backups import BACKUP, CHUNK, NOW, SITE, VOLUME, bank_on, sample
 from tests.fakes.object_store import Crash, MemoryStore
@@ -72,7 +73,7 @@ def test_killed_at_every_request_no_half_backup_and_the_next_run_finishes(
             number = 1
         if not killed(volume, number, 1, request, when):
             break
-        listed = [key.backup_id for key in catalog.sealed_keys(volume.store)]
+        listed = [key.backup_id for key in listing.sealed_keys(volume.store)]
         sealed = BACKUPS[number] in listed
         if sealed:
             assert volume.read(number) == volume.content, "what is listed is whole"

@@ -10,8 +10,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cinderbank.bank import layout
-from cinderbank.bank.keyring import Keyring
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.errors import CinderbankError, DataCorrupt, SourceGone
 from cinderbank.facts import BackupId
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, bank_on, sample, write_chunks

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.bank import deletion, layout
-from cinderbank.bank.marks import Tomb
-from cinderbank.bank.needs import ENDED_KEPT
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.maintenance import deletion
+from cinderbank.bank.maintenance.references import ENDED_KEPT
 from tests.fakes.backups import SITE
 from tests.fakes.far_store import Cost
 from tests.scale.aged_bank import AgedBank, backup_id, volume_id

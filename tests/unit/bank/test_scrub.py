@@ -8,9 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.bank import layout, scrub
+from cinderbank.bank import layout
 from cinderbank.bank.layout import AttemptRef, SessionRef
-from cinderbank.bank.scrub import Damage, Ranges, Report
+from cinderbank.bank.metadata import damage_reports
+from cinderbank.bank.metadata.damage_reports import Damage, Ranges, Report
 from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.facts import BackupId
 from tests.fakes.backups import BACKUP, NOW, OTHER_BACKUP, SITE, VOLUME, bank_on
@@ -67,7 +68,7 @@ def test_the_union_of_all_reports_holds() -> None:
     other = Damage({REF: Ranges([(10, 10)])}, {SessionRef("site-b", BACKUP): VOLUME})
     store.put(layout.scrub("site-b", OTHER_BACKUP), Report(NOW, "sample", other).dump())
     store.put("scrub/site-b/readme.txt", b"?")
-    known = scrub.known_damage(store)
+    known = damage_reports.known_damage(store)
     assert list(known.chunks[REF]) == [(3, 5), (9, 10)]
     assert known.has_chunk(REF, 4)
     assert not known.has_chunk(REF, 6)
@@ -83,31 +84,31 @@ def test_however_many_reports_there_are_memory_holds_what_was_asked_for() -> Non
         told = Damage({AttemptRef(SITE, other, 1): Ranges([(0, 9)])}, {SessionRef(SITE, other): VOLUME})
         store.put(layout.scrub("site-b", other), Report(NOW, "full", told).dump())
     wanted = SessionRef(SITE, other)
-    found = scrub.known_damage(store, {wanted})
+    found = damage_reports.known_damage(store, {wanted})
     assert (list(found.chunks), list(found.backups)) == ([AttemptRef(SITE, other, 1)], [wanted])
     assert len(bank_on(store, "site-a").damaged_backups()) == 1200
 
 
-@pytest.mark.parametrize("body", [b"", b"{}", b"x" * (scrub.MAX_REPORT_BYTES + 1)])
+@pytest.mark.parametrize("body", [b"", b"{}", b"x" * (damage_reports.MAX_REPORT_BYTES + 1)])
 def test_a_report_that_can_not_be_read_forbids_every_reuse_and_hides_no_other(body: bytes) -> None:
     store = MemoryStore()
     store.put(layout.scrub("site-a", BACKUP), body)
     store.put(layout.scrub("site-b", BACKUP), Report(NOW, "full", damage()).dump())
     with pytest.raises(DataCorrupt):
-        scrub.known_damage(store)
-    kinds = [isinstance(report, CinderbankError) for _, report in scrub.read_reports(store)]
+        damage_reports.known_damage(store)
+    kinds = [isinstance(report, CinderbankError) for _, report in damage_reports.read_reports(store)]
     assert kinds == [True, False]
 
 
 def test_more_damage_than_a_report_holds_is_split_and_each_part_can_be_read() -> None:
     whole = Damage()
-    for attempt in range(1, scrub.MAX_SESSIONS + 3):
+    for attempt in range(1, damage_reports.MAX_SESSIONS + 3):
         whole.add_chunk(AttemptRef(SITE, BACKUP, attempt), attempt)
-    for index in range(0, 2 * scrub.MAX_RANGES + 2, 2):
+    for index in range(0, 2 * damage_reports.MAX_RANGES + 2, 2):
         whole.add_chunk(AttemptRef("site-b", BACKUP, 1), index)
-    parts = list(scrub.split(whole))
+    parts = list(damage_reports.split(whole))
     bodies = [Report(NOW, "full", part).dump() for part in parts]
-    assert max(map(len, bodies)) <= scrub.MAX_REPORT_BYTES
+    assert max(map(len, bodies)) <= damage_reports.MAX_REPORT_BYTES
     union = Damage()
     for body in bodies:
         union.add_all(Report.parse(body, "x").damage)
@@ -118,14 +119,14 @@ def test_more_damage_than_a_report_holds_is_split_and_each_part_can_be_read() ->
 def test_the_largest_report_fits() -> None:
     site = "s" * 63
     largest = Damage()
-    for attempt in range(2, scrub.MAX_SESSIONS + 1):
+    for attempt in range(2, damage_reports.MAX_SESSIONS + 1):
         largest.add_chunk(AttemptRef(site, BACKUP, attempt), layout.MAX_CHUNK_INDEX)
-    gaps = scrub.MAX_RANGES - scrub.MAX_SESSIONS + 1
+    gaps = damage_reports.MAX_RANGES - damage_reports.MAX_SESSIONS + 1
     high = layout.MAX_CHUNK_INDEX - 2 * gaps
     for number in range(gaps):
         largest.add_chunk(AttemptRef(site, BACKUP, 1), high + 2 * number)
-    for number in range(scrub.MAX_BACKUPS):
+    for number in range(damage_reports.MAX_BACKUPS):
         largest.backups[SessionRef(site, type(BACKUP)(f"{BACKUP[:-4]}{number:04d}"))] = VOLUME
     body = Report(NOW, "existence", largest).dump()
-    assert len(body) <= scrub.MAX_REPORT_BYTES
+    assert len(body) <= damage_reports.MAX_REPORT_BYTES
     assert Report.parse(body, "x").damage == largest

@@ -9,14 +9,16 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank import catalog, layout, selection, shelves, state
-from cinderbank.bank import manifest as manifests
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.index import Geometry
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing, search, volume_listing
+from cinderbank.bank.format import manifest as manifests
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import Manifest, PartRef
+from cinderbank.bank.format.records import Seal, Tomb
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import Manifest, PartRef
-from cinderbank.bank.marks import Seal, Tomb
-from cinderbank.bank.scrub import Damage, Report
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.damage_reports import Damage, Report
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, Selection, VolumeId
 from tests.fakes.backups import BACKUP, CHUNK, NOW, VOLUME, back_up, bank_on, describe, sample
@@ -37,7 +39,7 @@ def minute(number: int) -> datetime:
 
 def backup_id(number: int) -> BackupId:
     """Begun `number` minutes after NOW."""
-    return BackupId(f"{catalog._id_prefix(minute(number))}{number:016d}")
+    return BackupId(f"{listing._id_prefix(minute(number))}{number:016d}")
 
 
 def add(store: MemoryStore, number: int, volume: VolumeId = VOLUME, site: str = "site-a", **about: Any) -> BackupId:
@@ -167,7 +169,7 @@ def test_ids_of_the_future_displace_no_others(store: MemoryStore, monkeypatch: p
     year = 365 * 24 * 60
     for number in range(6):
         add(store, year + number, OTHER, site="site-b", volume_name="flood")
-    monkeypatch.setattr(selection, "MAX_MANIFESTS", 5)
+    monkeypatch.setattr(search, "MAX_MANIFESTS", 5)
     assert chosen(store, replace(BY_ID, site="site-a")).backup_id == backup_id(5)
     assert chosen(store, BackupSelector(volume_name="web")).backup_id == backup_id(4)
     # Of one volume, too: the newest is the newest that can be believed.
@@ -352,7 +354,7 @@ def test_an_index_that_does_not_hold_is_not_verified() -> None:
 
 
 def test_so_many_are_verified_and_no_more(store: MemoryStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(selection, "MAX_VERIFIED", 2)
+    monkeypatch.setattr(search, "MAX_VERIFIED", 2)
     found = none(store, VERIFIED)  # none of them has an index
     assert found.reason == "SelectorTooWide"
     indexes = {layout.first(key) for verb, key in store.requests if "/index/" in key}
@@ -393,7 +395,7 @@ def test_what_it_costs_in_a_bank_of_10000(selector: BackupSelector, manifests_re
     others = [key for verb, key in big.requests if verb == "GET" and not key.endswith("/manifest")]
     assert len(others) <= 3, others  # both copies of bank.json and the seal of the one that was chosen
     # Sites, reports, intents twice; and seals in both copies and tombs: of a first look, and of each range.
-    assert len([key for verb, key in big.requests if verb == "LIST"]) <= 4 + 3 * (2 + shelves.RANGES)
+    assert len([key for verb, key in big.requests if verb == "LIST"]) <= 4 + 3 * (2 + volume_listing.RANGES)
 
 
 @pytest.fixture(scope="module")
@@ -402,7 +404,7 @@ def big() -> MemoryStore:
 
 
 def test_bounds_are_told_and_never_guessed_past(big: MemoryStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(selection, "MAX_KEYS", 20)
+    monkeypatch.setattr(search, "MAX_KEYS", 20)
     found = none(big, BackupSelector(volume_name="vol-10"))
     assert found.reason == "SelectorTooWide"
     assert "20 of 10000 backups were read" in found.message

@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import timedelta
 
 from cinderbank.bank import layout
-from cinderbank.bank.collect import CollectReport, CollectRules, collect
-from cinderbank.bank.marks import Tomb
+from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
 from cinderbank.facts import BackupId
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, VOLUME, back_up, bank_on, sample, write_chunks
 from tests.fakes.object_store import MemoryStore, SiteStore

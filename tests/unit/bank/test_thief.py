@@ -11,16 +11,18 @@ from itertools import count, product
 
 import pytest
 
-from cinderbank.bank import layout, state, twice
-from cinderbank.bank.check import Checker, Level, Plan
-from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
-from cinderbank.bank.history import Fate, History, best_time
-from cinderbank.bank.keyring import add_kek, opening, replace_kek
-from cinderbank.bank.marks import BankHeader
-from cinderbank.bank.past import Originals
-from cinderbank.bank.repair import Kind
-from cinderbank.bank.scrub import report_drill
-from cinderbank.bank.versions import LockMode
+from cinderbank.bank import layout
+from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
+from cinderbank.bank.format.records import BankHeader
+from cinderbank.bank.history.losses import Fate, History, best_time
+from cinderbank.bank.history.point_in_time import Originals
+from cinderbank.bank.maintenance.repair import Kind
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.damage_reports import report_drill
+from cinderbank.bank.metadata.keyring import add_kek, opening, replace_kek
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.versions import LockMode
+from cinderbank.bank.verify.check import Checker, Level, Plan
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupSelector
 from tests.fakes.backups import SITE, VOLUME
@@ -41,7 +43,7 @@ def new_site(is_ceph=False, **options):
 def attack(store, how, part):
     keys = [key for key in store.objects if part in key]
     if how == "retire":
-        twice.put(store, layout.retired_key(KEK.id), b"?")
+        redundancy.put(store, layout.retired_key(KEK.id), b"?")
     if how in ("delete", "retire"):
         store.delete_many(keys)
         return
@@ -219,7 +221,7 @@ def test_work_on_the_keys_just_before_a_change_of_the_mode_is_not_taken_for_a_th
         attack(site.store, "delete", KEK.id)
         add_kek(site.bank(keks=[OTHER_KEK]).keys, KEK)
     else:
-        twice.put(site.store, layout.BANK, replace(site.bank().open(), created=site.store.now.isoformat()).dump())
+        redundancy.put(site.store, layout.BANK, replace(site.bank().open(), created=site.store.now.isoformat()).dump())
     site.options["lock"] = after
     site.back_up()
     assert_the_runbook_gives(site, site.back_up())

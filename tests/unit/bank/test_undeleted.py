@@ -4,8 +4,9 @@ from itertools import permutations, product
 
 import pytest
 
-from cinderbank.bank import catalog, layout
-from cinderbank.bank.inventory import read_rolls
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.metadata.inventory import read_rolls
 from tests.crash.bank.whole_bank import DAY, DISK, PARIS, WholeBank, chunks, numbered
 from tests.sweeps import sampled
 from tests.unit.bank.test_unreadable_chunks import KEK, intact, own_chunks
@@ -34,7 +35,7 @@ def assert_all_agree(whole):
     whole.store.now += 31 * DAY
     report = whole.collect(PARIS)
     assert (report.kept, report.live_backups) == ([], len(whole.contents))
-    assert {(each.site, each.backup_id) for each in catalog.oldest_first(whole.store)} == set(whole.contents)
+    assert {(each.site, each.backup_id) for each in listing.oldest_first(whole.store)} == set(whole.contents)
     assert {each: whole.restore(*each) for each in whole.contents} == whole.contents
     assert {key for key in whole.store.objects if "/chunks/" in key} == set().union(*whole.needs.values())
     assert intact(whole.bank(PARIS)).status == "True"
@@ -98,5 +99,5 @@ def test_a_check_misses_the_backup_that_a_collection_waits_for(whole):
 
 def test_a_backup_with_one_copy_of_its_seal_is_counted(whole):
     del whole.store.objects[layout.seal(PARIS, C, DISK)]
-    counted = catalog.count(whole.store, PARIS, catalog.SealSizes()).our_site
+    counted = listing.count(whole.store, PARIS, listing.SealSizes()).our_site
     assert (counted.backups, counted.newest) == (3, C)

@@ -5,9 +5,10 @@ from dataclasses import replace
 import pytest
 
 from cinderbank.api.bank_check import ended_conditions
-from cinderbank.bank import layout, scrub
-from cinderbank.bank.check import Checker, Level, Plan
-from cinderbank.bank.crypto import KeyEncryptionKey, list_keys
+from cinderbank.bank import layout
+from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
+from cinderbank.bank.metadata import damage_reports
+from cinderbank.bank.verify.check import Checker, Level, Plan
 from cinderbank.cli.bank.as_job import run_check
 from cinderbank.ports.jobs import CheckRequest
 from tests.crash.bank.whole_bank import DISK, PARIS, READER, WholeBank, chunks, numbered
@@ -49,7 +50,7 @@ def test_one_archived_chunk_leaves_every_backup_that_needs_it_unchecked(whole, l
     whole.store.archive(layout.chunk(PARIS, FIRST, 1, 2))
     with serving(whole.store) as server:
         assert outcomes(bank_on(server.client(), PARIS, keks=whole.keks), level) == ["unchecked"] * 2
-    assert not scrub.known_damage(whole.store)
+    assert not damage_reports.known_damage(whole.store)
 
 
 @pytest.mark.parametrize("name", ["GLACIER", "DEEP_ARCHIVE", "INTELLIGENT_TIERING", "TAPE"])

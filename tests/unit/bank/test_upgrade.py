@@ -8,14 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.bank import catalog, layout, state
-from cinderbank.bank.check import Checker, Level, Outcome, Plan
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.keyring import read_key_file
-from cinderbank.bank.marks import VOID, Intent, Tomb, canonical
-from cinderbank.bank.remains import Remains, find_traces
-from cinderbank.bank.repair import Kind, Repair
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.records import VOID, Intent, Tomb, canonical
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.repair import Kind, Repair
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.keyring import read_key_file
+from cinderbank.bank.salvage.backup import Remains, find_traces
+from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan
 from cinderbank.errors import DataCorrupt
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import ProgressMeter
@@ -74,7 +76,7 @@ class Golden:
         keys = self.bank(read_only=True).keys
         return {
             key.session: hashlib.sha512(read_all(self.store, keys, site=key.site, backup_id=key.backup_id)).hexdigest()
-            for key in catalog.sealed_keys(self.store)
+            for key in listing.sealed_keys(self.store)
             if state.exists(self.store, key)
         }
 

@@ -7,12 +7,14 @@ from datetime import timedelta
 
 import pytest
 
-from cinderbank.bank import layout, scrub, twice
-from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.repair import Repair
-from cinderbank.bank.store import DataWithheld
+from cinderbank.bank import layout
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.repair import Repair
+from cinderbank.bank.metadata import damage_reports
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import DataWithheld
+from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
 from tests.crash.bank.whole_bank import DATA, DISK, PARIS, WholeBank, numbered
 from tests.fakes.backups import READER, back_up, bank_on, sample
 from tests.fakes.object_store import MemoryStore
@@ -48,7 +50,7 @@ KINDS = {
 
 def archive(server: S3Server, key: str) -> None:
     """As a lifecycle rule does it: a GET is refused, and a new PUT makes a readable object."""
-    for place in twice.both(key):
+    for place in redundancy.both(key):
         server.rules.append(on(error(403, "InvalidObjectState"), "GET", key=place))
 
 
@@ -100,6 +102,6 @@ def test_a_damaged_data_key_condemns_no_backup() -> None:
     found: list[Verdict] = []
     Checker(bank_on(store, keks=[kek]), Plan(Level.FULL), on_verdict=found.append).run()
     assert [each.outcome for each in found] == [Outcome.UNCHECKED]
-    assert not scrub.known_damage(store)
+    assert not damage_reports.known_damage(store)
     store.objects.update({name: whole[name] for name in names})
     assert read_all(store, bank_on(store, keks=[kek]).keys) == CONTENT

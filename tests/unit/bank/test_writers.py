@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.health import KEPT, SILENT_AFTER, OtherWriters, sign
+from cinderbank.bank.verify.store_check import KEPT, SILENT_AFTER, OtherWriters, sign
 from cinderbank.errors import Unavailable
 from tests.fakes.backups import SITE
 from tests.fakes.object_store import MemoryStore

@@ -7,12 +7,12 @@ from collections.abc import Callable
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.bank.collect import collect
-from cinderbank.bank.commit import open_base
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.marks import BaseRef
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.commit import open_base
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.records import BaseRef
+from cinderbank.bank.maintenance.gc import collect
+from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.errors import DataCorrupt
 from tests.fakes.backups import (
     BACKUP,

@@ -7,8 +7,8 @@ from itertools import product
 
 import pytest
 
-from cinderbank.s3.http import S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.bench import names, report
 from tests.bench.figures import figures
 from tests.bench.measurement import Measurement

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.s3.http import S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.bench import names, report
 from tests.bench.figures import figures
 from tests.bench.locks import Generation

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank import cli
-from cinderbank.s3.store import Retries
+from cinderbank.stores.s3.store import Retries
 from tests.fakes.s3_server import S3Server, serving
 from tests.fakes.small_cloud import RestoringCloud
 
@@ -38,7 +38,7 @@ def bank_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.fixture
 def short_back_off(monkeypatch: pytest.MonkeyPatch) -> None:
     """A command tries a failed S3 request as often as ever, but pauses for milliseconds."""
-    monkeypatch.setattr("cinderbank.s3.store.Retries", partial(Retries, base_seconds=0.001))
+    monkeypatch.setattr("cinderbank.stores.s3.store.Retries", partial(Retries, base_seconds=0.001))
 
 
 @pytest.fixture
@@ -52,7 +52,9 @@ def s3(bank_file: Path, short_back_off: None) -> Iterator[S3Server]:
 @pytest.fixture
 def cloud(s3, tmp_path, monkeypatch, preloaded):
     """The only cloud of clouds.yaml. It has the volume v0."""
-    monkeypatch.setattr("cinderbank.runs.tick.AFTER_EFFECT_SECONDS", 0.0)  # this cloud completes everything at once
+    monkeypatch.setattr(
+        "cinderbank.runs.reconcile.AFTER_EFFECT_SECONDS", 0.0
+    )  # this cloud completes everything at once
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setenv("PYTHONPATH", os.pathsep.join(filter(None, sys.path)))
     handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}

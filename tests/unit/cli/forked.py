@@ -15,7 +15,7 @@ from importlib import import_module
 import time_machine
 
 from cinderbank import cli
-from cinderbank.cli import table
+from cinderbank.cli import registry
 
 LIMIT_SECONDS = 300
 STILL_RUNNING = 99
@@ -36,9 +36,9 @@ class Command:
 def started(words, *changes):
     """The child calls each of `changes` first. Its stdout is a pipe, and its stderr is the file `stderr`."""
     words = shlex.split(words)
-    import_module("cinderbank.cli.local")
-    if (name := table.split(words).name) not in table.GROUPS:
-        table.load(name)
+    import_module("cinderbank.cli.backends.local")
+    if (name := registry.split(words).name) not in registry.GROUPS:
+        registry.load(name)
     reading, writing = os.pipe()
     with warnings.catch_warnings(action="ignore"):  # the threads of the fake servers stay in the parent
         pid = os.fork()

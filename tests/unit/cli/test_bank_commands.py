@@ -12,8 +12,8 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.bank import layout
-from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
-from cinderbank.cli.bank_file import BankFile, open_bank
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.cli.bank_config.file import BankFile, open_bank
 from cinderbank.cli.exit_codes import exit_code
 from cinderbank.errors import (
     AuthRefused,
@@ -250,7 +250,7 @@ def test_a_hash_that_differs_at_the_end_is_refused_and_salvaged(
     bank: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Every chunk is right, and yet it is not the volume: the manifest was forged."""
-    from cinderbank.bank.manifest import object_digest
+    from cinderbank.bank.format.manifest import object_digest
 
     key, seal = layout.manifest(SITE, BACKUP, VOLUME), layout.seal(SITE, BACKUP, VOLUME)
     old = bank.store.objects[key]
@@ -300,7 +300,7 @@ def test_an_encrypted_bank_needs_the_files_of_its_keys(
 
 
 def test_names_of_a_bank_do_not_move_the_cursor(s3: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
-    from cinderbank.cli.answers import clean, print_table
+    from cinderbank.cli.output.formats import clean, print_table
 
     assert clean("a\x1b[2Jb\nc\u202e") == "a?[2Jb?c?"
     print_table("a b", [{"a": "x\x1b", "b": "y"}])
@@ -308,7 +308,7 @@ def test_names_of_a_bank_do_not_move_the_cursor(s3: S3Server, capsys: pytest.Cap
 
 
 def test_a_long_list_is_printed_as_it_comes(capsys: pytest.CaptureFixture[str]) -> None:
-    from cinderbank.cli.answers import print_table
+    from cinderbank.cli.output.formats import print_table
 
     assert print_table("a", ({"a": str(n)} for n in range(2500))) == 2500
     lines = capsys.readouterr().out.splitlines()

@@ -13,8 +13,9 @@ from pathlib import Path
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank import layout, repair
-from cinderbank.bank.marks import BankHeader
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import BankHeader
+from cinderbank.bank.maintenance import repair
 from cinderbank.cli import exit_codes
 from tests.fakes.backups import CHUNK, READER, SITE, VOLUME, sample
 from tests.fakes.s3_server import S3Server
@@ -77,7 +78,7 @@ def test_the_table_of_exit_codes_is_whole() -> None:
 
 
 def test_the_table_of_fields_is_whole() -> None:
-    from cinderbank.cli.bank_file import BankFile
+    from cinderbank.cli.bank_config.file import BankFile
 
     text = PAGE.read_text().partition("## Answers")[0]
     told = set(re.findall(r"`([A-Za-z]+)`", "".join(re.findall(r"^\| (`.*?) \|", text, re.M))))

@@ -17,9 +17,9 @@ import pytest
 import zstandard
 
 from cinderbank import cli
-from cinderbank.bank.keyring import generate_kek
+from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.cli.bank.import_owner import owner_of_host
-from cinderbank.transfer.importing import Import
+from cinderbank.transfer.disk_import.backup import Import
 from tests.fakes.containers import FOREIGN, qcow2_header
 from tests.unit.cli.forked import ended, started
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank.keyring import read_key_file
+from cinderbank.bank.metadata.keyring import read_key_file
 from cinderbank.errors import InvalidSpec
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, sample
 from tests.fakes.s3_server import S3Server

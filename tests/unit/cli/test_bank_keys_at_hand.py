@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.keyring import generate_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.metadata.keyring import generate_kek
 from tests.fakes.backups import BACKUP, back_up, bank_on, rotate_kek, sample
 from tests.fakes.s3_server import S3Server
 

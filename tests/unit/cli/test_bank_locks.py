@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank.versions import LockMode
-from cinderbank.cli.bank_file import BankFile
+from cinderbank.bank.store.versions import LockMode
+from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.errors import InvalidSpec
 
 PLACE = "endpoint: http://127.0.0.1:9\nbucket: b\n"

@@ -10,8 +10,9 @@ from datetime import timedelta
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank import catalog, layout
-from cinderbank.bank.keyring import generate_kek
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.lineage import OBJECT_TAG
 from tests.fakes.backups import NOW, SITE, VOLUME, bank_on, sample, write_chunks
 from tests.fakes.many_backups import numbered_id
@@ -30,7 +31,7 @@ def nights(s3, bank_file):
         for day in days:
             ids.append(backup_id := numbered_id(int(day * DAY) + (volume_id != VOLUME)))
             bank.open_session(SITE, backup_id, volume_id, incremental=False)
-            described = {"volume_id": volume_id, "snapshot_at": catalog.begun_at(backup_id), **about}
+            described = {"volume_id": volume_id, "snapshot_at": listing.begun_at(backup_id), **about}
             where = {"bank_id": bank.open().bank_id, "backup_id": backup_id, "keys": bank.writing_keys()}
             write_chunks(s3.store, sample("tr"), **where, about=described)
             bank.seal(SITE, backup_id, volume_id)
@@ -47,7 +48,7 @@ def prune(s3, capsys):
         found = cli.main(["bank", "prune", "--time-zone", "Etc/UTC", *shlex.split(words)])
         said = capsys.readouterr()
         assert found == code, said
-        return [each.backup_id for each in catalog.sealed_keys(s3.store)], said
+        return [each.backup_id for each in listing.sealed_keys(s3.store)], said
 
     return prune
 

@@ -10,7 +10,7 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.bank import layout
-from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, back_up, sample
 from tests.fakes.s3_server import S3Server, error, on
 from tests.fakes.volumes import BACKUPS, Volume

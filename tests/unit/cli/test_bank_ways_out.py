@@ -13,8 +13,9 @@ from unittest.mock import ANY
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank import layout, repair
-from cinderbank.bank.marks import VOID, Cause, Tomb
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import VOID, Cause, Tomb
+from cinderbank.bank.maintenance import repair
 from tests.fakes.backups import BACKUP, CHUNK, READER, SITE, VOLUME, bank_on, sample, write_chunks
 from tests.fakes.s3_server import S3Server
 from tests.fakes.volumes import BACKUPS, Volume

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank.keyring import generate_kek
-from cinderbank.cli.bank_file import BankFile
+from cinderbank.bank.metadata.keyring import generate_kek
+from cinderbank.cli.bank_config.file import BankFile
 from tests.fakes.backups import BACKUP, back_up, sample
 from tests.fakes.s3_server import BUCKET
 

@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank import layout, scrub
-from cinderbank.bank.keyring import generate_kek
+from cinderbank.bank import layout
+from cinderbank.bank.metadata import damage_reports
+from cinderbank.bank.metadata.keyring import generate_kek
 from tests.fakes.backups import BACKUP, NOW, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.volumes import BACKUPS, Volume
 from tests.unit.bank.test_round_trip import read_all
@@ -75,13 +76,13 @@ def test_gc_dead_after_hours_ends_only_sessions_that_are_silent_for_so_long(s3, 
 @pytest.mark.parametrize("is_damaged", [False, True])
 def test_forget_difference_takes_back_a_drill_only_if_the_backup_is_whole(s3, warned, is_damaged):
     back_up(s3.store, CONTENT)
-    scrub.report_drill(s3.store, SITE, str(uuid.uuid4()), layout.SealKey(SITE, BACKUP, VOLUME), NOW)
+    damage_reports.report_drill(s3.store, SITE, str(uuid.uuid4()), layout.SealKey(SITE, BACKUP, VOLUME), NOW)
     if is_damaged:
         s3.store.flip(layout.chunk(SITE, BACKUP, 1, 2), 999)
     warned("check --forget-difference", "--level full", 64)
     found = warned(f"check {BACKUP} --forget-difference", "--level full", int(is_damaged))
     assert [found[key] for key in ("backupID", "site", "by", "forgotten")] == [BACKUP, SITE, "shell", 1 - is_damaged]
-    assert scrub.known_damage(s3.store, here=SITE).has_backup(SITE, BACKUP) == is_damaged
+    assert damage_reports.known_damage(s3.store, here=SITE).has_backup(SITE, BACKUP) == is_damaged
 
 
 @pytest.fixture

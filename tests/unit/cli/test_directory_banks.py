@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank import cli
-from cinderbank.cli.bank_file import BankFile, open_bank
+from cinderbank.cli.bank_config.file import BankFile, open_bank
 from cinderbank.jobs.job import Job, JobAccess
 from cinderbank.ports.jobs import CollectionRequest
 from cinderbank.stores import directories, mounts

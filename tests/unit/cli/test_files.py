@@ -12,7 +12,7 @@ import psutil
 import pytest
 
 from cinderbank import cli
-from cinderbank.files import volume
+from cinderbank.file_restore import filesystems
 from tests.fakes.backups import bank_on
 from tests.stage.backed_up import back_up_image
 
@@ -100,10 +100,10 @@ def test_a_machine_that_does_not_start_is_tried_without_kvm(
     made("db")
     (tmp_path / "guestfish").write_text(GUESTFISH % (without_kvm, with_kvm))
     monkeypatch.delenv("LIBGUESTFS_BACKEND_SETTINGS", raising=False)
-    monkeypatch.setattr(volume, "KVM_DEVICE", str(tmp_path))
-    monkeypatch.setattr(volume, "KVM_START_SECONDS", 1)
+    monkeypatch.setattr(filesystems, "KVM_DEVICE", str(tmp_path))
+    monkeypatch.setattr(filesystems, "KVM_START_SECONDS", 1)
     if without_kvm == HANGS:
-        monkeypatch.setattr(volume, "EMULATED_START_SECONDS", 1)
+        monkeypatch.setattr(filesystems, "EMULATED_START_SECONDS", 1)
     assert said in files("ls", "db")
     for pid in (tmp_path / "pids").read_text().split():
         with suppress(psutil.NoSuchProcess):

@@ -12,8 +12,8 @@ import yaml
 from kubernetes.client import Configuration
 
 from cinderbank import cli
-from cinderbank.bank.crypto import parse_kek
-from cinderbank.cli.bank_file import BankFile
+from cinderbank.bank.format.crypto import parse_kek
+from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.kubeconfig import Kubeconfig
 from cinderbank.openstack.session import auth_plugin, parse_cloud

@@ -8,7 +8,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.api.recovery_point import BACKUP_ID_LABEL, BANK_LABEL
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.specs import merged
+from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.paths import object_path
 from tests.fakes.kube_server import WatchedKube, serving

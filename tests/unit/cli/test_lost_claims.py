@@ -6,12 +6,12 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.api.recovery_point import BANK_LABEL
+from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.command import parse
-from cinderbank.cli.in_cluster import InCluster
-from cinderbank.cli.reserve import reserve
-from cinderbank.cli.restore import restore
+from cinderbank.cli.restore.command import restore
+from cinderbank.cli.restore.reserve import reserve
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.specs import merged
+from cinderbank.client.spec_overrides import merged
 from cinderbank.kube.paths import claim_path, object_path
 from tests.fakes.kube import FakeKube
 from tests.ui import samples

@@ -19,10 +19,11 @@ from typing import NamedTuple
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank import catalog, layout
-from cinderbank.bank.keyring import generate_kek
-from cinderbank.cli import table
-from cinderbank.client.specs import merged
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.metadata.keyring import generate_kek
+from cinderbank.cli import registry
+from cinderbank.client.spec_overrides import merged
 from cinderbank.kube.paths import object_path
 from tests.fakes.backups import READER, SITE, bank_on
 from tests.fakes.kube_server import WatchedKube, serving
@@ -66,7 +67,7 @@ class World:
         return back_up_image(bank_on(self.store), "image", volume_id=GONE, volume_name=name, snapshot_at=moment)
 
     def backups(self):
-        return {key.backup_id for key in catalog.sealed_keys(self.store)}
+        return {key.backup_id for key in listing.sealed_keys(self.store)}
 
     def objects(self, plural):
         return {path.rpartition("/")[2]: raw for path, raw in self.kube.objects.items() if f"/{plural}/" in path}
@@ -195,7 +196,7 @@ LOSSES = {"stdout closed": closed(1), "stdout full": full(1), "stderr closed": c
 
 
 def test_the_table_has_every_command():
-    assert ROWS.keys() == table.COMMANDS.keys() - table.GROUPS.keys()
+    assert ROWS.keys() == registry.COMMANDS.keys() - registry.GROUPS.keys()
 
 
 def cases():

@@ -11,9 +11,9 @@ from copy import deepcopy
 import pytest
 
 from cinderbank.client import cluster as module
+from cinderbank.client.catalog.from_cluster import catalogue_gaps
 from cinderbank.client.cluster import Cluster, new
-from cinderbank.client.plan import volumes_in
-from cinderbank.client.points import catalogue_gaps
+from cinderbank.client.restore.dry_run import volumes_in
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE
 from cinderbank.kube.paths import object_path

@@ -2,9 +2,9 @@
 
 import pytest
 
-from cinderbank.cli.look import named_objects, names_of
+from cinderbank.cli.object_lookup import named_objects, names_of
 from cinderbank.client.cluster import Cluster, new
-from cinderbank.client.repeats import repeats_of
+from cinderbank.client.retry import repeats_of
 from cinderbank.kube.objects import VOLUME_BACKUP
 from cinderbank.kube.paths import GROUP_VERSION_PATH, object_path
 from tests.fakes.kube import FakeKube

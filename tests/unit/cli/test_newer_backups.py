@@ -11,12 +11,12 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.bank.choice import Point
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.client.catalog.from_cluster import made_elsewhere
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.plan import Planned, volumes_in, with_lost
-from cinderbank.client.points import made_elsewhere
+from cinderbank.client.restore.dry_run import Planned, volumes_in, with_lost
 from cinderbank.client.run_specs import restore_specs
-from cinderbank.client.specs import with_fields
+from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector, PointKey
 from cinderbank.kube.objects import VOLUME_BACKUP

@@ -12,16 +12,16 @@ from pathlib import Path
 import pytest
 
 from cinderbank import cli
-from cinderbank.cli import table
+from cinderbank.cli import registry
 from cinderbank.cli.cluster import print_labeled
 from cinderbank.cli.command import flattened, parse
+from cinderbank.cli.help_cache import words_of
 from cinderbank.cli.suggestions import aimed, shell_line
-from cinderbank.cli.words import words_of
 from tests.fakes import kube_server
 from tests.fakes.backups import BACKUP, VOLUME, back_up, sample
 
 NAME = "db\x1b[2J\nforged\r\x07\x9b\u202e\t\udc9bend"
-COMMANDS = [name for name in table.COMMANDS if name not in table.GROUPS]
+COMMANDS = [name for name in registry.COMMANDS if name not in registry.GROUPS]
 
 
 @pytest.fixture
@@ -55,7 +55,7 @@ def lines_of(command):
     options = flattened(words_of(command).options)
     names = [NAME for each in options if not each.names[0].startswith("-")]
     yield [f"--{NAME}"]
-    if command in (*table.SERVICES, "crds"):  # these would run for long
+    if command in (*registry.SERVICES, "crds"):  # these would run for long
         return
     if names:
         yield [*names, NAME, NAME]
@@ -78,7 +78,7 @@ def test_no_name_of_an_object_controls_the_terminal(printed, kube, command):
         assert printed(command, *words)[0] != 0
 
 
-@pytest.mark.parametrize("group", table.GROUPS)
+@pytest.mark.parametrize("group", registry.GROUPS)
 def test_an_unknown_command_is_escaped(printed, group):
     assert printed(*group.split(), NAME)[0] == 64
 
@@ -137,8 +137,8 @@ def test_a_shell_reads_a_suggested_word_as_it_was_given(word):
     ],
 )
 def test_advice_gets_the_options_of_the_command(bank_file, line, advice, added):
-    given = table.split(shlex.split(line))
-    arguments = parse(given.name, table.load(given.name), given.arguments)
+    given = registry.split(shlex.split(line))
+    arguments = parse(given.name, registry.load(given.name), given.arguments)
     completed = aimed(f"Run `{advice}`.", arguments)
     assert completed == f"Run `{f'{advice} {added}'.strip()}`."
     assert aimed(completed, arguments) == completed

@@ -7,10 +7,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from cinderbank.bank import catalog, layout
-from cinderbank.bank.choice import Point
-from cinderbank.bank.health import sign
-from cinderbank.client import bank_points
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.verify.store_check import sign
+from cinderbank.client.catalog import from_bank
 from cinderbank.client.prune_owners import Pruner, refusals
 from cinderbank.client.pruning import default_limit
 from cinderbank.facts import PointKey
@@ -34,7 +35,7 @@ def made(s3, bank_file):
         for each in hours:
             ids.append(backup_id := layout.ulid(int((time.time() - each * 3600) * 1000) << 80 | len(s3.store.objects)))
             bank.open_session(SITE, backup_id, volume_id, incremental=False)
-            about = {"volume_id": volume_id, "snapshot_at": catalog.begun_at(backup_id), "tags": tags or {}}
+            about = {"volume_id": volume_id, "snapshot_at": listing.begun_at(backup_id), "tags": tags or {}}
             write_chunks(s3.store, sample("t"), bank_id=bank.open().bank_id, backup_id=backup_id, about=about)
             bank.seal(SITE, backup_id, volume_id)
         return ids
@@ -43,7 +44,7 @@ def made(s3, bank_file):
 
 
 def left(s3):
-    return {each.backup_id for each in catalog.sealed_keys(s3.store)}
+    return {each.backup_id for each in listing.sealed_keys(s3.store)}
 
 
 def test_a_backup_records_its_project(run):
@@ -113,7 +114,7 @@ def test_adopt_takes_nothing_from_an_operator_that_runs(made, run, s3, hours, st
 def test_through_a_backup_bank_only_orphans_of_this_or_a_deleted_namespace_are_adopted(made, s3):
     [ours], [gone], [next_door] = (made([5], tags={OBJECT_TAG: f"{each}/db"}) for each in ("team", "gone", "shop"))
     [unknown] = made([5])
-    backups = bank_points.in_bank(bank_on(s3.store, now=lambda: datetime.now(UTC)), 10)
+    backups = from_bank.in_bank(bank_on(s3.store, now=lambda: datetime.now(UTC)), 10)
     pruner = Pruner(datetime.now(UTC), adopts=True, other_operator="ours runs", other_namespaces={"shop"})
     assert {ours, gone, next_door, unknown} - refusals(backups, pruner).keys() == {ours, gone}
 
@@ -131,7 +132,7 @@ def test_the_default_limit_follows_a_weekly_prune_but_not_an_old_deletion(delete
     times = (now - timedelta(days=day, hours=1) for day in range(60))
     keys = ((PointKey(SITE, layout.ulid(int(at.timestamp() * 1000) << 80), VOLUME), at) for at in times)
     last_at = None if deleted_days_ago is None else now - timedelta(days=deleted_days_ago)
-    assert default_limit([bank_points.Listed(Point(*each)) for each in keys], last_at) == limit
+    assert default_limit([from_bank.Listed(Point(*each)) for each in keys], last_at) == limit
 
 
 def test_it_says_when_it_falls_behind(made, run, s3):

@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 
 from cinderbank import lineage
-from cinderbank.backup.server import AttachedVolume, Flavor, Port, Server
+from cinderbank.backup.server_metadata import AttachedVolume, Flavor, Port, Server
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
-from cinderbank.bank.choice import Point
+from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli.servers import ServerRestore
-from cinderbank.client.plan import Planned
-from cinderbank.client.servers import Member, choose
+from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.servers import Member, choose
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, PointKey
 from cinderbank.ports.bank import Unreadable

@@ -9,14 +9,14 @@ import sys
 
 import pytest
 
-from cinderbank.cli import main, table
+from cinderbank.cli import main, registry
 from cinderbank.cli.command import options_of, parser_of
 from cinderbank.cli.exit_codes import exit_code
-from cinderbank.cli.words import words_of
+from cinderbank.cli.help_cache import words_of
 from cinderbank.errors import InvalidSpec
 from tests.unit.test_structure import reasons_in_code
 
-RUNNABLE = [name for name in table.COMMANDS if name not in table.GROUPS]
+RUNNABLE = [name for name in registry.COMMANDS if name not in registry.GROUPS]
 
 
 def ended(*words):
@@ -29,7 +29,7 @@ def ended(*words):
 def test_each_command_is_listed_has_help_and_refuses_a_wrong_option(capsys):
     assert ended("--help") == 0
     listed = capsys.readouterr().out
-    for name in table.COMMANDS:
+    for name in registry.COMMANDS:
         assert f"\n  {name}  " in listed
         assert ended(*name.split(), "--help") == 0
         assert capsys.readouterr().out.startswith(f"usage: cinderbank {name} ")
@@ -57,7 +57,7 @@ def test_a_command_imports_only_what_it_needs(name, unneeded):
     code = f"import sys; from cinderbank.cli import table; table.load({name!r}); print(*sys.modules)"
     path = os.pathsep.join(filter(None, sys.path))
     loaded = subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True).split()
-    others = {f"cinderbank.cli.{table.COMMANDS[each].module}" for each in RUNNABLE if each != name}
+    others = {f"cinderbank.cli.{registry.COMMANDS[each].module}" for each in RUNNABLE if each != name}
     assert {*unneeded.split(), *others}.isdisjoint(loaded)
 
 
@@ -84,7 +84,7 @@ def test_help_and_the_completion_of_words_import_no_library(words):
 @pytest.mark.parametrize("name", RUNNABLE)
 def test_the_stored_help_is_that_of_the_command(name):
     """If not, run `make crds`."""
-    function = table.load(name)
+    function = registry.load(name)
     real = parser_of(name, inspect.getdoc(function), vars(function)["options"])
     assert parser_of(name, *words_of(name)).format_help() == real.format_help()
 
@@ -95,6 +95,6 @@ def test_what_changes_something_has_a_dry_run_and_takes_yes():
         *verbs,
         *(f"bank {each}" for each in ("delete", "prune", "gc", "repair", "copy", "key add", "key remove")),
     ):
-        assert {"--dry-run", "--yes", "-y"} <= {flag for each in options_of(table.load(name)) for flag in each.names}, (
-            name
-        )
+        assert {"--dry-run", "--yes", "-y"} <= {
+            flag for each in options_of(registry.load(name)) for flag in each.names
+        }, name

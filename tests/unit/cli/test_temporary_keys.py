@@ -40,7 +40,7 @@ def test_a_command_goes_on_with_renewed_files(ls, s3, bank_file, store, fields):
 
 
 def test_the_job_of_a_command_gets_renewed_keys(run, s3, monkeypatch):
-    monkeypatch.setattr("cinderbank.cli.local.RENEWAL_SECONDS", 120)  # a busy machine may stall the command
+    monkeypatch.setattr("cinderbank.cli.backends.local.RENEWAL_SECONDS", 120)  # a busy machine may stall the command
     in_profile("old")
 
     def expire_at_the_first_chunk(request):

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 import time_machine
 
-from cinderbank.bank import catalog
+from cinderbank.bank.catalog import listing
 from tests.fakes.s3_server import error, on
 from tests.stage.cloud import until
 from tests.unit.cli.conftest import VOLUME
@@ -27,7 +27,7 @@ ALL = "backup --all --bank bank.yaml -o json"
 
 
 def backed_up(s3):
-    return [key.volume_id for key in catalog.sealed_keys(s3.store)]
+    return [key.volume_id for key in listing.sealed_keys(s3.store)]
 
 
 def hang(cloud, count):
@@ -50,7 +50,7 @@ def test_a_new_backup_follows_an_old_interrupted_one(cloud, s3, loses_snapshot):
     code, out, err = ended(ALL)
     assert code == 0, err
     [item] = json.loads(out)["items"]
-    assert item["status"]["backupID"] == max(key.backup_id for key in catalog.sealed_keys(s3.store))
+    assert item["status"]["backupID"] == max(key.backup_id for key in listing.sealed_keys(s3.store))
     assert (len(cloud.asked("POST", "/snapshots")), len(backed_up(s3))) == (2, 2 - loses_snapshot)
     assert cloud.things["snapshots"] == {} and list(Path().rglob("run.json")) == []
 

@@ -5,16 +5,16 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from cinderbank import lineage
-from cinderbank.bank.choice import Point
+from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli import main
 from cinderbank.cli.retry import spec_alone
-from cinderbank.client import one_run
-from cinderbank.client.live_claims import claims_of_stateful_set, require_room
-from cinderbank.client.lost_claims import contents_of, only_left, with_doubts
-from cinderbank.client.plan import Planned
+from cinderbank.client.pvc.disaster_recovery import contents_of, only_left, with_doubts
+from cinderbank.client.pvc.lookup import claims_of_stateful_set, require_room
+from cinderbank.client.restore import common_run
+from cinderbank.client.restore.dry_run import Planned
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import PointKey
-from cinderbank.policy.selection import child_name
+from cinderbank.policy.volume_selection import child_name
 from cinderbank.ports.bank import Unreadable
 
 START = datetime(2027, 1, 1, tzinfo=UTC)
@@ -50,7 +50,7 @@ class Bank:
         return Planned(claim, {"kind": "VolumeRestore", "metadata": {}, "spec": {}, "status": failed})
 
     def choose(self):
-        return one_run.of_one_run(self.plan(dict.fromkeys(self.claims)), self.plan)
+        return common_run.of_one_run(self.plan(dict.fromkeys(self.claims)), self.plan)
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_the_newest_run_with_every_claim_is_taken(a, b, expected):
 
 
 def test_a_run_that_is_found_in_the_last_step_counts():
-    steps = {second: f"q/{second}" for second in range(10, 9 + one_run.MOST_STEPS + 1)}
+    steps = {second: f"q/{second}" for second in range(10, 9 + common_run.MOST_STEPS + 1)}
     assert [each.resolved.backup_id for each in Bank(a={0: "p/1", **steps}, b={1: "p/1"}).choose()] == ["a@0", "b@1"]
 
 
@@ -92,12 +92,12 @@ def test_a_search_that_is_cut_short_says_so():
     bank = Bank(a={n * 10: f"p/{n}" for n in range(99)}, b={n * 10 + 5: f"q/{n}" for n in range(99)})
     with pytest.raises(InvalidSpec, match=r"not complete.*--as-of"):
         bank.choose()
-    assert bank.rounds == one_run.MOST_STEPS + 1
+    assert bank.rounds == common_run.MOST_STEPS + 1
 
 
 def test_idle_claims_join_the_run_but_do_not_choose_it():
     bank = Bank(later={0: "p/1", 500: "p/2"}, earlier={-500: "p/0"}, same={2: "p/1"}, never={})
-    found = one_run.in_same_run([planned("a", 1, "p/1")], bank.plan(dict.fromkeys(bank.claims)), bank.plan)
+    found = common_run.in_same_run([planned("a", 1, "p/1")], bank.plan(dict.fromkeys(bank.claims)), bank.plan)
     assert [each.resolved.backup_id for each in found] == ["later@0", "same@2"]
 
 

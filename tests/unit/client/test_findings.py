@@ -10,10 +10,16 @@ import pytest
 import yaml
 
 from cinderbank.client.advice import advice, problems
-from cinderbank.client.bundle import without_secrets
 from cinderbank.client.clouds import read_cloud
 from cinderbank.client.cluster import credentials_named, credentials_of
-from cinderbank.client.doctor import Finding, encryption_finding, formats_finding, quota_finding, size_finding
+from cinderbank.client.diagnostics.doctor import (
+    Finding,
+    encryption_finding,
+    formats_finding,
+    quota_finding,
+    size_finding,
+)
+from cinderbank.client.diagnostics.support_bundle import without_secrets
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import QuotaLeft, VolumeFacts
 

@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from cinderbank.client.object_logs import parsed
+from cinderbank.client.diagnostics.object_logs import parsed
 from cinderbank.logs import JsonFormatter, TextFormatter, logging_about
 
 

@@ -4,9 +4,9 @@ import pytest
 
 from cinderbank.api.view import view
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
-from cinderbank.client.policy_changes import manager_of
-from cinderbank.client.policy_words import described, schedule_in_words
-from cinderbank.client.stateful_set_labels import exact_labels
+from cinderbank.client.policy.descriptions import described, schedule_in_words
+from cinderbank.client.policy.stateful_set_labels import exact_labels
+from cinderbank.client.policy.updates import manager_of
 from cinderbank.errors import InvalidSpec
 
 APP, ROLE = {"app": "db"}, {"role": "server"}

@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from cinderbank.client.plan import Planned
-from cinderbank.client.runs_apart import with_runs_apart
+from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.mixed_runs import with_runs_apart
 from tests.unit.policy.children import volume_id
 from tests.unit.policy.nights import HOOKED, nights, number_of
 from tests.unit.policy.test_servers import OF_DB, with_servers

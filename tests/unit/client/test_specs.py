@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.client.specs import with_fields
+from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec
 
 

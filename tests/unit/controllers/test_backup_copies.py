@@ -5,18 +5,18 @@ from types import SimpleNamespace
 
 import pytest
 
-from cinderbank.api.deprecated import owes_copies
+from cinderbank.api.compat import owes_copies
 from cinderbank.api.volume_backup import VolumeBackupStatus
-from cinderbank.bank import state
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.controllers.backup_copies import BackupCopies
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.metadata import state
+from cinderbank.compat.backup_copies import BackupCopies
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning, TransferSucceeded
 from cinderbank.kube.objects import key_of
 from cinderbank.kube.paths import crd_path, namespace_path, object_path
-from cinderbank.kube.records import StatusWriter
+from cinderbank.kube.status_writer import StatusWriter
 from cinderbank.model import FINALIZER
-from cinderbank.runs.record import Phase, Report
+from cinderbank.runs.state import Phase, Report
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.pipeline import ProgressMeter
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, bank_on, sample

@@ -9,8 +9,8 @@ import pytest
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.config import SettingsError, load_settings
-from cinderbank.controllers.context import Banks
-from cinderbank.controllers.roles import AllowedRoles
+from cinderbank.controllers.context.clients import Banks
+from cinderbank.controllers.context.iam_roles import AllowedRoles
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import KubeSecrets
 from cinderbank.kube.paths import secret_path

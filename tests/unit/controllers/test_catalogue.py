@@ -12,13 +12,14 @@ import pytest
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.api.recovery_point import point_name
-from cinderbank.bank import layout, shelves
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog import volume_listing
+from cinderbank.bank.format.records import BankHeader, Seal, Tomb
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.marks import BankHeader, Seal, Tomb
-from cinderbank.bank.scrub import Damage, Report
-from cinderbank.controllers import recovery_points as module
-from cinderbank.controllers.recovery_points import BUSY_SECONDS, SLICE, Catalogue
+from cinderbank.bank.metadata.damage_reports import Damage, Report
+from cinderbank.controllers.bank import recovery_points as module
+from cinderbank.controllers.bank.recovery_points import BUSY_SECONDS, SLICE, Catalogue
 from cinderbank.errors import Conflict, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import VolumeId
 from cinderbank.kube.objects import BACKUP_BANK, Key
@@ -248,7 +249,7 @@ def test_ten_thousand_backups_cost_what_is_mirrored_of_them() -> None:
     verbs = Counter(verb for verb, key in house.store.requests if key != layout.BANK)
     slices = 2
     # Sites and reports; and in each range seals in both copies, and tombs.
-    assert verbs == {"GET": 2 * 250, "LIST": slices * (2 + 3 * (1 + shelves.RANGES))}
+    assert verbs == {"GET": 2 * 250, "LIST": slices * (2 + 3 * (1 + volume_listing.RANGES))}
     assert Counter(verb for verb, _ in house.api.requests) == {"LIST": slices, "POST": 250, "PATCH": 250}
 
 

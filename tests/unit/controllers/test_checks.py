@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from cinderbank.api.bank_check import BankCheckStatus
-from cinderbank.controllers.bank import CheckReconciler, seed_of
+from cinderbank.controllers.bank.reconciler import CheckReconciler, seed_of
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning
-from cinderbank.kube.known import known_of
 from cinderbank.kube.objects import Key, Raw
+from cinderbank.kube.summaries import known_of
 from cinderbank.ports.jobs import CheckEnded, CheckProgress, CheckRequest, DamagedBackup
 from tests.fakes.backups import BACKUP, SITE, VOLUME
 from tests.fakes.checks import FakeCheckContext

@@ -10,12 +10,13 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank import layout, state
-from cinderbank.bank.check import Checker, Level, Plan
-from cinderbank.bank.copy_ids import newest_copy
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.marks import VOID, Cause, Tomb
-from cinderbank.controllers.bank_copies import KEPT_AFTER_DELETION, CopyReconciler, copy_ids
+from cinderbank.bank import layout
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.records import VOID, Cause, Tomb
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.copy_ids import newest_copy
+from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.controllers.bank.copies import KEPT_AFTER_DELETION, CopyReconciler, copy_ids
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import (
     BackupId,
@@ -26,8 +27,8 @@ from cinderbank.facts import (
     TransferProgress,
     TransferSucceeded,
 )
-from cinderbank.kube.known import known_of
 from cinderbank.kube.objects import BACKUP_BANK, Raw, key_of
+from cinderbank.kube.summaries import known_of
 from cinderbank.ports.jobs import CopyTransfer, Transfer
 from tests.fakes.backups import SITE, VOLUME, back_up, sample
 from tests.fakes.clock import FakeClock

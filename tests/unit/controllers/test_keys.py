@@ -12,8 +12,8 @@ import pytest
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_status import EncryptionStatus
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.controllers.context import Banks
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.controllers.context.clients import Banks
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import KubeSecrets
 

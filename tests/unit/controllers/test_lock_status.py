@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from cinderbank.api.view import RecoveryPoint, VolumeBackup
-from cinderbank.bank.locks import Lock
-from cinderbank.bank.versions import LockMode
+from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.store.versions import LockMode
 from cinderbank.facts import JobAbsent
 from tests.fakes.backups import BACKUP, NOW, SITE, back_up, bank_on, sample
 from tests.fakes.versioned_store import VersionedMemoryStore

@@ -6,12 +6,12 @@ import pytest
 
 from cinderbank.app import Operator
 from cinderbank.bank import layout
-from cinderbank.bank.check import Checker, Level, Plan
+from cinderbank.bank.verify.check import Checker, Level, Plan
 from cinderbank.config import Settings
-from cinderbank.controllers.bank import BankReconciler
-from cinderbank.controllers.bank_losses import Losses
-from cinderbank.controllers.recovery_points import SLICE
-from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler
+from cinderbank.controllers.bank.lost_backups import Losses
+from cinderbank.controllers.bank.reconciler import BankReconciler
+from cinderbank.controllers.bank.recovery_points import SLICE
+from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.model import parse_duration

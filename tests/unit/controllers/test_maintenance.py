@@ -12,7 +12,7 @@ import pytest
 from cinderbank.api.backup_bank import BackupBankSpec, ScheduledCheck
 from cinderbank.api.bank_check import BankCheckSpec, CheckLevel
 from cinderbank.api.bank_status import BackupBankStatus
-from cinderbank.controllers.bank import KEPT_CHECKS, maintain, make_check
+from cinderbank.controllers.bank.reconciler import KEPT_CHECKS, maintain, make_check
 from cinderbank.errors import Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning
 from cinderbank.kube.objects import BACKUP_BANK, Key, Raw

@@ -3,15 +3,15 @@
 import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.controllers.claim_restores import ClaimRestores
-from cinderbank.controllers.populator import CLAIM_LIST, POLL_SECONDS, PROVISIONER, Populator
+from cinderbank.controllers.context.restore_index import ClaimRestores
+from cinderbank.controllers.pvc.populator import CLAIM_LIST, POLL_SECONDS, PROVISIONER, Populator
 from cinderbank.errors import Forbidden, InvalidSpec
-from cinderbank.kube.claims import SELECTED_NODE
-from cinderbank.kube.known import child_of
 from cinderbank.kube.objects import CLAIM, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, key_of
 from cinderbank.kube.paths import claim_path, collection_path, object_path
+from cinderbank.kube.pvc.client import SELECTED_NODE
+from cinderbank.kube.summaries import child_of
 from cinderbank.model import kubernetes_time
-from cinderbank.runs.claim import CSI_DRIVER
+from cinderbank.runs.pvc.interface import CSI_DRIVER
 from tests.fakes.context import FakeContext
 from tests.fakes.kube import FakeKube
 

@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.bank_conditions import BankFound, refusal
 from cinderbank.api.bank_status import BackupBankStatus, EncryptionStatus
-from cinderbank.api.bank_verdict import BankFound, refusal
-from cinderbank.bank.health import OtherWriters
-from cinderbank.bank.keyring import Opening
-from cinderbank.controllers import bank as work
-from cinderbank.controllers.bank import BankReconciler
-from cinderbank.controllers.recovery_points import Catalogue
+from cinderbank.bank.metadata.keyring import Opening
+from cinderbank.bank.verify.store_check import OtherWriters
+from cinderbank.controllers.bank import reconciler as work
+from cinderbank.controllers.bank.reconciler import BankReconciler
+from cinderbank.controllers.bank.recovery_points import Catalogue
 from cinderbank.errors import CinderbankError, Forbidden, Unavailable
 from cinderbank.facts import BackupCount, BackupId, StoreCapabilities
 from cinderbank.kube.objects import BACKUP_BANK, Key, Raw

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.api.bank_verdict import SITE_SHARED, BankFound, judge_bank, refusal
-from cinderbank.bank.health import OtherWriters
+from cinderbank.api.bank_conditions import SITE_SHARED, BankFound, judge_bank, refusal
+from cinderbank.bank.verify.store_check import OtherWriters
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import StoreCapabilities
 

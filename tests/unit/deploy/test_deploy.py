@@ -13,7 +13,7 @@ import yaml
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.config import load_settings
-from cinderbank.kube.lease import NAME
+from cinderbank.kube.leader_election import NAME
 
 ROOT = Path(__file__).resolve().parents[3]
 DEPLOY = ROOT / "deploy"

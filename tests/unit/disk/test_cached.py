@@ -9,12 +9,12 @@ from contextlib import closing
 
 import pytest
 
-from cinderbank.bank.collect import CollectRules, collect
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import for_each
-from cinderbank.disk.cached import CACHE_BYTES, CachedDisk
-from cinderbank.disk.server import served
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.store.interface import for_each
 from cinderbank.errors import InvalidSpec
+from cinderbank.nbd.cached_disk import CACHE_BYTES, CachedDisk
+from cinderbank.nbd.server import served
 from tests.fakes.backups import BACKUP, CHUNK, SITE, back_up, bank_on, sample
 from tests.fakes.nbd_client import READ, SIMPLE, request
 from tests.fakes.object_store import MemoryStore

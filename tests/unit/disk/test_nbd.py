@@ -7,8 +7,8 @@ import struct
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.reader import BackupReader
-from cinderbank.disk.cached import CachedDisk
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.nbd.cached_disk import CachedDisk
 from tests.fakes.backups import BACKUP, CHUNK, SITE, back_up, sample
 from tests.fakes.nbd_client import (
     DISCONNECT,

@@ -8,8 +8,8 @@ from contextlib import ExitStack, closing
 import pytest
 
 from cinderbank.errors import SourceGone
-from cinderbank.files.guestfish import Guestfish, GuestfishError
-from cinderbank.files.volume import Volume
+from cinderbank.file_restore.filesystems import Volume
+from cinderbank.file_restore.guestfish import Guestfish, GuestfishError
 
 ONE_EMPTY_DISK = """
 fail() { echo "libguestfs: error: $1" >&2; }

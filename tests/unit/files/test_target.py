@@ -12,8 +12,8 @@ import tarfile
 import pytest
 
 from cinderbank.errors import DataCorrupt, InvalidSpec
-from cinderbank.files.members import Member, as_tar, attribute_field, name_of, shown
-from cinderbank.files.target import write_file, write_tree
+from cinderbank.file_restore.archive import Member, as_tar, attribute_field, name_of, shown
+from cinderbank.file_restore.extract import write_file, write_tree
 
 
 def member(name, content=b"", kind=tarfile.REGTYPE, to="", mode=0o644):

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import JobFailed, JobRunning, LostRanges, TransferProgress, TransferSucceeded
 from cinderbank.jobs.job import (
@@ -39,7 +39,7 @@ from cinderbank.ports.jobs import (
     DamagedBackup,
     RestoreTransfer,
 )
-from cinderbank.s3.http import S3Credentials, S3Location
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.transfer.pipeline import ProgressMeter
 from tests.fakes.backups import BACKUP, IMAGE, OTHER_BACKUP, SITE, VOLUME, backup_transfer
 

@@ -14,13 +14,13 @@ import pytest
 
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import JobFailed, JobRunning
+from cinderbank.jobs.credential_renewal import renewed_file
 from cinderbank.jobs.job import CHECK, TRANSFER, Job, JobAccess, JobBank
 from cinderbank.jobs.processes import JobProcesses
-from cinderbank.jobs.renewal import renewed_file
 from cinderbank.kube.jobs import IDENTITY_VOLUME, KubeJobs
 from cinderbank.ports.jobs import CheckEnded, CheckRequest
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.web_identity import WebIdentity
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.web_identity import WebIdentity
 from tests.fakes.backups import SITE, back_up, sample
 from tests.fakes.s3_server import serving
 from tests.fakes.sts import ROLE, Expiring, signer

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
 from cinderbank.errors import Conflict, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning, LostRanges, TransferProgress, TransferSucceeded
 from cinderbank.jobs import job as of_jobs
@@ -31,7 +31,7 @@ from cinderbank.ports.jobs import (
     CollectionRequest,
     DamagedBackup,
 )
-from cinderbank.s3.http import S3Credentials, S3Location
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer
 
 SECRET = "very-secret-key-0123456789"

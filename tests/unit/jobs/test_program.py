@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.layout import ulid
 from cinderbank.cli.job import do
 from cinderbank.errors import InvalidSpec
@@ -24,8 +24,8 @@ from cinderbank.facts import TransferSucceeded
 from cinderbank.jobs.job import Job, JobAccess, JobBank, Request
 from cinderbank.jobs.processes import environment, job_command
 from cinderbank.ports.jobs import CheckEnded, CheckRequest, CollectionEnded, CollectionRequest, CopyTransfer
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, backup_transfer, bank_on, sample
 from tests.fakes.copies import read_all
 from tests.fakes.s3_server import Answer, S3Server, serving

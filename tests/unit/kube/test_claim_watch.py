@@ -6,10 +6,10 @@ import tracemalloc
 
 import pytest
 
-from cinderbank.controllers.populator import Populator
+from cinderbank.controllers.pvc.populator import Populator
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
-from cinderbank.kube.claim_watch import AGAIN_SECONDS, BEGINNING, FAILED_SECONDS, REFUSED_SECONDS, ClaimWatch
 from cinderbank.kube.client import LIST_CHUNK
+from cinderbank.kube.pvc.watch import AGAIN_SECONDS, BEGINNING, FAILED_SECONDS, REFUSED_SECONDS, ClaimWatch
 from tests.fakes.context import FakeContext
 
 SOURCE = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "nightly"}

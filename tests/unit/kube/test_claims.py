@@ -8,10 +8,11 @@ from typing import Any
 
 import pytest
 
-from cinderbank.controllers.context import Cloud, claims_refusal
+from cinderbank.controllers.context.clients import Cloud, claims_refusal
 from cinderbank.errors import Forbidden
 from cinderbank.facts import VolumeId
-from cinderbank.kube.claims import (
+from cinderbank.kube.client import KubeApi, Secret
+from cinderbank.kube.pvc.client import (
     KubeClaims,
     claim_body,
     claim_facts,
@@ -19,8 +20,7 @@ from cinderbank.kube.claims import (
     persistent_volume_facts,
     quantity_bytes,
 )
-from cinderbank.kube.client import KubeApi, Secret
-from cinderbank.runs.claim import (
+from cinderbank.runs.pvc.interface import (
     CSI_DRIVER,
     ClaimedVolume,
     NewClaim,

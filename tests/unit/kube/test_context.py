@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.controllers.bank_copies import CopyReconciler
-from cinderbank.controllers.policy_objects import holds_backup
-from cinderbank.controllers.runs import RestoreReconciler
+from cinderbank.controllers.bank.copies import CopyReconciler
+from cinderbank.controllers.policy.objects import holds_backup
+from cinderbank.controllers.runs.reconciler import RestoreReconciler
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, BankFacts, Named, VolumeId
 from cinderbank.kube.objects import Key

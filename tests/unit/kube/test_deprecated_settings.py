@@ -3,7 +3,7 @@
 import pytest
 
 from cinderbank.config import load_settings
-from cinderbank.kube.records import StatusWriter, WriteLimit
+from cinderbank.kube.status_writer import StatusWriter, WriteLimit
 from cinderbank.metrics import Metrics
 from tests.fakes.kube import FakeKube
 

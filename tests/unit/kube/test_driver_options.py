@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from cinderbank.kube.claims import claim_body, claim_facts, persistent_volume_body, persistent_volume_facts
-from cinderbank.kube.driver_options import class_facts
-from cinderbank.runs.claim import CSI_DRIVER, ClaimedVolume, NewClaim, NewPersistentVolume, ReclaimPolicy
+from cinderbank.kube.pvc.client import claim_body, claim_facts, persistent_volume_body, persistent_volume_facts
+from cinderbank.kube.pvc.driver_options import class_facts
+from cinderbank.runs.pvc.interface import CSI_DRIVER, ClaimedVolume, NewClaim, NewPersistentVolume, ReclaimPolicy
 
 CLAIM = ClaimedVolume("data", "restored-1", "fast", ("ReadWriteOnce",))
 CLASS = {

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler
+from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler
 from cinderbank.facts import GIB, JobRunning, VolumeId
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Key
-from cinderbank.kube.queue import Turns, WorkQueue
+from cinderbank.kube.work_queue import Turns, WorkQueue
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD
 from tests.fakes.bank import Session

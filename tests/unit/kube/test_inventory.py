@@ -6,9 +6,9 @@ from typing import Any
 
 from cinderbank.facts import VolumeId
 from cinderbank.kube.inventory import Inventory
-from cinderbank.kube.known import known_of
 from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, key_of
-from cinderbank.policy.selection import child_name, labels_of
+from cinderbank.kube.summaries import known_of
+from cinderbank.policy.volume_selection import child_name, labels_of
 from tests.fakes.clock import START
 
 VOLUME = VolumeId("11111111-2222-4333-8444-555555555555")

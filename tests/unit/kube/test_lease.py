@@ -14,7 +14,7 @@ from kubernetes.client import ApiClient, Configuration
 
 from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.lease import LEASE_SECONDS, LOOK_SECONDS, RENEW_SECONDS, Lease, may_hold
+from cinderbank.kube.leader_election import LEASE_SECONDS, LOOK_SECONDS, RENEW_SECONDS, Lease, may_hold
 from tests.fakes.kube import FakeKube, Object
 from tests.sweeps import sampled
 
@@ -198,7 +198,7 @@ def test_a_deleted_lease_stays_with_its_leader() -> None:
 def test_a_process_ends_although_a_thread_blocks_the_interpreter() -> None:
     code = """
 import ctypes, signal
-from cinderbank.kube.lease import end_process_after
+from cinderbank.kube.leader_election import end_process_after
 end_process_after(600)
 end_process_after(0)
 assert signal.getitimer(signal.ITIMER_REAL) == (0, 0)

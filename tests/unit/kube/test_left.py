@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 from cinderbank.api.backup_bank import Limits
-from cinderbank.controllers.left import PATIENCE, LeftInCloud
-from cinderbank.controllers.runs import BackupReconciler
+from cinderbank.controllers.context.orphans import PATIENCE, LeftInCloud
+from cinderbank.controllers.runs.reconciler import BackupReconciler
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw, key_of
 from cinderbank.kube.paths import claim_path, namespace_path, object_path, persistent_volume_path
-from cinderbank.kube.records import KubeEvents, StatusWriter
+from cinderbank.kube.status_writer import KubeEvents, StatusWriter
 from cinderbank.metrics import Metrics
 from cinderbank.runs.intents import BACKUP_TAG
 from tests.fakes.bank import FakeBank

@@ -11,7 +11,7 @@ import pytest
 from cinderbank.app import Operator
 from cinderbank.client.advice import problems
 from cinderbank.config import Settings
-from cinderbank.controllers.failing import FailingTicks
+from cinderbank.controllers.error_status import FailingTicks
 from cinderbank.errors import Forbidden
 from cinderbank.kube import watch
 from cinderbank.kube.client import connect

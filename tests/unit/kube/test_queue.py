@@ -17,8 +17,8 @@ from hypothesis import strategies as st
 
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.queue import LONGEST_RETRY_SECONDS, Workers, WorkQueue
 from cinderbank.kube.watch import Informer
+from cinderbank.kube.work_queue import LONGEST_RETRY_SECONDS, Workers, WorkQueue
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.stage.cloud import until
 
@@ -151,7 +151,7 @@ def test_back_off_grows_and_ends() -> None:
 
 
 def test_threads_serialise_each_key_and_do_all(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.kube.queue.FIRST_RETRY_SECONDS", 0.01)
+    monkeypatch.setattr("cinderbank.kube.work_queue.FIRST_RETRY_SECONDS", 0.01)
     queue: WorkQueue[int] = WorkQueue()
     running: set[int] = set()
     done: dict[int, int] = {}

@@ -17,8 +17,8 @@ from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.errors import SourceGone, Unavailable
 from cinderbank.facts import TransferProgress
 from cinderbank.kube.client import KubeApi, error_of
-from cinderbank.kube.records import KubeEvents, KubeRecords, StatusWriter
-from cinderbank.runs.record import Memory, Phase, Report
+from cinderbank.kube.status_writer import KubeEvents, KubeRecords, StatusWriter
+from cinderbank.runs.state import Memory, Phase, Report
 
 
 def test_every_character_reaches_the_api_server_which_reads_an_apply_as_yaml() -> None:

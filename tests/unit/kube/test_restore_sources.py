@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.controllers.runs import RestoreReconciler, of_recovery_point, of_volume_backup
+from cinderbank.controllers.runs.reconciler import RestoreReconciler, of_recovery_point, of_volume_backup
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import Named
 from cinderbank.kube.objects import key_of

@@ -1,10 +1,10 @@
 """Tests the numbers by which an uninstallation warns."""
 
-from cinderbank.controllers.claim_restores import ClaimRestores
+from cinderbank.controllers.context.restore_index import ClaimRestores
+from cinderbank.kube.active_runs import COUNT_SECONDS, NAME, REFUSED_SECONDS, RunningWork
 from cinderbank.kube.inventory import Inventory
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.running import COUNT_SECONDS, NAME, REFUSED_SECONDS, RunningWork
 from tests.fakes.kube import FakeKube
 
 PATH = f"/api/v1/namespaces/home/configmaps/{NAME}"

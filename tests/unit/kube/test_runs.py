@@ -11,15 +11,15 @@ import pytest
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreStatus
 from cinderbank.backup.steps import BackupMemory
-from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler, blocked_seconds, next_seconds
+from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, blocked_seconds, next_seconds
 from cinderbank.errors import BrokenInvariant, Conflict, Forbidden, Unavailable
 from cinderbank.facts import BackupId, Condition, Resolved
 from cinderbank.kube.objects import Key, Raw, key_of
-from cinderbank.kube.queue import LONGEST_RETRY_SECONDS, Work, reconcile
+from cinderbank.kube.work_queue import LONGEST_RETRY_SECONDS, Work, reconcile
 from cinderbank.metrics import Metrics
 from cinderbank.restore.steps import RestoreMemory
-from cinderbank.runs.record import Memory, Outcome, Phase, Report
-from cinderbank.runs.tick import TickResult
+from cinderbank.runs.reconcile import TickResult
+from cinderbank.runs.state import Memory, Outcome, Phase, Report
 from tests.fakes.context import FakeContext
 
 NOW = datetime(2026, 11, 22, 20, 0, tzinfo=UTC)

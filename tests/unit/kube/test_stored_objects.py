@@ -3,7 +3,7 @@
 import pytest
 
 from cinderbank.api.kinds import RESOURCES
-from cinderbank.kube.known import known_of
+from cinderbank.kube.summaries import known_of
 from tests.stage.releases import RELEASES, stored
 
 KINDS = {each.kind: each for each in RESOURCES}

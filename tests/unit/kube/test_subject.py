@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from cinderbank import lineage
-from cinderbank.controllers.runs import RestoreReconciler
+from cinderbank.controllers.runs.reconciler import RestoreReconciler
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
 from cinderbank.facts import ServerFacts
 from cinderbank.kube.objects import VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import claim_path, object_path, persistent_volume_path
-from cinderbank.runs.claim import CSI_DRIVER, TAG
+from cinderbank.runs.pvc.interface import CSI_DRIVER, TAG
 from tests.fakes.nova import FakeNova
 from tests.unit.kube.test_left import BACKUP, PATH, VOLUME, House
 from tests.unit.policy import test_work as policies

@@ -10,11 +10,11 @@ from unittest.mock import patch
 
 import pytest
 
-from cinderbank.controllers.runs import BackupReconciler, RestoreReconciler
+from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler
 from cinderbank.errors import Conflict, InvalidSpec, OverQuota
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.queue import Turns, WorkQueue
+from cinderbank.kube.work_queue import Turns, WorkQueue
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.transfers import FakeTransfers
 from tests.unit.kube.test_left import BACKUP, House

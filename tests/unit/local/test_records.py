@@ -13,7 +13,7 @@ import pytest
 from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.local.records import FileRecords, Raw, RunFolder
 from cinderbank.runs.intents import LOST
-from cinderbank.runs.record import Intent, Outcome, Phase, Report
+from cinderbank.runs.state import Intent, Outcome, Phase, Report
 from tests.stage.site import backup, restore
 
 NOW = datetime(2026, 12, 25, tzinfo=UTC)

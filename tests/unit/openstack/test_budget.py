@@ -18,7 +18,7 @@ import pytest
 import requests
 
 from cinderbank.errors import Unavailable
-from cinderbank.openstack.budget import Budget
+from cinderbank.openstack.rate_limit import Budget
 from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
 from cinderbank.runs.steps import TickContext
 from tests.crash.simulation import BackupSimulation

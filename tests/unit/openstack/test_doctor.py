@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.client.doctor import examine_project
+from cinderbank.client.diagnostics.doctor import examine_project
 from tests.unit.openstack.cloud import PROJECT, Answer, Cloud
 
 BIG = {"id": "aaaaaaaa-1111-4222-8333-444444444444", "name": "big", "status": "in-use", "size": 500}

@@ -13,7 +13,7 @@ from keystoneauth1 import exceptions as keystone
 from openstack import exceptions as sdk
 
 from cinderbank import errors as ours
-from cinderbank.openstack.calls import TEXT_LIMIT, Call, mapped, refusal
+from cinderbank.openstack.http import TEXT_LIMIT, Call, mapped, refusal
 
 READ = Call("read", "volume v")
 MAKE = Call("create", "volume v", makes=True)

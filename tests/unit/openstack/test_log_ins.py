@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 
-from cinderbank.controllers import context
-from cinderbank.controllers.context import Clouds
+from cinderbank.controllers.context import clients
+from cinderbank.controllers.context.clients import Clouds
 from cinderbank.errors import AuthRefused
 from cinderbank.kube.client import Secret
-from cinderbank.openstack.budget import Budget
+from cinderbank.openstack.rate_limit import Budget
 from cinderbank.openstack.session import LogIns
 from tests.unit.openstack.cloud import Answer, Cloud
 
@@ -31,7 +31,7 @@ class House:
         self.versions: dict[str, str] = {}
         self.passwords: dict[str, str] = {}
         usual = LogIns
-        monkeypatch.setattr(context, "LogIns", lambda size: usual(size, lambda: self.seconds))
+        monkeypatch.setattr(clients, "LogIns", lambda size: usual(size, lambda: self.seconds))
         self.outcomes: Counter[str] = Counter()
         budget = Budget(10, lambda outcome: self.outcomes.update([outcome]), lambda: self.seconds, self.wait)
         self.clouds = Clouds(self, 64, folder, budget)  # type: ignore[arg-type]
@@ -45,7 +45,7 @@ class House:
         data = {"clouds.yaml": json.dumps(entry).encode()}
         return Secret(namespace, name, f"uid of {namespace}", self.versions.get(namespace, "1"), data)
 
-    def open(self, namespace: str = "team") -> context.Cloud:
+    def open(self, namespace: str = "team") -> clients.Cloud:
         return self.clouds.open(namespace, "openstack", "here")
 
     def refused(self, namespace: str = "team") -> AuthRefused:
@@ -121,7 +121,7 @@ def test_a_job_that_was_refused_has_the_operator_ask_once(house: House) -> None:
     house.cloud.login = None
     opened = house.open()
     house.cloud.login = REFUSED
-    opened.connection.session.invalidate()  # as controllers/runs.py does
+    opened.connection.session.invalidate()  # as controllers/runs/reconciler.py does
     before = house.log_ins
     for _ in range(10):
         with pytest.raises(AuthRefused):

@@ -10,7 +10,7 @@ import pytest
 from openstack.connection import Connection
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.openstack.new_server import NewServer, ServerCreator
+from cinderbank.openstack.server_creation import NewServer, ServerCreator
 from tests.unit.openstack.cloud import PROJECT, Answer, Cloud
 
 ID = "aaaaaaaa-1111-4222-8333-444444444444"

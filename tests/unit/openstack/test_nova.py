@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 from openstack.connection import Connection
 
-from cinderbank.backup.server import AttachedVolume, Flavor, Port, Server
+from cinderbank.backup.server_metadata import AttachedVolume, Flavor, Port, Server
 from cinderbank.cli.servers import server_backups
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import Attachment, ServerFacts, VolumeId

@@ -14,8 +14,8 @@ from requests import Response
 
 from cinderbank.errors import AuthRefused, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import ImageId
-from cinderbank.openstack import calls
 from cinderbank.openstack import cinder as cinder_module
+from cinderbank.openstack import http
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.session import (
@@ -264,7 +264,7 @@ def test_the_metadata_of_all_volumes_is_bounded_in_memory(
 
 
 def test_a_list_of_many_long_pages_ends(cloud: Cloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(calls, "LISTING_LIMIT_BYTES", 1 << 20)
+    monkeypatch.setattr(http, "LISTING_LIMIT_BYTES", 1 << 20)
     connection = connect_to()
     for number in range(20):
         item = {"id": f"t{number}", "name": "ssd", "description": "x" * 100_000}

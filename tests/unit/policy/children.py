@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from cinderbank.facts import VolumeFacts, VolumeId
-from cinderbank.policy.selection import Child, ChildState, child_name
+from cinderbank.policy.volume_selection import Child, ChildState, child_name
 from tests.fakes.clock import START
 
 DAY = timedelta(days=1)

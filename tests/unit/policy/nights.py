@@ -1,6 +1,6 @@
 """Runs of a policy in which some backups or hooks fail."""
 
-from cinderbank.policy.selection import RUN_LABEL, VOLUME_LABEL
+from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL
 from tests.unit.policy.test_work import BACKUPS, HOUR, TEMPLATE
 
 HOOK = {"name": "db", "podSelector": {"matchLabels": {"app": "db"}}, "before": "lock", "onError": "Continue"}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cinderbank.policy.selection import VOLUME_LABEL
+from cinderbank.policy.volume_selection import VOLUME_LABEL
 from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.test_work import BACKUPS, HOUR, House
 

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from cinderbank.controllers.policy_objects import FORGOTTEN_SECONDS, MAX_AGE_SECONDS, PolicyObjects
+from cinderbank.controllers.policy.objects import FORGOTTEN_SECONDS, MAX_AGE_SECONDS, PolicyObjects
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.objects import key_of
-from cinderbank.policy import selection
-from cinderbank.runs.claim import CSI_DRIVER
+from cinderbank.policy import volume_selection
+from cinderbank.runs.pvc.interface import CSI_DRIVER
 from tests.unit.policy.children import volume_id
 from tests.unit.policy.test_work import House
 
@@ -128,7 +128,7 @@ def _away(path: str, labels: str = "") -> Iterator[Any]:
 
 @pytest.mark.parametrize("field", ["selector", "exclude"])
 def test_more_claims_than_are_looked_at_is_told(field: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.controllers.policy_objects.MOST_CLAIMS", 2)
+    monkeypatch.setattr("cinderbank.controllers.policy.objects.MOST_CLAIMS", 2)
     claims = {"persistentVolumeClaims": {"matchLabels": LABELS}}
     chosen = claims if field == "selector" else {"volumeNames": ["v*"], "exclude": claims}
     house = House(selector=chosen, trigger="now")
@@ -136,7 +136,7 @@ def test_more_claims_than_are_looked_at_is_told(field: str, monkeypatch: pytest.
         claim(house, f"c{number}", volume_id(number), labels=LABELS)
     house.settle()
     assert house.condition("Stalled") == ("True", "TooManyClaims")
-    assert str(selection.MOST_CLAIMS) in str(house.status["conditions"])
+    assert str(volume_selection.MOST_CLAIMS) in str(house.status["conditions"])
     made = [c["spec"]["source"]["volumeID"] for c in house.children()]
     assert made == ([volume_id(1), volume_id(2)] if field == "selector" else [volume_id(3)])
     fresh = House(selector=chosen)

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cinderbank.api.deprecated import GROUP_TAG, warnings_of
+from cinderbank.api.compat import GROUP_TAG, warnings_of
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import key_of
 from cinderbank.model import FINALIZER

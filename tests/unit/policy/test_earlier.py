@@ -8,16 +8,16 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.backup.steps import BackupRequest
-from cinderbank.bank import layout, makers
+from cinderbank.bank import layout, owners
 from cinderbank.bank.bank import StoredBank
 from cinderbank.controllers.backup_origins import earlier_of
-from cinderbank.controllers.policy import PolicyReconciler
+from cinderbank.controllers.policy.reconciler import PolicyReconciler
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, PointKey
 from cinderbank.kube.inventory import Project
 from cinderbank.kube.objects import Key
-from cinderbank.policy.earlier import Home, predecessor
-from cinderbank.policy.selection import child_name, run_label
+from cinderbank.policy.adoption import Home, predecessor
+from cinderbank.policy.volume_selection import child_name, run_label
 from cinderbank.ports.bank import Made
 from tests.fakes.clock import START
 from tests.fakes.many_backups import seal_body, seal_one
@@ -199,7 +199,7 @@ def test_a_backup_that_was_deleted_since_the_search_gets_no_object():
 
 
 def test_a_search_is_sliced_shared_and_not_repeated(monkeypatch):
-    monkeypatch.setattr(makers, "SLICE_READ", 10)
+    monkeypatch.setattr(owners, "SLICE_READ", 10)
     house = rebuilt()
     for days in range(-45, 0):
         stored(house, days, policy="nightly" if days % 2 else "second")
@@ -236,8 +236,8 @@ def test_after_a_restart_backups_with_an_object_are_not_read():
 
 
 def test_one_slice_lists_a_limited_number_of_backups(monkeypatch):
-    monkeypatch.setattr(makers, "SLICE_LISTED", 4)
-    house, survey = rebuilt(), makers.Survey(lambda name: "all")
+    monkeypatch.setattr(owners, "SLICE_LISTED", 4)
+    house, survey = rebuilt(), owners.Survey(lambda name: "all")
     ids = [stored(house, days) for days in range(-10, 0)]
     for is_left in (True, True, False):
         survey.advance(house.context.open_bank().bank, ids[:9].__contains__, START)
@@ -246,11 +246,11 @@ def test_one_slice_lists_a_limited_number_of_backups(monkeypatch):
 
 
 def test_a_slow_listing_goes_on_where_it_ran_out_of_time():
-    house, survey = rebuilt(), makers.Survey(lambda name: "all")
+    house, survey = rebuilt(), owners.Survey(lambda name: "all")
     ids = [stored(house, days) for days in range(-10, 0)]
 
     def has_object_slowly(_):
-        house.clock.advance(makers.SLICE_SECONDS / 4)
+        house.clock.advance(owners.SLICE_SECONDS / 4)
         return False
 
     for _ in range(10):
@@ -260,11 +260,11 @@ def test_a_slow_listing_goes_on_where_it_ran_out_of_time():
 
 
 def test_a_round_tries_only_some_unreadable_backups_again(monkeypatch):
-    house, survey = rebuilt(), makers.Survey(lambda name: name)
+    house, survey = rebuilt(), owners.Survey(lambda name: name)
     for days in range(-10, 0):
         seal_body(house.store, key_at(START + days * DAY), b"unreadable")
     survey.advance(house.context.open_bank().bank, lambda _: False, START)
-    monkeypatch.setattr(makers, "SLICE_READ", 3)
+    monkeypatch.setattr(owners, "SLICE_READ", 3)
     house.store.requests.clear()
     for _ in range(2):
         survey.advance(house.context.open_bank().bank, lambda _: False, START)

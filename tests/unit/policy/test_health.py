@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.crypto import parse_kek
-from cinderbank.controllers.policy_objects import MOST_PROOFS
+from cinderbank.bank.format.crypto import parse_kek
+from cinderbank.controllers.policy.objects import MOST_PROOFS
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
 from cinderbank.policy.retention import drilled
 from tests.fakes.backups import back_up, bank_on

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cinderbank.controllers.policy import BATCH, PolicyReconciler
+from cinderbank.controllers.policy.reconciler import BATCH, PolicyReconciler
 from cinderbank.errors import Forbidden
 from tests.unit.policy.children import volume
 from tests.unit.policy.nights import HOOKED, finish, kept, later, nights, running

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cinderbank.policy.retention import PERIODS, Retention, Verdict, Why, judge
-from cinderbank.policy.selection import Child, ChildState
+from cinderbank.policy.volume_selection import Child, ChildState
 from tests.unit.policy.children import DAY, child, made_at
 
 UTC = ZoneInfo("Etc/UTC")

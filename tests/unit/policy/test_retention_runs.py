@@ -12,11 +12,11 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from cinderbank.controllers.policy import BATCH
+from cinderbank.controllers.policy.reconciler import BATCH
 from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.kube.objects import key_of
-from cinderbank.policy.selection import POLICY_LABEL, RUN_LABEL, VOLUME_LABEL, child_name, labels_of
+from cinderbank.policy.volume_selection import POLICY_LABEL, RUN_LABEL, VOLUME_LABEL, child_name, labels_of
 from tests.fakes.clock import START
 from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.test_work import BACKUPS, HOUR, POLICIES, House, SimpleKey, remaining
@@ -344,7 +344,7 @@ def test_what_the_bank_holds_never_falls_below_the_promise(
             house.put_child(number, START + timedelta(days=day), state)
     house.clouds.found = [volume(n) for n in range(len(volumes))]
     with pytest.MonkeyPatch.context() as fewer:
-        fewer.setattr("cinderbank.controllers.policy.BATCH", 2)
+        fewer.setattr("cinderbank.controllers.policy.reconciler.BATCH", 2)
         house.settle(200)
     left = {raw["metadata"]["name"] for raw in house.children() if "deletionTimestamp" not in raw["metadata"]}
     complete_days = [day for day, run in enumerate(zip(*volumes, strict=False)) if set(run) == {"G"}]

@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from cinderbank.policy.schedule import Run, RunMemory, RunRules, ended, judge_runs, plan_run, read_timetable
-from cinderbank.policy.selection import ChildState, trigger_digest
+from cinderbank.policy.volume_selection import ChildState, trigger_digest
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, made_at, volume_id
 

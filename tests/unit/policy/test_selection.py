@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cinderbank.facts import VolumeId
-from cinderbank.policy.selection import (
+from cinderbank.policy.volume_selection import (
     POLICY_LABEL,
     RUN_LABEL,
     VOLUME_LABEL,

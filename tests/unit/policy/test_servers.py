@@ -8,7 +8,7 @@ import pytest
 
 from cinderbank.errors import Unavailable
 from cinderbank.facts import ServerFacts
-from cinderbank.policy.selection import RUN_LABEL, VOLUME_LABEL
+from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL
 from cinderbank.runs.intents import BACKUP_TAG
 from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.test_work import BACKUPS, HOUR, House

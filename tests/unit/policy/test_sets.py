@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cinderbank.controllers.policy_sets import divide, sets_of
+from cinderbank.controllers.policy.sets import divide, sets_of
 from cinderbank.facts import VolumeId
 from tests.fakes.clock import START
 

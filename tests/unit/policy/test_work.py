@@ -11,12 +11,12 @@ import pytest
 from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.api.volume_backup_policy import OF_EACH_BACKUP, Template
 from cinderbank.bank.bank import StoredBank
-from cinderbank.controllers.policy import BATCH, PolicyReconciler
+from cinderbank.controllers.policy.reconciler import BATCH, PolicyReconciler
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId, BankFacts, VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw, key_of
-from cinderbank.kube.records import KubeEvents, StatusWriter
-from cinderbank.policy.selection import RUN_LABEL, VOLUME_LABEL, child_name, labels_of
+from cinderbank.kube.status_writer import KubeEvents, StatusWriter
+from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL, child_name, labels_of
 from tests.fakes.clock import START, FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.context import FakeContext

@@ -24,7 +24,7 @@ from cinderbank.policy.schedule import (
     plan_run,
     read_timetable,
 )
-from cinderbank.policy.selection import Child, ChildState, child_name
+from cinderbank.policy.volume_selection import Child, ChildState, child_name
 from tests.unit.policy.children import volume_id
 from tests.unit.policy.zones import YEAR, jumps
 

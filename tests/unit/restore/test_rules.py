@@ -28,14 +28,14 @@ from cinderbank.facts import (
     VolumeId,
 )
 from cinderbank.restore import steps as r
-from cinderbank.restore.fidelity import DeleteImageMetadata, NoteLosses, SetBootable, SetImageMetadata
+from cinderbank.restore.image_properties import DeleteImageMetadata, NoteLosses, SetBootable, SetImageMetadata
 from cinderbank.restore.placement import Placement, Plan, Survey, Wanted, Why
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory
 from cinderbank.runs import steps
 from cinderbank.runs.intents import BACKUP_TAG, RESTORE_TAG
-from cinderbank.runs.record import Outcome, Phase, Transport
 from cinderbank.runs.rules import still_there
+from cinderbank.runs.state import Outcome, Phase, Transport
 from tests.builders import (
     LONG_AGO,
     found_backup,

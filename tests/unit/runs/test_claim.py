@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cinderbank.errors import Retryable
-from cinderbank.runs.claim import (
+from cinderbank.runs.pvc.interface import (
     ACCESS_MODES,
     CSI_DRIVER,
     FILE_SYSTEMS,

@@ -3,8 +3,8 @@
 import pytest
 
 from cinderbank.lineage import RESTORE_UID
-from cinderbank.runs.claim_creator import MANAGED_BY, MANAGER_TAG, OWNER_TAG, creator_of, creator_tags
-from cinderbank.runs.claim_metadata import ClaimMetadata
+from cinderbank.runs.pvc.creator import MANAGED_BY, MANAGER_TAG, OWNER_TAG, creator_of, creator_tags
+from cinderbank.runs.pvc.metadata import ClaimMetadata
 
 DATABASE = {"apiVersion": "db.example.com/v1", "kind": "Database", "name": "pg"}
 STATEFUL_SET = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "pg"}

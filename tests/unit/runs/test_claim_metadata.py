@@ -7,9 +7,9 @@ import json
 import pytest
 
 from cinderbank.api import run_status as status
-from cinderbank.bank.marks import MAX_TEXT
+from cinderbank.bank.format.records import MAX_TEXT
 from cinderbank.lineage import CLAIM_METADATA_TAG
-from cinderbank.runs.claim_metadata import OTHERS, ClaimMetadata, metadata_of, metadata_tags, portable, without_owner
+from cinderbank.runs.pvc.metadata import OTHERS, ClaimMetadata, metadata_of, metadata_tags, portable, without_owner
 
 
 def stored(text):

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
+from cinderbank.backup.reconcile import BACKUP, backup_conditions
 from cinderbank.backup.steps import BackupMemory
-from cinderbank.backup.tick import BACKUP, backup_conditions
 from cinderbank.facts import Condition
-from cinderbank.restore.tick import RESTORE, restore_conditions
+from cinderbank.restore.reconcile import RESTORE, restore_conditions
 from cinderbank.runs.conditions import Situation, phase_of
-from cinderbank.runs.record import LastError, Memory, Outcome, Phase, Temporary
+from cinderbank.runs.state import LastError, Memory, Outcome, Phase, Temporary
 from tests.builders import (
     LONG_AGO,
     backup_request,

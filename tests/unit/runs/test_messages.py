@@ -8,7 +8,7 @@ import pytest
 
 from cinderbank.errors import ResourceFailed
 from cinderbank.facts import UserMessage
-from cinderbank.runs import failure
+from cinderbank.runs import retry
 from tests.builders import backup_observed
 
 NOW = datetime(2026, 11, 22, tzinfo=UTC)
@@ -20,19 +20,19 @@ def said(event_id: str, resource_id: str = "v1", text: str = "its words") -> Use
 
 def why(found: list[UserMessage], action: str) -> ResourceFailed:
     look = backup_observed(messages=found)
-    return failure.cinder_failure(look, "it failed", "Why", "v1", action)
+    return retry.cinder_failure(look, "it failed", "Why", "v1", action)
 
 
 @pytest.mark.parametrize(
     ("event_id", "action", "words"),
     [
-        ("VOLUME_VOLUME_003_004", failure.UPLOAD_TO_IMAGE, "image_size_cap"),
+        ("VOLUME_VOLUME_003_004", retry.UPLOAD_TO_IMAGE, "image_size_cap"),
         # What Cinder 29 files when Glance 33 answers 413 because of image_size_cap.
-        ("VOLUME_VOLUME_003_006", failure.UPLOAD_TO_IMAGE, "image_size_cap"),
-        ("VOLUME_VOLUME_001_003", failure.SCHEDULE, "capacity"),
-        ("VOLUME_VOLUME_001_006", failure.SCHEDULE, "quota"),
-        ("VOLUME_VOLUME_005_007", failure.COPY_FROM_IMAGE, "conversion directory"),
-        ("nonsense", failure.SCHEDULE, "its words"),
+        ("VOLUME_VOLUME_003_006", retry.UPLOAD_TO_IMAGE, "image_size_cap"),
+        ("VOLUME_VOLUME_001_003", retry.SCHEDULE, "capacity"),
+        ("VOLUME_VOLUME_001_006", retry.SCHEDULE, "quota"),
+        ("VOLUME_VOLUME_005_007", retry.COPY_FROM_IMAGE, "conversion directory"),
+        ("nonsense", retry.SCHEDULE, "its words"),
     ],
 )
 def test_the_way_out(event_id: str, action: str, words: str) -> None:

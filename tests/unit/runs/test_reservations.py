@@ -6,11 +6,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from cinderbank.client.doctor import quota_finding
+from cinderbank.client.diagnostics.doctor import quota_finding
 from cinderbank.facts import QuotaLeft, VolumeFacts
 from cinderbank.runs.intents import BACKUP_TAG
 from cinderbank.runs.quota import Need, Part, Question, Standing
-from cinderbank.runs.reservations import Reservations
+from cinderbank.runs.quota_reservations import Reservations
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 NEW = Standing(Need(10, volume=Part.LATER))

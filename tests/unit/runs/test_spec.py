@@ -16,8 +16,8 @@ from cinderbank.facts import BackupId, BackupSelector, VolumeId
 from cinderbank.model import camel_case, parse_duration
 from cinderbank.restore.placement import Wanted
 from cinderbank.restore.steps import ClaimRequest, OnDelete, RestoreRequest
-from cinderbank.runs.claim import ReclaimPolicy, VolumeMode
-from cinderbank.runs.record import Timeouts, Transport
+from cinderbank.runs.pvc.interface import ReclaimPolicy, VolumeMode
+from cinderbank.runs.state import Timeouts, Transport
 
 VOLUME = "0f6c2d7e-6d3e-4a52-9d6c-0a4e5b1f7c11"
 BACKUP = BackupId("01JD0000000000000000000000")

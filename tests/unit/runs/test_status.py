@@ -30,8 +30,8 @@ from cinderbank.facts import (
 )
 from cinderbank.restore.placement import Placement, Plan, Warned, Why
 from cinderbank.restore.steps import RestoreMemory
-from cinderbank.runs.claim import ClaimedVolume, VolumeMode
-from cinderbank.runs.record import Intent, LastError, Outcome, Phase, Report, Temporary, Transport
+from cinderbank.runs.pvc.interface import ClaimedVolume, VolumeMode
+from cinderbank.runs.state import Intent, LastError, Outcome, Phase, Report, Temporary, Transport
 
 NOW = datetime(2026, 11, 22, 20, 0, 0, 123456, tzinfo=UTC)
 LATER = NOW + timedelta(hours=1)

@@ -9,9 +9,9 @@ from itertools import pairwise
 import pytest
 
 from cinderbank import errors
-from cinderbank.runs import failure, intents
-from cinderbank.runs.failure import again_seconds, delay_seconds, jittered, poll_seconds
-from cinderbank.runs.record import Memory, Outcome, Phase
+from cinderbank.runs import intents, retry
+from cinderbank.runs.retry import again_seconds, delay_seconds, jittered, poll_seconds
+from cinderbank.runs.state import Memory, Outcome, Phase
 from tests.fakes.clock import START
 
 LATER = START + timedelta(seconds=31)
@@ -104,30 +104,30 @@ OUTCOME = Outcome(Phase.COMPLETED, "Committed", "", START)
     ],
 )
 def test_what_ends_it(error: errors.CinderbankError, performing: bool, ends: bool) -> None:
-    noted = failure.with_error(Memory(), error, now=START, seed="u", performing=performing)
+    noted = retry.with_error(Memory(), error, now=START, seed="u", performing=performing)
     assert (noted.outcome is not None) == ends
     assert noted.last_error is not None and noted.last_error.reason == error.reason
     assert (noted.next_try_at is None) == ends
     settled = replace(Memory(), outcome=OUTCOME)
-    assert failure.with_error(settled, error, now=START, seed="u", performing=True).outcome == OUTCOME
-    around = failure.with_error(Memory(), error, now=START, seed="u", performing=performing, may_end=False)
+    assert retry.with_error(settled, error, now=START, seed="u", performing=True).outcome == OUTCOME
+    around = retry.with_error(Memory(), error, now=START, seed="u", performing=performing, may_end=False)
     assert around.outcome is None
 
 
 def test_the_same_trouble_again_too_early_changes_nothing() -> None:
     error = errors.Unavailable("x")
-    noted = failure.with_error(Memory(), error, now=START, seed="u", performing=False)
-    assert failure.with_error(noted, error, now=START, seed="u", performing=False) is noted
-    assert failure.recovered(noted, START) is noted
-    assert failure.recovered(noted, LATER).failures == 0
+    noted = retry.with_error(Memory(), error, now=START, seed="u", performing=False)
+    assert retry.with_error(noted, error, now=START, seed="u", performing=False) is noted
+    assert retry.recovered(noted, START) is noted
+    assert retry.recovered(noted, LATER).failures == 0
 
 
 def test_the_back_off_after_an_outage_grows_until_a_transfer_ran_long() -> None:
     memory = Memory()
     for _ in range(5):
         memory = intents.begun(memory, intents.TRANSFER, START, creates=True)
-        memory = failure.transfer_ended(memory, errors.Unavailable("x"), counts=False, now=START, seed="u")
+        memory = retry.transfer_ended(memory, errors.Unavailable("x"), counts=False, now=START, seed="u")
     assert memory.failures == 5
     much_later = START + timedelta(hours=1)
-    memory = failure.transfer_ended(memory, errors.Unavailable("x"), counts=False, now=much_later, seed="u")
+    memory = retry.transfer_ended(memory, errors.Unavailable("x"), counts=False, now=much_later, seed="u")
     assert memory.failures == 1

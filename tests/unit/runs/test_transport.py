@@ -1,4 +1,4 @@
-"""Tests the choice of the image format (runs/transport.py)."""
+"""Tests the choice of the image format (runs/image_format.py)."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ import pytest
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import GIB
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.runs import transport as t
-from cinderbank.runs.record import Transport
-from cinderbank.runs.transport import max_qcow2_length_bytes
+from cinderbank.runs import image_format as t
+from cinderbank.runs.image_format import max_qcow2_length_bytes
+from cinderbank.runs.state import Transport
 from tests.builders import found_backup, restore_memory, seen
 
 AUTO, RAW, QCOW2, VDI = Transport.AUTO, Transport.RAW, Transport.QCOW2, Transport.VDI

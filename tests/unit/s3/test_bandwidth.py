@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.s3.http import BURST_SECONDS, PIECE_BYTES, Bandwidth
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.signed_http import BURST_SECONDS, PIECE_BYTES, Bandwidth
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import CREDENTIALS, serving
 
 RATE = 1_000_000

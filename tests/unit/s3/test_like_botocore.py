@@ -15,13 +15,13 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 from botocore.loaders import create_loader
 
-from cinderbank.bank.versions import LockMode, Retention, Version
-from cinderbank.cli.bank_file import BankFile
+from cinderbank.bank.store.versions import LockMode, Retention, Version
+from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.errors import CinderbankError, InvalidSpec
-from cinderbank.s3.http import S3Location
-from cinderbank.s3.store import Retries, S3Store
-from cinderbank.s3.user_keys import own_identity, usual_keys
-from cinderbank.s3.web_identity import WebIdentity
+from cinderbank.stores.s3.signed_http import S3Location
+from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.user_credentials import own_identity, usual_keys
+from cinderbank.stores.s3.web_identity import WebIdentity
 from tests.fakes.s3_server import BUCKET, CREDENTIALS, Answer, error, serving
 from tests.fakes.signatures import NEVER_SIGNED, fault_of, signed_headers, signed_region
 from tests.fakes.sts import ROLE, Sts

@@ -10,14 +10,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from cinderbank import network
+from cinderbank import address_filter
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.logs import redact
-from cinderbank.s3.errors import S3Problem
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.renewal import MOST_RENEWALS, Renewal
-from cinderbank.s3.store import Retries, S3Store
-from cinderbank.s3.web_identity import AssumedKeys, WebIdentity
+from cinderbank.stores.s3.credential_renewal import MOST_RENEWALS, Renewal
+from cinderbank.stores.s3.errors import S3Problem
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.stores.s3.web_identity import AssumedKeys, WebIdentity
 from tests.fakes.s3_server import Answer, error, on, serving
 from tests.fakes.sts import ROLE, Expiring, Sts, signer
 from tests.unit.s3.test_s3_tls import write_certificate
@@ -168,13 +168,13 @@ def test_the_token_follows_no_redirect(s3, web):
 
 
 def test_an_sts_in_a_denied_network_gets_no_token(web):
-    before = network.denied()
-    network.deny(network.LOOPBACK)
+    before = address_filter.denied()
+    address_filter.deny(address_filter.LOOPBACK)
     try:
         with pytest.raises(Unavailable, match=r"STS .* does not connect"):
             web.store.get("a", 1)
     finally:
-        network.deny(before)
+        address_filter.deny(before)
     assert not web.server.requests
 
 

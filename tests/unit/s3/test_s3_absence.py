@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cinderbank.errors import Unavailable
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import Answer, S3Server, error, on, page, serving
 
 LISTING = "<ListBucketResult>{}</ListBucketResult>"

@@ -8,8 +8,8 @@ from itertools import count
 import pytest
 
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, Unavailable
-from cinderbank.s3.http import S3Credentials
-from cinderbank.s3.store import ANSWER_BYTES, Retries, S3Store
+from cinderbank.stores.s3.signed_http import S3Credentials
+from cinderbank.stores.s3.store import ANSWER_BYTES, Retries, S3Store
 from tests.fakes.s3_server import CREDENTIALS, Answer, Request, S3Server, error, on, page, serving
 
 SECRET = CREDENTIALS.secret_key

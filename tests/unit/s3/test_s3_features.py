@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from cinderbank.bank import layout, twice
-from cinderbank.bank.health import validate
+from cinderbank.bank import layout
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.verify.store_check import validate
 from cinderbank.errors import CinderbankError, Forbidden, Unsupported
 from tests.fakes.backups import SITE, StoredBank, back_up, sample
 from tests.fakes.s3_server import Answer, Request, S3Server, error, no_conditions, on, serving
@@ -35,7 +36,7 @@ def test_a_store_that_refuses_conditions_is_one_that_ignores_them(server: S3Serv
     assert health.capabilities.fit
     assert not health.capabilities.conditional_put
     assert "refuses If-None-Match" in health.problems[0]
-    assert set(server.store.objects) == {*twice.both(layout.BANK)}
+    assert set(server.store.objects) == {*redundancy.both(layout.BANK)}
     store = server.client()
     assert store.put("k", b"1", if_absent=True)
     server.requests.clear()

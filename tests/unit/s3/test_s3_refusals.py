@@ -1,4 +1,4 @@
-"""Tests each row of the table in s3/errors.py, and its copy in docs/reference/s3-stores.md.
+"""Tests each row of the table in stores/s3/errors.py, and its copy in docs/reference/s3-stores.md.
 
 CINDERBANK_WRITE_REFUSALS=1 writes the table into the page.
 """
@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from cinderbank.errors import CinderbankError, Permanent, Retryable, StoreFull
-from cinderbank.s3.errors import NOT_S3, TABLE, UNKNOWN, Refusal, meaning
-from cinderbank.s3.store import S3Store
+from cinderbank.stores.s3.errors import NOT_S3, TABLE, UNKNOWN, Refusal, meaning
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import Answer, S3Server, error, on, page, serving
 
 PAGE = Path(__file__).parents[3] / "docs/reference/s3-stores.md"

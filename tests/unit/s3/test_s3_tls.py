@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from cinderbank.errors import InvalidSpec, Unavailable, Unsupported
-from cinderbank.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import Retries, S3Store
 from tests.fakes.s3_server import CREDENTIALS, S3Server, body_limit, serving
 
 

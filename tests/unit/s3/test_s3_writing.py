@@ -11,11 +11,11 @@ from datetime import UTC, datetime
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.versions import LockMode, Retention
+from cinderbank.bank.store.versions import LockMode, Retention
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
-from cinderbank.s3.policy import rights
-from cinderbank.s3.store import S3Store
-from cinderbank.s3.writing import Writing
+from cinderbank.stores.s3.bucket_policy import rights
+from cinderbank.stores.s3.put_headers import Writing
+from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, SITE
 from tests.fakes.s3_server import CREDENTIALS, Answer, error, no_conditions, on, page, serving
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.collect import CollectRules, collect
+from cinderbank.bank.maintenance.gc import CollectRules, collect
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, VOLUME, back_up, bank_on, sample
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, database

@@ -13,7 +13,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from cinderbank.bank.store import Listed
+from cinderbank.bank.store.interface import Listed
 from cinderbank.errors import Forbidden, InvalidSpec, StoreFull, Unavailable
 from cinderbank.stores import filesystem
 from cinderbank.stores.filesystem import TEMPORARY, FilesystemStore

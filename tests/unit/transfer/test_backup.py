@@ -10,10 +10,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cinderbank.bank import layout, state, twice
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank import layout
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store import redundancy
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, SourceGone, Unavailable, Unsupported
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import ProgressMeter
@@ -219,4 +221,4 @@ def test_without_an_intent_nothing_is_read_or_stored() -> None:
     with pytest.raises(SourceGone) as caught:
         run_backup(backup_transfer(CONTENT), bank, glance_with(CONTENT).api(), meter)
     assert caught.value.reason == "SessionBroken"
-    assert set(store.objects) == set(twice.both(layout.BANK))
+    assert set(store.objects) == set(redundancy.both(layout.BANK))

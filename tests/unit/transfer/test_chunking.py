@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.format.index import Geometry
 from cinderbank.errors import DataCorrupt
-from cinderbank.transfer.image import Chunk, Extent, Holes, cut, raw_extents
+from cinderbank.transfer.image_reader import Chunk, Extent, Holes, cut, raw_extents
 
 STEP = 4096
 TIB = 1 << 40

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cinderbank.transfer.backup import LOOKED_AT_BYTES, content_format, keep_first
-from cinderbank.transfer.image import Extent
+from cinderbank.transfer.image_reader import Extent
 
 
 def at(offset: int, mark: bytes, length: int = LOOKED_AT_BYTES) -> bytes:

@@ -12,17 +12,19 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from cinderbank.bank import catalog, layout, twice
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.chunk import Envelope
-from cinderbank.bank.collect import CollectReport, CollectRules, collect
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.data.writer import BackupWriter, encode_chunk
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import Manifest, SourceHash
+from cinderbank.bank.format.records import BankHeader
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import Manifest, SourceHash
-from cinderbank.bank.marks import BankHeader
-from cinderbank.bank.store import Body
-from cinderbank.bank.writer import BackupWriter, encode_chunk
+from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import Body
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import fresh_attempt
@@ -251,7 +253,7 @@ def seals_and_data(banks: Pair) -> dict[str, bytes]:
     return {key: body for key, body in found.items() if any(kind in key for kind in kinds)}
 
 
-HEADER = set(twice.both(layout.BANK))
+HEADER = set(redundancy.both(layout.BANK))
 
 
 def refused(banks: Pair, **options: object) -> CinderbankError:
@@ -352,7 +354,7 @@ def test_a_target_without_room_spoils_nothing_and_is_gone_on_with() -> None:
     banks.target.before_request = full
     with pytest.raises(Unavailable):
         banks.copy(len(CONTENT))
-    assert list(catalog.sealed_keys(banks.bank_b().store)) == []
+    assert list(listing.sealed_keys(banks.bank_b().store)) == []
     assert read_all(banks.bank_a(), BACKUP) == CONTENT
     banks.target.before_request = lambda count, verb, key: None
     banks.source.requests.clear()

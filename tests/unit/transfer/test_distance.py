@@ -12,19 +12,19 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.bank.flight import Line
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import Body
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.store.interface import Body
+from cinderbank.bank.store.parallel import Line
+from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.cli.bank.export import Export, open_sink, pieces_of
-from cinderbank.cli.bank_file import BankFile
+from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import Device
 from cinderbank.ports.jobs import RestoreTransfer
-from cinderbank.s3.store import Retries, S3Store
+from cinderbank.stores.s3.store import Retries, S3Store
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.body import RawBody
+from cinderbank.transfer.image_writer import RawBody
 from cinderbank.transfer.pipeline import MOST, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore

@@ -11,7 +11,7 @@ import pytest
 import requests
 
 from cinderbank.bank import layout
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.format.index import Geometry
 from cinderbank.errors import CinderbankError, DataCorrupt, Unavailable
 from cinderbank.openstack.glance import CONTINUATIONS, OpenStackGlance
 from cinderbank.transfer.backup import run_backup

@@ -13,13 +13,13 @@ from typing import Any
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank import manifest as manifests
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.manifest import EscrowedKey
-from cinderbank.bank.marks import Fields
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format import manifest as manifests
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import EscrowedKey
+from cinderbank.bank.format.records import Fields
 from cinderbank.errors import BrokenInvariant, CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import VolumeEncryption
 from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret

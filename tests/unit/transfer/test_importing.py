@@ -2,9 +2,9 @@
 
 import pytest
 
-from cinderbank.transfer.image import Extent
-from cinderbank.transfer.importing import Import, run_import
-from cinderbank.transfer.local_disk import LocalDisk
+from cinderbank.transfer.disk_import.backup import Import, run_import
+from cinderbank.transfer.disk_import.local_disk import LocalDisk
+from cinderbank.transfer.image_reader import Extent
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.locked_site import DAY, LockedSite
 from tests.fakes.versioned_store import VersionedMemoryStore

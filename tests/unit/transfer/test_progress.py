@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.api.run_status import progress_of
 from cinderbank.facts import JobRunning, TransferProgress
-from cinderbank.runs.record import Phase
+from cinderbank.runs.state import Phase
 from cinderbank.transfer.progress import ProgressMeter
 from tests.crash.simulation import BackupSimulation, run
 

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cinderbank.bank.index import Geometry, allocation_map
+from cinderbank.bank.format.index import Geometry, allocation_map
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unsupported
-from cinderbank.runs.transport import CLUSTER_CHOICES, max_qcow2_length_bytes, refcount_clusters
-from cinderbank.transfer.body import Layout
+from cinderbank.runs.image_format import CLUSTER_CHOICES, max_qcow2_length_bytes, refcount_clusters
+from cinderbank.transfer.image_writer import Layout
 from tests.fakes.disk_images import cut, qcow2_with, volume_in
 
 GIB = 1 << 30

@@ -65,7 +65,7 @@ def test_a_restore(sealed: Sealed, algo: str) -> None:
 
 def test_a_manifest_of_billions_of_chunks_takes_no_memory(sealed: Sealed, monkeypatch: pytest.MonkeyPatch) -> None:
     store, glance = sealed
-    monkeypatch.setattr("cinderbank.transfer.body.MOST_CHUNKS", 1)
+    monkeypatch.setattr("cinderbank.transfer.image_writer.MOST_CHUNKS", 1)
     store.requests.clear()
     with pytest.raises(Unsupported) as caught:
         restore(store, glance)

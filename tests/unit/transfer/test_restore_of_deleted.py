@@ -9,8 +9,9 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from cinderbank.bank import layout, twice
-from cinderbank.bank.collect import CollectRules, collect
+from cinderbank.bank import layout
+from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.store import redundancy
 from cinderbank.errors import DataCorrupt, SourceGone
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.pipeline import ProgressMeter
@@ -111,7 +112,7 @@ def test_what_was_deleted_is_gone_when_nobody_reads_any_more() -> None:
     for trial in trials():
         trial.store.before_request = lambda count, verb, key: None
         collect(trial.store, SITE, rules=CollectRules(max_delete_percent=100))
-        assert set(trial.store.objects) == {*twice.both(layout.BANK), layout.tomb(SITE, BACKUP)}
+        assert set(trial.store.objects) == {*redundancy.both(layout.BANK), layout.tomb(SITE, BACKUP)}
 
 
 def test_what_is_damaged_and_not_deleted_is_damaged() -> None:

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.format.index import Geometry
 from cinderbank.facts import MIB, Device
 from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
 from cinderbank.transfer.backup import run_backup

@@ -8,10 +8,10 @@ import numpy as np
 import pytest
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.body import Layout
+from cinderbank.transfer.image_writer import Layout
 from cinderbank.transfer.pipeline import ProgressMeter
 from cinderbank.transfer.restore import run_restore
 from tests.fakes.backups import BACKUP, IMAGE, SITE, VOLUME, backup_transfer, bank_on

@@ -14,14 +14,14 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.data.writer import BackupWriter
+from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.writer import BackupWriter
 from cinderbank.errors import Unavailable
 from cinderbank.jobs.job import Job, JobAccess, JobBank, JobCloud
-from cinderbank.s3.http import S3Credentials, S3Location
-from cinderbank.s3.store import Retries, S3Store
-from cinderbank.transfer.image import Extent, cut
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import Retries, S3Store
+from cinderbank.transfer.image_reader import Extent, cut
 from cinderbank.transfer.pipeline import Limits, Pipeline, UploadSlots
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, backup_transfer, sample
 from tests.fakes.http_server import LoopbackServer

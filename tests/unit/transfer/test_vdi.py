@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
-from cinderbank.transfer.image import decode_vdi
+from cinderbank.transfer.image_reader import decode_vdi
 from tests.fakes.disk_images import MIB, cut, joined, vdi_of
 
 

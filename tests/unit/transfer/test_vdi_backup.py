@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.reader import BackupReader
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import Geometry
 from cinderbank.errors import CinderbankError, DataCorrupt, Unavailable, Unsupported
 from cinderbank.facts import BackupId
 from cinderbank.transfer.backup import run_backup

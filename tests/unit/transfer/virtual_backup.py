@@ -21,16 +21,16 @@ from typing import Any
 import numpy as np
 
 from cinderbank.bank import layout
-from cinderbank.bank.chunk import Envelope
-from cinderbank.bank.index import Entry, Geometry
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.data.writer import BackupWriter, StoredChunk
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.index import Entry, Geometry
+from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import SourceHash
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import Body, Buffer
-from cinderbank.bank.writer import BackupWriter, StoredChunk
+from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.facts import ImageFacts, ImageId
-from cinderbank.transfer.body import RawBody
-from cinderbank.transfer.image import HashThread, ImageHash, cut, raw_extents
+from cinderbank.transfer.image_reader import HashThread, ImageHash, cut, raw_extents
+from cinderbank.transfer.image_writer import RawBody
 from cinderbank.transfer.pipeline import Known, Pipeline, ProgressMeter, UploadSlots, limits_for
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, describe
 from tests.fakes.object_store import MemoryStore
@@ -153,8 +153,8 @@ def _restore(store: MemoryStore, writer: BackupWriter) -> None:
 
 
 def _s3() -> Any:
-    from cinderbank.s3.http import S3Credentials, S3Location
-    from cinderbank.s3.store import S3Store
+    from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+    from cinderbank.stores.s3.store import S3Store
 
     location = S3Location(os.environ["S3_ENDPOINT"], os.environ["S3_BUCKET"], f"bench/{os.getpid()}")
     return S3Store(location, S3Credentials(os.environ["S3_ACCESS_KEY"], os.environ["S3_SECRET_KEY"]))

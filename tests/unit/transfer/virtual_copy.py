@@ -12,12 +12,12 @@ import os
 import sys
 from dataclasses import replace
 
-from cinderbank.bank.chunk import Envelope
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.data.writer import BackupWriter, encode_chunk
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.manifest import SourceHash
-from cinderbank.bank.writer import BackupWriter, encode_chunk
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.pipeline import ProgressMeter

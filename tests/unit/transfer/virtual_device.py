@@ -18,9 +18,9 @@ from pathlib import Path
 import numpy as np
 
 import cinderbank.cli.job  # noqa: F401  so that everything is loaded that a Job loads
-from cinderbank.bank.crypto import parse_kek
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.store import Body
+from cinderbank.bank.format.crypto import parse_kek
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.store.interface import Body
 from cinderbank.facts import MIB, Device
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup

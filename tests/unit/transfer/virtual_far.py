@@ -24,20 +24,20 @@ import numpy as np
 import cinderbank.cli.job
 import cinderbank.openstack.glance  # noqa: F401  so that everything is loaded that a Job loads
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.check import Checker, Level, Plan
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.flight import Line
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.patching import BLOCK_BYTES
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.store import Body, Listed, body_bytes
+from cinderbank.bank.data.patching import BLOCK_BYTES
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.store.interface import Body, Listed, body_bytes
+from cinderbank.bank.store.parallel import Line
+from cinderbank.bank.verify.check import Checker, Level, Plan
 from cinderbank.facts import MIB, Device
 from cinderbank.jobs import heap
 from cinderbank.ports.jobs import CopyTransfer, RestoreTransfer
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.body import RawBody
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.device import device_limits
+from cinderbank.transfer.image_writer import RawBody
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
 from tests.fakes.backups import SITE, VOLUME, backup_transfer, bank_on

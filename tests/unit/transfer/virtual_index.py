@@ -11,13 +11,13 @@ import json
 import sys
 from dataclasses import replace
 
-from cinderbank.bank.commit import Base
-from cinderbank.bank.index import Entry, Geometry
+from cinderbank.bank.data.commit import Base
+from cinderbank.bank.data.reader import BackupReader, ChunkListing
+from cinderbank.bank.data.writer import BackupWriter, StoredChunk
+from cinderbank.bank.format.index import Entry, Geometry
+from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef, intent
-from cinderbank.bank.manifest import SourceHash
-from cinderbank.bank.reader import BackupReader, ChunkListing
-from cinderbank.bank.scrub import Damage
-from cinderbank.bank.writer import BackupWriter, StoredChunk
+from cinderbank.bank.metadata.damage_reports import Damage
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, describe
 from tests.fakes.object_store import MemoryStore
 from tests.unit.transfer.virtual_backup import peak_rss_mib

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from cinderbank import lineage
-from cinderbank.kube.known import known_of
+from cinderbank.kube.summaries import known_of
 from cinderbank.ui.lists import Lists, lists_of
-from cinderbank.ui.mirror import item_of
+from cinderbank.ui.object_cache import item_of
 from tests.stage.namespace import Object
 from tests.ui.samples import MAIN, NOW, ago, backup, bank, condition, listed, point, policy, running, sample, shop
 

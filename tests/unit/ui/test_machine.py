@@ -16,9 +16,9 @@ import pytest
 
 from cinderbank.cli.ui import open_volume
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.ui.browsing import Browsing
+from cinderbank.ui.appliance import Machine, NotYet
 from cinderbank.ui.downloads import Downloads
-from cinderbank.ui.machine import Machine, NotYet
+from cinderbank.ui.file_browser import Browsing
 from tests.fakes.backups import BACKUP, SITE
 
 SOURCE = {"namespace": "shop", "bank": "main", "site": SITE, "backupID": BACKUP}

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cinderbank.cli import dispatch, table
+from cinderbank.cli import dispatch, registry
 
-VERBS = {name: each for name, each in table.below("bank").items() if each.module}
+VERBS = {name: each for name, each in registry.below("bank").items() if each.module}
 
 
 def run(argv: Sequence[str]) -> int:

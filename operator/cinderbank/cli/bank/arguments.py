@@ -8,10 +8,10 @@ import sys
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.catalog import Filter
+from cinderbank.bank.catalog.listing import Filter
 from cinderbank.cli.command import DRY_RUN, SITE_NAME, Option, number, text
-from cinderbank.cli.moments import moment as moment
-from cinderbank.client.bank_points import volumes_called
+from cinderbank.cli.time_options import moment
+from cinderbank.client.catalog.from_bank import volumes_called
 from cinderbank.client.times import TIME_EXAMPLES, told
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeId

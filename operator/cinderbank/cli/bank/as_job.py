@@ -8,10 +8,10 @@ from dataclasses import replace
 from itertools import islice
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.bank.collect import CollectRules, KeptVolume, collect
-from cinderbank.bank.health import require_fit
-from cinderbank.bank.repair import Flaw
+from cinderbank.bank.maintenance.gc import CollectRules, KeptVolume, collect
+from cinderbank.bank.maintenance.repair import Flaw
+from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
+from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.facts import JobFailed
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS
 from cinderbank.ports.jobs import (

@@ -13,17 +13,17 @@ from typing import Any
 
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.bank.repair import Flaw
-from cinderbank.bank.scrub import Ledger
-from cinderbank.bank.versions import SEE_THE_PAST
-from cinderbank.cli import answers
-from cinderbank.cli.answers import camel, clean
+from cinderbank.bank.maintenance.repair import Flaw
+from cinderbank.bank.metadata.damage_reports import Ledger
+from cinderbank.bank.store.versions import SEE_THE_PAST
+from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, filter_of
-from cinderbank.cli.bank_file import find_seal, open_bank
+from cinderbank.cli.bank_config.file import find_seal, open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
-from cinderbank.cli.moments import AT
+from cinderbank.cli.output import formats
+from cinderbank.cli.output.formats import camel, clean
+from cinderbank.cli.time_options import AT
 from cinderbank.errors import InvalidSpec
 from cinderbank.ports.jobs import CheckProgress
 
@@ -105,16 +105,16 @@ def check(arguments: argparse.Namespace) -> int:
         done = f"{tally.backups} backups, {tally.damaged} damaged"
         bar.tell(tally.percent, f"{done}, {shown_bytes(tally.bytes_read)} read")
 
-    with answers.Bar() as bar, open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
+    with formats.Bar() as bar, open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
         plan = Plan(level, filter_of(arguments, bank), arguments.backup, percent, seed, arguments.workers)
         checker = Checker(bank, plan, on_verdict, on_flaw, on_progress)
         with _differences(bank, arguments) as forgotten:
             tally = checker.run()
     if arguments.output == "json":
         told = [flaw_document(flaw) for flaw in flaws]
-        answers.print_json({"backups": found, "flaws": told, "summary": _summary(checker), **forgotten})
+        formats.print_json({"backups": found, "flaws": told, "summary": _summary(checker), **forgotten})
     else:
-        if answers.print_table("backupID site volumeID outcome problem lostBytes", found):
+        if formats.print_table("backupID site volumeID outcome problem lostBytes", found):
             print()
         _print_tally(checker, flaws, arguments)
         if forgotten:

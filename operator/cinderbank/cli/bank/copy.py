@@ -10,15 +10,15 @@ from typing import Any
 
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.health import require_fit
-from cinderbank.bank.manifest import Manifest
-from cinderbank.cli import answers
+from cinderbank.bank.format.manifest import Manifest
+from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
-from cinderbank.cli.bank_file import BankFile, open_backup, open_bank, open_store, opened_bank
-from cinderbank.cli.bank_place import place_of
+from cinderbank.cli.bank_config.file import BankFile, open_backup, open_bank, open_store, opened_bank
+from cinderbank.cli.bank_config.location import place_of
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.moments import AT
+from cinderbank.cli.output import formats
+from cinderbank.cli.time_options import AT
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, TransferProgress
 from cinderbank.ports.bank import BackupDescription
@@ -77,9 +77,9 @@ def copy(arguments: argparse.Namespace) -> int:
             require_fit(target)
         copied = [_copy(each.description, source, targets[each.description.site], arguments) for each in found]
     if arguments.output == "json":
-        answers.print_json({"backups": copied})
+        formats.print_json({"backups": copied})
         return OK
-    answers.print_table("backupID site volumeID sizeBytes storedBytes sharedBytes copyID", copied)
+    formats.print_table("backupID site volumeID sizeBytes storedBytes sharedBytes copyID", copied)
     return OK
 
 
@@ -115,9 +115,9 @@ def _show(arguments: argparse.Namespace) -> int:
         for it in found
     ]
     if arguments.output == "json":
-        answers.print_json({"backups": [], "plan": rows})
+        formats.print_json({"backups": [], "plan": rows})
     else:
-        answers.print_table("backupID site volumeID sizeBytes", rows)
+        formats.print_table("backupID site volumeID sizeBytes", rows)
     print("nothing was copied, and the target bank was not opened", file=sys.stderr)
     return OK
 
@@ -132,7 +132,7 @@ def _copy(
 
     copy_id = UlidMint(SystemClock()).mint_backup_id() if arguments.new_id else about.backup_id
     transfer = CopyTransfer(about.site, about.backup_id, BackupId(copy_id), about.size_bytes, arguments.allow_plain)
-    with answers.Bar() as bar:
+    with formats.Bar() as bar:
         made = run_copy(transfer, source, target, ProgressMeter(about.size_bytes, tell))
     return {
         "backupID": about.backup_id,

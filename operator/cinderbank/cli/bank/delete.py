@@ -7,14 +7,14 @@ import sys
 from typing import Any
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.health import require_fit
-from cinderbank.bank.traces import Traces, begin_deletion, find_traces_anywhere
-from cinderbank.cli import answers
+from cinderbank.bank.salvage.lookup import Traces, begin_deletion, find_traces_anywhere
+from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
 from cinderbank.cli.bank.gc import held_space
-from cinderbank.cli.bank_file import find_seal, objects_of, open_bank
+from cinderbank.cli.bank_config.file import find_seal, objects_of, open_bank
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK, USAGE
+from cinderbank.cli.output import formats
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
 
@@ -38,9 +38,9 @@ def delete(arguments: argparse.Namespace) -> int:
         held = held_space(bank.store) if arguments.yes else ""
     rows = [row for row, _ in found]
     if arguments.output == "json":
-        answers.print_json({"deleted": arguments.yes, "backups": rows})
+        formats.print_json({"deleted": arguments.yes, "backups": rows})
     else:
-        answers.print_table("backupID site volumeID storedBytes", rows)
+        formats.print_table("backupID site volumeID storedBytes", rows)
         for row in rows:
             if row["found"] is not None:
                 left_over = ", ".join(row["found"])

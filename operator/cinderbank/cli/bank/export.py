@@ -22,22 +22,22 @@ from typing import Any
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.flight import Flight, lines_of
-from cinderbank.bank.index import Geometry
-from cinderbank.bank.marks import BaseRef
-from cinderbank.bank.pace import ROOM_BYTES, most_chunks
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.remains import Piece, Remains
-from cinderbank.bank.scrub import Ranges
-from cinderbank.bank.store import Buffer
-from cinderbank.bank.traces import Traces, find_traces_anywhere, volume_by_borrowers
-from cinderbank.cli.answers import Bar, json_text
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.records import BaseRef
+from cinderbank.bank.metadata.damage_reports import Ranges
+from cinderbank.bank.salvage.backup import Piece, Remains
+from cinderbank.bank.salvage.lookup import Traces, find_traces_anywhere, volume_by_borrowers
+from cinderbank.bank.store.concurrency import ROOM_BYTES, most_chunks
+from cinderbank.bank.store.interface import Buffer
+from cinderbank.bank.store.parallel import Flight, lines_of
+from cinderbank.cli.backup_lookup import newest_backup
 from cinderbank.cli.bank.arguments import DEFAULT_WORKERS, SITE, WORKERS, volume_id
-from cinderbank.cli.bank_file import open_backup, open_bank, way_out_of_damage
+from cinderbank.cli.bank_config.file import open_backup, open_bank, way_out_of_damage
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options, text
 from cinderbank.cli.exit_codes import DAMAGED, OK
-from cinderbank.cli.moments import AT
-from cinderbank.cli.one_backup import newest_backup
+from cinderbank.cli.output.formats import Bar, json_text
+from cinderbank.cli.time_options import AT
 from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription

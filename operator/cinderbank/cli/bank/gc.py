@@ -10,18 +10,18 @@ from datetime import timedelta
 from typing import Any
 
 from cinderbank.api.run_status import shown_bytes
-from cinderbank.bank.collect import CollectReport, CollectRules, collect
-from cinderbank.bank.health import require_fit
-from cinderbank.bank.inventory import holders
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.store import ObjectStore
-from cinderbank.cli import answers
-from cinderbank.cli.answers import camel
+from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.metadata.inventory import holders
+from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
 from cinderbank.cli.bank.as_job import kept_message
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, REFUSED
+from cinderbank.cli.output import formats
+from cinderbank.cli.output.formats import camel
 from cinderbank.errors import CinderbankError
 
 MAX_TOLD_SESSIONS = 1000
@@ -74,7 +74,7 @@ def gc(arguments: argparse.Namespace) -> int:
         max_delete_percent=100 if arguments.force else arguments.max_delete_percent,
         dead_after=arguments.dead_after_hours * HOUR if arguments.dead_after_hours else _DEFAULTS.dead_after,
     )
-    with answers.Bar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
+    with formats.Bar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
         if arguments.run:
             bank.require_writable()
             require_fit(bank)
@@ -82,7 +82,7 @@ def gc(arguments: argparse.Namespace) -> int:
         held = held_space(bank.store)
     if arguments.output == "json":
         # A key of JSON never goes away. A collection does not list foreign objects, so their number is not known.
-        answers.print_json({**_renamed(asdict(report)), "foreignKeys": None})
+        formats.print_json({**_renamed(asdict(report)), "foreignKeys": None})
     else:
         _print_report(report, arguments)
     if held:
@@ -124,7 +124,7 @@ def _renamed(value: Any) -> Any:
 
 def _print_report(report: CollectReport, arguments: argparse.Namespace) -> None:
     sessions = _renamed([asdict(each) for each in report.sessions[:MAX_TOLD_SESSIONS]])
-    if answers.print_table("backupID site why objects bytes", sessions):
+    if formats.print_table("backupID site why objects bytes", sessions):
         print()
     print(
         f"{report.freed_objects} objects, {shown_bytes(report.freed_bytes)}"

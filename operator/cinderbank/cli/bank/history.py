@@ -6,14 +6,14 @@ import argparse
 import sys
 from typing import Any
 
-from cinderbank.bank.history import Fate, History, Life, best_time, first_damage
-from cinderbank.bank.past import Originals, shown
-from cinderbank.bank.versions import require_versions, versioned
-from cinderbank.cli import answers
+from cinderbank.bank.history.losses import Fate, History, Life, best_time, first_damage
+from cinderbank.bank.history.point_in_time import Originals, shown
+from cinderbank.bank.store.versions import require_versions, versioned
 from cinderbank.cli.bank.arguments import FILTER
-from cinderbank.cli.bank_file import open_store
+from cinderbank.cli.bank_config.file import open_store
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
+from cinderbank.cli.output import formats
 from cinderbank.errors import InvalidSpec
 
 
@@ -30,7 +30,7 @@ def history(arguments: argparse.Namespace) -> int:
     AT is a time at which that backup can be restored. Exit code 1 when a backup is Damaged or Lost, else 2 when one is
     Unreadable.
     """
-    with answers.Bar() as bar, open_store(arguments.bank) as (file, store):
+    with formats.Bar() as bar, open_store(arguments.bank) as (file, store):
         found = History(Originals(versioned(store)), file.keks())
         if not found.bank_ids:
             raise InvalidSpec(
@@ -66,11 +66,11 @@ def history(arguments: argparse.Namespace) -> int:
         "newerUnreadable": sum(bool(life.problem and at and life.sealed_at > at) for life in hit),
     }
     if problems := [life.problem for life in hit if life.problem]:
-        print(answers.clean(f"{len(problems)} backups could not be read: {problems[0]}"), file=sys.stderr)
+        print(formats.clean(f"{len(problems)} backups could not be read: {problems[0]}"), file=sys.stderr)
     if arguments.output == "json":
-        answers.print_json({"backups": [_row(life) for life in hit], **summary})
+        formats.print_json({"backups": [_row(life) for life in hit], **summary})
     else:
-        if answers.print_table("backupID site volumeID sealed lockedUntil state since at", map(_row, hit)):
+        if formats.print_table("backupID site volumeID sealed lockedUntil state since at", map(_row, hit)):
             print()
         _print_summary(summary)
     return DAMAGED if any(life.fate in (Fate.DAMAGED, Fate.LOST) for life in hit) else UNCHECKED if problems else OK
@@ -93,7 +93,7 @@ def _row(life: Life) -> dict[str, Any]:
 
 def _print_summary(summary: dict[str, Any]) -> None:
     if summary["damageBegan"]:
-        print(answers.clean("The damage began at {damageBegan}, with {firstObject}.".format(**summary)))
+        print(formats.clean("The damage began at {damageBegan}, with {firstObject}.".format(**summary)))
     else:
         print("No version shows that an object of a backup was overwritten, or deleted before the backup was.")
     if summary["beforeDamage"] not in (None, summary["at"]):
@@ -108,4 +108,4 @@ def _print_summary(summary: dict[str, Any]) -> None:
         print("Backups that need the time in their column AT: {wholeAtOtherTimes}.".format(**summary))
     if newest := summary["newestAtOtherTimes"]:
         print("\nEach of these is the newest backup of its volume, and `restore --all` misses it without its own time:")
-        answers.print_table("backupID site volumeID state since at", newest)
+        formats.print_table("backupID site volumeID state since at", newest)

@@ -13,22 +13,22 @@ from typing import Any
 
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank import layout
-from cinderbank.bank.health import require_fit
-from cinderbank.bank.manifest import Manifest
-from cinderbank.cli import answers
+from cinderbank.bank.format.manifest import Manifest
+from cinderbank.bank.verify.store_check import require_fit
+from cinderbank.cli.backup_lookup import CLAIM, OBJECTS
 from cinderbank.cli.bank.import_owner import OWNER, OWNER_VARIABLE, default_owner
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options, pairs
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.one_backup import CLAIM, OBJECTS
+from cinderbank.cli.output import formats
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferProgress
 from cinderbank.process import SystemClock, UlidMint, keep_freed_memory
+from cinderbank.runs.image_format import REFUSED_AS_RAW
 from cinderbank.runs.properties import is_put_back
-from cinderbank.runs.transport import REFUSED_AS_RAW
-from cinderbank.transfer.image_formats import FORMATS
-from cinderbank.transfer.importing import Import, run_import
-from cinderbank.transfer.local_disk import LocalDisk, open_disk
+from cinderbank.transfer.disk_import.backup import Import, run_import
+from cinderbank.transfer.disk_import.image_formats import FORMATS
+from cinderbank.transfer.disk_import.local_disk import LocalDisk, open_disk
 from cinderbank.transfer.progress import ProgressMeter
 
 MOST_CHARACTERS = 255
@@ -153,7 +153,7 @@ def _store(asked: Import, disk: LocalDisk, arguments: argparse.Namespace) -> Man
         done, total = progress.bytes_processed, progress.bytes_total
         bar.tell(100 * done / total, f"{shown_bytes(done)} of {shown_bytes(total)}")
 
-    with open_bank(arguments.bank, writes=True, creates=True) as bank, answers.Bar() as bar:
+    with open_bank(arguments.bank, writes=True, creates=True) as bank, formats.Bar() as bar:
         bank.require_writable()
         require_fit(bank)
         backup_id = UlidMint(SystemClock()).mint_backup_id()
@@ -173,12 +173,12 @@ def _interrupted_by_sigterm() -> Iterator[None]:
         signal.signal(signal.SIGTERM, before)
 
 
-def _print(document: answers.Row, columns: str, row: answers.Row, arguments: argparse.Namespace) -> None:
+def _print(document: formats.Row, columns: str, row: formats.Row, arguments: argparse.Namespace) -> None:
     if arguments.output == "json":
-        answers.print_json(document)
+        formats.print_json(document)
     else:
-        answers.print_table(columns, [row])
+        formats.print_table(columns, [row])
 
 
 def _say(text: str) -> None:
-    print(answers.clean(text), file=sys.stderr)
+    print(formats.clean(text), file=sys.stderr)

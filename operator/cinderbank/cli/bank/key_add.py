@@ -6,11 +6,11 @@ import argparse
 import sys
 from pathlib import Path
 
-from cinderbank.bank.keyring import add_kek, read_key_file
+from cinderbank.bank.metadata.keyring import add_kek, read_key_file
 from cinderbank.cli.bank.keys import answer, ring_with
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.bank_config.file import open_bank
+from cinderbank.cli.bank_config.warnings import of_first_key
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
-from cinderbank.cli.consequences import of_first_key
 
 
 @options(Option("file", type=Path, help="the file of the key to add"), AGREEMENT, *BANK_AND_OUTPUT)

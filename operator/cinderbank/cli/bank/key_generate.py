@@ -6,10 +6,10 @@ import argparse
 import sys
 from pathlib import Path
 
-from cinderbank.bank.keyring import generate_kek
+from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.cli.bank.keys import answer
+from cinderbank.cli.bank_config.warnings import KEEP_THE_KEY
 from cinderbank.cli.command import BANK, OUTPUT, Option, options
-from cinderbank.cli.consequences import KEEP_THE_KEY
 
 
 @options(

@@ -5,13 +5,13 @@ from __future__ import annotations
 import argparse
 import sys
 
-from cinderbank.bank.crypto import list_keys
-from cinderbank.bank.keyring import data_key_rows
-from cinderbank.cli.answers import print_json, print_table
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.bank.format.crypto import list_keys
+from cinderbank.bank.metadata.keyring import data_key_rows
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.moments import AT
+from cinderbank.cli.output.formats import print_json, print_table
+from cinderbank.cli.time_options import AT
 
 
 @options(AT, *BANK_AND_OUTPUT)

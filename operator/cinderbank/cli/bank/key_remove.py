@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import argparse
 
-from cinderbank.bank.crypto import list_keys
-from cinderbank.bank.keyring import remove_kek
+from cinderbank.bank.format.crypto import list_keys
+from cinderbank.bank.metadata.keyring import remove_kek
 from cinderbank.cli.bank.arguments import KEY_ID
 from cinderbank.cli.bank.keys import answer, tell_left_behind
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
 from cinderbank.errors import InvalidSpec
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from cinderbank.bank.keyring import read_key_file, replace_kek
+from cinderbank.bank.metadata.keyring import read_key_file, replace_kek
 from cinderbank.cli.bank.arguments import KEY_ID
 from cinderbank.cli.bank.keys import answer, ring_with, tell_left_behind
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 
 

@@ -6,10 +6,10 @@ import argparse
 import sys
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.crypto import KeyEncryptionKey
-from cinderbank.bank.keyring import Keyring, opening
-from cinderbank.cli.answers import print_json
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.metadata.keyring import Keyring, opening
 from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.output.formats import print_json
 
 
 def ring_with(bank: StoredBank, new: KeyEncryptionKey) -> Keyring:

@@ -6,15 +6,16 @@ import argparse
 import sys
 from contextlib import suppress
 
-from cinderbank.bank import catalog, state
-from cinderbank.bank.locks import lock_whole, require_enabled
-from cinderbank.bank.reader import BackupReader
-from cinderbank.bank.versions import versioned
-from cinderbank.cli import answers
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.metadata import state
+from cinderbank.bank.object_lock.locks import lock_whole, require_enabled
+from cinderbank.bank.store.versions import versioned
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
+from cinderbank.cli.output import formats
 from cinderbank.errors import DataCorrupt, Forbidden
 
 
@@ -26,11 +27,11 @@ def lock(arguments: argparse.Namespace) -> int:
     each backup. Exit code 1 when a backup could not be locked because it is damaged.
     """
     rows = []
-    with answers.Bar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
+    with formats.Bar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
         store = versioned(bank.store)
         if arguments.run:
             bank.require_writable()
-        keys = sorted(catalog.sealed_keys(bank.store, catalog.Filter(bank.site)), key=lambda key: key.backup_id)
+        keys = sorted(listing.sealed_keys(bank.store, listing.Filter(bank.site)), key=lambda key: key.backup_id)
         for number, key in enumerate(keys):
             bar.tell(100 * number / len(keys), key.backup_id)
             until = problem = None
@@ -51,8 +52,8 @@ def lock(arguments: argparse.Namespace) -> int:
                 {"backupID": key.backup_id, "volumeID": key.volume_id, "lockedUntil": until, "problem": problem}
             )
     if arguments.output == "json":
-        answers.print_json({"ran": arguments.run, "backups": rows})
-    elif answers.print_table("backupID volumeID lockedUntil problem", rows) == 0:
+        formats.print_json({"ran": arguments.run, "backups": rows})
+    elif formats.print_table("backupID volumeID lockedUntil problem", rows) == 0:
         print(f"no backup of site {bank.site} claims a lock", file=sys.stderr)
     if rows and not arguments.run:
         print("nothing was locked; add --run to do it", file=sys.stderr)

@@ -11,18 +11,19 @@ from functools import partial
 from itertools import chain, islice
 from operator import attrgetter
 
-from cinderbank.bank import catalog, scrub
 from cinderbank.bank.bank import StoredBank, StoredCatalog
-from cinderbank.bank.catalog import CatalogEntry, Filter
-from cinderbank.bank.scrub import Damage
-from cinderbank.bank.store import side_by_side
-from cinderbank.cli import answers
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.catalog.listing import CatalogEntry, Filter
+from cinderbank.bank.metadata import damage_reports
+from cinderbank.bank.metadata.damage_reports import Damage
+from cinderbank.bank.store.interface import side_by_side
 from cinderbank.cli.bank.arguments import FILTER, filters_of
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.moments import AT
-from cinderbank.client.restored import restored_text
+from cinderbank.cli.output import formats
+from cinderbank.cli.time_options import AT
+from cinderbank.client.catalog.restored_volumes import restored_text
 from cinderbank.facts import PointKey
 from cinderbank.lineage import claim_of
 from cinderbank.ports.bank import Described
@@ -50,23 +51,23 @@ def ls(arguments: argparse.Namespace) -> int:
     """List the backups of all sites, newest first. STATE is Degraded when a check found damage.
     Names and claims of encrypted backups need a key."""
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
-        damage = scrub.known_damage(bank.store, here=bank.site, skips_unreadable=True)
+        damage = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True)
         filters = filters_of(arguments, bank)
         found: Iterable[CatalogEntry]
         if arguments.all:
             found, more = oldest_first(bank, filters), False
         else:
-            each_newest = [catalog.newest_first(bank.store, arguments.limit, each) for each in filters]
+            each_newest = [listing.newest_first(bank.store, arguments.limit, each) for each in filters]
             newest = sorted((it for some, _ in each_newest for it in some), key=_ID, reverse=True)
             found, more = newest[: arguments.limit], len(newest) > arguments.limit or any(it for _, it in each_newest)
         rows = _rows(bank, found, damage)
         if arguments.output == "json":
-            answers.print_json({"backups": list(rows), "more": more})
+            formats.print_json({"backups": list(rows), "more": more})
             return OK
         locks = " lockedUntil" if bank.lock or (not arguments.all and any(it.locked_until for it in found)) else ""
-        first = list(islice(rows, answers.ROWS_AT_ONCE))
+        first = list(islice(rows, formats.ROWS_AT_ONCE))
         columns = "backupID begun site volumeID sizeBytes storedBytes state name claim" + locks
-        if not answers.print_table(columns + " origin" * any(row["origin"] for row in first), chain(first, rows)):
+        if not formats.print_table(columns + " origin" * any(row["origin"] for row in first), chain(first, rows)):
             print("no backups", file=sys.stderr)
         if more:
             print(f"only the newest {arguments.limit} are shown; use --limit N for more", file=sys.stderr)
@@ -74,13 +75,13 @@ def ls(arguments: argparse.Namespace) -> int:
 
 
 def oldest_first(bank: StoredBank, filters: Iterable[Filter]) -> Iterator[CatalogEntry]:
-    return heapq.merge(*(catalog.oldest_first(bank.store, each) for each in filters), key=_ID)
+    return heapq.merge(*(listing.oldest_first(bank.store, each) for each in filters), key=_ID)
 
 
-def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[answers.Row]:
+def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[formats.Row]:
     described = StoredCatalog(bank)
 
-    def row(entry: CatalogEntry) -> answers.Row:
+    def row(entry: CatalogEntry) -> formats.Row:
         seen = None if entry.problem else described.look(PointKey(entry.site, entry.backup_id, entry.volume_id))
         about = seen.about if isinstance(seen, Described) else None
         claim = about and claim_of(about.tags, about.volume_metadata)
@@ -99,7 +100,7 @@ def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> 
             "origin": about and restored_text(about.volume_metadata),
         }
 
-    with closing(side_by_side((partial(row, each) for each in entries), catalog.READERS)) as reading:
+    with closing(side_by_side((partial(row, each) for each in entries), listing.READERS)) as reading:
         yield from (each.result() for each in reading)
 
 

@@ -6,14 +6,14 @@ import argparse
 import json
 import sys
 
-from cinderbank.bank.locks import Lock
-from cinderbank.cli.bank_file import BankFile
-from cinderbank.cli.bank_place import ClusterBank
+from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.cli.bank_config.file import BankFile
+from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.terminal import Verbatim
+from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.errors import Unsupported
-from cinderbank.s3.policy import lifecycle, rights
+from cinderbank.stores.s3.bucket_policy import lifecycle, rights
 
 
 @options(

@@ -11,19 +11,20 @@ from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from cinderbank.api.volume_backup_policy import Retention
-from cinderbank.bank import catalog, state
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.health import require_fit
-from cinderbank.cli import answers
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.metadata import state
+from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.cli.bank.arguments import VOLUME, volumes_of
 from cinderbank.cli.bank.import_owner import OWNER
-from cinderbank.cli.bank.pruner import pruner_of
-from cinderbank.cli.bank_file import objects_of, open_bank
+from cinderbank.cli.bank.prune_owner import pruner_of
+from cinderbank.cli.bank_config.file import objects_of, open_bank
 from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, number, options, pairs
 from cinderbank.cli.exit_codes import DAMAGED, OK, TRY_AGAIN, UNCHECKED, USAGE
-from cinderbank.cli.keep_options import KEEP, retention_of, zone_of
-from cinderbank.client import bank_points
-from cinderbank.client.bank_points import Listed
+from cinderbank.cli.output import formats
+from cinderbank.cli.retention_options import KEEP, retention_of, zone_of
+from cinderbank.client.catalog import from_bank
+from cinderbank.client.catalog.from_bank import Listed
 from cinderbank.client.prune_owners import refusals
 from cinderbank.client.pruning import default_limit, is_of_an_operator, verdicts_on
 from cinderbank.errors import Forbidden, InvalidSpec
@@ -31,7 +32,7 @@ from cinderbank.facts import BackupId, PointKey
 from cinderbank.lineage import IMPORTER_TAG, NOT_OWNER
 from cinderbank.policy import retention
 from cinderbank.policy.retention import Verdict, Why
-from cinderbank.policy.selection import ChildState
+from cinderbank.policy.volume_selection import ChildState
 
 
 @options(
@@ -106,14 +107,14 @@ def _rules(arguments: argparse.Namespace) -> retention.Retention:
 
 def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Listed]:
     """By their ids. Says what it leaves out."""
-    keys = [PointKey(*each) for each in catalog.sealed_keys(bank.store, catalog.Filter(bank.site))]
+    keys = [PointKey(*each) for each in listing.sealed_keys(bank.store, listing.Filter(bank.site))]
     if not keys and (others := [each for each in state.sites(bank.store) if each != bank.site]):
         _say(
             f"site {bank.site} has no backups; only a site itself deletes its own. There are: {', '.join(others)}",
             arguments,
         )
     objects, tags = objects_of(arguments.bank), dict(arguments.tag).items()
-    everything = bank_points.read(bank, keys)
+    everything = from_bank.read(bank, keys)
     if importer := vars(arguments).get("imported_by"):
         everything = [it for it in everything if it.point.unreadable or it.point.tags.get(IMPORTER_TAG) == importer]
         if not everything:
@@ -176,9 +177,9 @@ def _show(verdicts: Sequence[Verdict], backups: dict[str, Listed], arguments: ar
         for each in sorted(verdicts, key=lambda it: (it.child.volume_id, it.child.point_at))
     ]
     if arguments.output == "json":
-        answers.print_json({"deleted": arguments.yes, "backups": rows})
+        formats.print_json({"deleted": arguments.yes, "backups": rows})
     else:
-        answers.print_table("backupID snapshotAt volumeID kept why name", rows)
+        formats.print_table("backupID snapshotAt volumeID kept why name", rows)
     kept = sum(each.kept for each in verdicts)
     _say(f"{len(rows) - kept} backups {'were' if arguments.yes else 'would be'} deleted, {kept} are kept", arguments)
     if later := sum(Why.DELETES_LIMITED in each.why for each in verdicts):
@@ -189,4 +190,4 @@ def _show(verdicts: Sequence[Verdict], backups: dict[str, Listed], arguments: ar
 
 
 def _say(text: str, arguments: argparse.Namespace) -> None:
-    print(answers.clean(text), file=sys.stderr)
+    print(formats.clean(text), file=sys.stderr)

@@ -8,17 +8,17 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 
 from cinderbank.bank.bank import rebuild_header
-from cinderbank.bank.health import require_fit
-from cinderbank.bank.repair import CopiesCompared, Flaw, Kind, Repair
-from cinderbank.bank.store import ask_clock
-from cinderbank.cli import answers
-from cinderbank.cli.answers import clean
+from cinderbank.bank.maintenance.repair import CopiesCompared, Flaw, Kind, Repair
+from cinderbank.bank.store.interface import ask_clock
+from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
 from cinderbank.cli.bank.check import flaw_document
-from cinderbank.cli.bank_file import open_bank, open_store
-from cinderbank.cli.bank_place import BankPlace
+from cinderbank.cli.bank_config.file import open_bank, open_store
+from cinderbank.cli.bank_config.location import BankPlace
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
+from cinderbank.cli.output import formats
+from cinderbank.cli.output.formats import clean
 from cinderbank.errors import InvalidSpec
 
 
@@ -41,7 +41,7 @@ def repair(arguments: argparse.Namespace) -> int:
         print("repaired: bank.json was rebuilt from the other objects")
     found: list[Flaw] = []
     of_header = _flaws_of_header(arguments.bank) if runs else []
-    with answers.Bar() as bar, open_bank(arguments.bank, writes=runs) as bank:
+    with formats.Bar() as bar, open_bank(arguments.bank, writes=runs) as bank:
         now = datetime.now(UTC)
         if runs:
             bank.require_writable()
@@ -58,7 +58,7 @@ def repair(arguments: argparse.Namespace) -> int:
     left = len(found) + bool(rebuilt) - mendable
     if as_json:
         flaws = [flaw_document(flaw) for flaw in found]
-        answers.print_json({"ran": runs, "headerRebuilt": bool(rebuilt), "flaws": flaws})
+        formats.print_json({"ran": runs, "headerRebuilt": bool(rebuilt), "flaws": flaws})
     else:
         if mendable or left:
             print()

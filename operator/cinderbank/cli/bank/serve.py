@@ -9,11 +9,11 @@ from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 
-from cinderbank.cli.answers import clean
+from cinderbank.cli.backup_lookup import CHOICE, WHICH, one_backup
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
-from cinderbank.cli.one_backup import CHOICE, WHICH, one_backup
-from cinderbank.disk.server import served, uri_of
+from cinderbank.cli.output.formats import clean
+from cinderbank.nbd.server import served, uri_of
 
 
 @options(

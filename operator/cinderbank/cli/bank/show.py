@@ -6,14 +6,15 @@ import argparse
 import sys
 from typing import Any
 
-from cinderbank.bank import catalog, scrub
-from cinderbank.bank.manifest import Manifest
-from cinderbank.cli import answers
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.format.manifest import Manifest
+from cinderbank.bank.metadata import damage_reports
 from cinderbank.cli.bank.arguments import BACKUP, SITE
-from cinderbank.cli.bank_file import open_backup, open_bank
+from cinderbank.cli.bank_config.file import open_backup, open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.moments import AT
+from cinderbank.cli.output import formats
+from cinderbank.cli.time_options import AT
 
 
 @options(BACKUP, SITE, AT, *BANK_AND_OUTPUT)
@@ -23,11 +24,11 @@ def show(arguments: argparse.Namespace) -> int:
         reader = open_backup(bank, arguments.backup, arguments.site)
         manifest, claim = reader.manifest, reader.lock
         about = manifest.description
-        degraded = scrub.known_damage(bank.store, here=bank.site, skips_unreadable=True).has_backup(
+        degraded = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True).has_backup(
             about.site, about.backup_id
         )
     lock = {"lockedUntil": claim.retention.until, "lockMode": claim.retention.mode.value} if claim else {}
-    (answers.print_json if arguments.output == "json" else answers.print_fields)(_document(manifest, degraded) | lock)
+    (formats.print_json if arguments.output == "json" else formats.print_fields)(_document(manifest, degraded) | lock)
     if degraded:
         print("it is degraded: `cinderbank bank check` shows what is lost", file=sys.stderr)
     return OK
@@ -41,7 +42,7 @@ def _document(manifest: Manifest, degraded: bool) -> dict[str, Any]:
         "description": about.description,
         "state": "Degraded" if degraded else "OK",
         "site": about.site,
-        "begun": catalog.begun_at(about.backup_id),
+        "begun": listing.begun_at(about.backup_id),
         "snapshotTime": about.snapshot_at,
         "tags": about.tags,
         "volume": {

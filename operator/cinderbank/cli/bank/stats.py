@@ -6,16 +6,17 @@ import argparse
 from dataclasses import asdict, dataclass
 from datetime import datetime
 
-from cinderbank.bank import layout, scrub
-from cinderbank.bank.store import ObjectStore
-from cinderbank.cli import answers
-from cinderbank.cli.answers import camel
+from cinderbank.bank import layout
+from cinderbank.bank.metadata import damage_reports
+from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.cli.bank.arguments import FILTER, filters_of
 from cinderbank.cli.bank.ls import oldest_first, state_of
-from cinderbank.cli.bank_file import open_bank
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.moments import AT
+from cinderbank.cli.output import formats
+from cinderbank.cli.output.formats import camel
+from cinderbank.cli.time_options import AT
 
 KINDS = (
     "backups", "beats", "chunks", "intents", "journal", "names", "probes", "rolls", "seals", "second", "tombs", "writers",
@@ -50,7 +51,7 @@ def stats(arguments: argparse.Namespace) -> int:
     """Count backups and bytes, by site."""
     sites: dict[str, _Site] = {}
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
-        damage = scrub.known_damage(bank.store, here=bank.site, skips_unreadable=True)
+        damage = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True)
         for entry in oldest_first(bank, filters_of(arguments, bank)):
             count, state = sites.setdefault(entry.site, _Site()), state_of(entry, damage)
             count.backups += 1
@@ -68,15 +69,15 @@ def stats(arguments: argparse.Namespace) -> int:
     if arguments.output == "json":
         if arguments.objects:
             rows = {site: row | {"objects": objects.get(site, {})} for site, row in rows.items()}
-        answers.print_json({"bankID": bank_id, "sites": rows})
+        formats.print_json({"bankID": bank_id, "sites": rows})
         return OK
-    answers.print_table(
+    formats.print_table(
         "site backups degraded sizeBytes storedBytes first last",
         ({**row, "site": site, "degraded": row["degraded"] + row["unreadable"]} for site, row in rows.items()),
     )
     if arguments.objects:
         print()
-        answers.print_table(
+        formats.print_table(
             "site kind objects bytes",
             (
                 {"site": site, "kind": kind, "objects": each["count"], "bytes": each["bytes"]}

@@ -7,14 +7,14 @@ import sys
 from dataclasses import asdict
 from typing import Any
 
-from cinderbank.bank.health import validate
-from cinderbank.cli import answers
-from cinderbank.cli.answers import camel
-from cinderbank.cli.bank_file import open_store, opened_bank
+from cinderbank.bank.verify.store_check import validate
+from cinderbank.cli.bank_config.file import open_store, opened_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK, UNFIT
-from cinderbank.client.exposure import exposure_of, findings
-from cinderbank.s3.store import S3Store
+from cinderbank.cli.output import formats
+from cinderbank.cli.output.formats import camel
+from cinderbank.client.diagnostics.s3_permissions import exposure_of, findings
+from cinderbank.stores.s3.store import S3Store
 
 
 @options(*BANK_AND_OUTPUT)
@@ -40,9 +40,9 @@ def verify_store(arguments: argparse.Namespace) -> int:
     if arguments.output == "json":
         # A key of JSON never goes away. A bank does not depend on range requests, so they are not tested.
         capabilities = proven and {**document["capabilities"], "rangeReads": None}
-        answers.print_json({**document, "capabilities": capabilities, "problems": list(health.problems), "keys": keys})
+        formats.print_json({**document, "capabilities": capabilities, "problems": list(health.problems), "keys": keys})
     else:
-        answers.print_fields(document)
+        formats.print_fields(document)
         if proven is None:
             print("the bank is read-only here: nothing was written, so the store was not tested")
         print(*keys, sep="\n")

@@ -8,11 +8,11 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from cinderbank.cli.backup_lookup import CHOICE, WHICH, one_backup
 from cinderbank.cli.command import Option
-from cinderbank.cli.one_backup import CHOICE, WHICH, one_backup
 from cinderbank.errors import InvalidSpec
-from cinderbank.files.guestfish import require_program
-from cinderbank.files.volume import Volume, opened
+from cinderbank.file_restore.filesystems import Volume, opened
+from cinderbank.file_restore.guestfish import require_program
 
 SOURCE = (
     Option(

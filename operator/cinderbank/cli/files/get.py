@@ -12,15 +12,15 @@ from pathlib import Path
 from posixpath import basename, dirname, join
 
 from cinderbank.api.run_status import shown_bytes
-from cinderbank.cli import answers
 from cinderbank.cli.command import OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
-from cinderbank.cli.streams import stdout_required
+from cinderbank.cli.output import formats
+from cinderbank.cli.output.streams import stdout_required
 from cinderbank.errors import InvalidSpec
-from cinderbank.files.members import Member, as_tar, shown
-from cinderbank.files.target import require_free, write_file, write_tree
-from cinderbank.files.volume import top_name
+from cinderbank.file_restore.archive import Member, as_tar, shown
+from cinderbank.file_restore.extract import require_free, write_file, write_tree
+from cinderbank.file_restore.filesystems import top_name
 
 MOST_TOLD = 20
 
@@ -49,7 +49,7 @@ def get(arguments: argparse.Namespace) -> int:
     source, paths = source_and_paths(arguments)
     _check_target(arguments, paths)
     is_piped, skipped = "-" in (arguments.to, arguments.tar), list[bytes]()
-    with open_volume(source, arguments) as (volume, backup_id), answers.Bar() as bar:
+    with open_volume(source, arguments) as (volume, backup_id), formats.Bar() as bar:
         mount(volume, arguments)
         found = [(path, file, top_name(path, backup_id)) for path, file in map(volume.find, paths)]
         if twice := [name for name, count in Counter(top for *_, top in found).items() if count > 1]:
@@ -81,7 +81,7 @@ def get(arguments: argparse.Namespace) -> int:
     names, out = [] if is_piped else [shown(bytes(each)) for each in written], sys.stderr if is_piped else sys.stdout
     if arguments.output == "json":
         counts = {"files": tally.files, "sizeBytes": tally.size_bytes, "leftOut": len(skipped)}
-        print(answers.json_text({"backupID": backup_id, "written": names, **counts}), file=out)
+        print(formats.json_text({"backupID": backup_id, "written": names, **counts}), file=out)
     else:
         print(f"{', '.join(names) or 'stdout'}: {tally}" + f", {len(skipped)} left out" * bool(skipped), file=out)
     return OK
@@ -114,7 +114,7 @@ def _print(pieces: Iterable[bytes]) -> None:
 
 
 class _Tally:
-    def __init__(self, bar: answers.Bar, expected_bytes: int) -> None:
+    def __init__(self, bar: formats.Bar, expected_bytes: int) -> None:
         self._bar, self._expected_bytes = bar, expected_bytes
         self.files = self.size_bytes = 0
 

@@ -11,13 +11,13 @@ from datetime import UTC, datetime
 from posixpath import dirname, join
 from typing import Any
 
-from cinderbank.cli import answers
 from cinderbank.cli.command import OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
+from cinderbank.cli.output import formats
 from cinderbank.errors import SourceGone
-from cinderbank.files.members import shown
-from cinderbank.files.volume import File, Volume
+from cinderbank.file_restore.archive import shown
+from cinderbank.file_restore.filesystems import File, Volume
 
 FILES_AT_ONCE = 1000
 
@@ -40,17 +40,17 @@ def ls(arguments: argparse.Namespace) -> int:
                 for each in volume.file_systems
             ]
             if arguments.output == "json":
-                answers.print_json({"backupID": backup_id, "fileSystems": systems})
+                formats.print_json({"backupID": backup_id, "fileSystems": systems})
             else:
-                answers.print_table("name type label sizeBytes", systems)
+                formats.print_table("name type label sizeBytes", systems)
             return OK
         mount(volume, arguments)
         rows = (row for path in paths or [b"/"] for row in _rows(volume, path))
         if arguments.output == "json":
             mounted = volume.mounted and volume.mounted.name
-            answers.print_json({"backupID": backup_id, "fileSystem": mounted, "files": list(rows)})
+            formats.print_json({"backupID": backup_id, "fileSystem": mounted, "files": list(rows)})
         else:
-            answers.print_table(f"mode uid gid sizeBytes modified {'path' if len(paths) > 1 else 'name'} target", rows)
+            formats.print_table(f"mode uid gid sizeBytes modified {'path' if len(paths) > 1 else 'name'} target", rows)
     return OK
 
 

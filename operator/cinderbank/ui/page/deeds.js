@@ -1,4 +1,4 @@
-// The deeds of ui/deeds.py, for dialog.js: what each is called, and its form.
+// The deeds of ui/mutations.py, for dialog.js: what each is called, and its form.
 
 import { checkbox, credentials, field, more } from "./dialog.js";
 import { call, el } from "./parts.js";

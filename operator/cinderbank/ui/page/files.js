@@ -1,4 +1,4 @@
-// The dialog with the files of a backup (ui/browsing.py). A name goes back as the base64 in which it came.
+// The dialog with the files of a backup (ui/file_browser.py). A name goes back as the base64 in which it came.
 
 import { call, date, el, find, joined, notice, number, size } from "./parts.js";
 import { ofBackup } from "./restore.js";

@@ -1,4 +1,4 @@
-// Draws the nights of ui/nights.py: a strip of marks, and a plot of what each night has stored.
+// Draws the nights of ui/backup_history.py: a strip of marks, and a plot of what each night has stored.
 
 import { el, joined, size } from "./parts.js";
 

@@ -1,0 +1,130 @@
+"""Derives the conditions of a BackupBank from a validation. Pure functions.
+
+A bank that was good and cannot be reached now stays usable, as running transfers handle the outage themselves. A
+wrong bank is not used any more: nothing may be written to it or deleted from it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from cinderbank.bank.metadata.keyring import Opening
+from cinderbank.bank.verify.store_check import OtherWriters
+from cinderbank.errors import CinderbankError, InvalidSpec, StoreFull, Unavailable, Unsupported
+from cinderbank.facts import BackupCount, Condition, StoreCapabilities
+from cinderbank.runs.conditions import blocked
+
+SITE_SHARED = "SiteShared"
+"""Condition, present only while True: another operator writes with the same site name. Backups continue."""
+
+ROLLED_BACK = "RolledBack"
+"""Condition, present only while True: keys that the bucket had are missing. Backups continue with a new data key."""
+
+NONE, UNENCRYPTED, ALONE = BackupCount(), Opening(encrypted=False, kek_ids=()), OtherWriters()
+
+
+@dataclass(frozen=True, slots=True)
+class BankFound:
+    """Result of the validation of a bank that could be read. `capabilities` says whether the store is suitable."""
+
+    bank_id: str
+    counts: BackupCount = NONE
+    """Backups of all sites."""
+    site_counts: BackupCount = NONE
+    capabilities: StoreCapabilities | None = None
+    """Features of the store, as tested now or before; None if they were never tested."""
+    problems: tuple[str, ...] = ()
+    keys: Opening = UNENCRYPTED
+    """How our keys open the bank. Its removed keys include those of earlier validations."""
+    others: OtherWriters = ALONE
+    """Other operators that write with our site name."""
+    full: str | None = None
+    """The error message of a store that is full; None if it accepted our writes."""
+    has_patches: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class BankVerdict:
+    conditions: tuple[Condition, ...]
+    found: BankFound | None
+    """None: the status keeps the values of the last successful validation."""
+    ready: bool
+
+    @property
+    def is_served(self) -> bool:
+        """True if the bank can be read and deleted from. A full bank counts, as it needs its maintenance most."""
+        return self.ready or (self.found is not None and self.found.full is not None)
+
+
+def judge_bank(found: BankFound | CinderbankError, remembered_id: str | None, was_shared: bool = False) -> BankVerdict:
+    """Returns the conditions of a BackupBank, Ready first. `remembered_id` is the bankID in its status; `was_shared`
+    says whether its condition SiteShared is True."""
+    if isinstance(found, CinderbankError):
+        return BankVerdict(blocked(found), None, False)
+    if remembered_id is not None and found.bank_id != remembered_id:
+        other = InvalidSpec(
+            f"the bucket contains bank {found.bank_id}, but it was {remembered_id} before; correct"
+            " endpoint, bucket and prefix, or create a new BackupBank for it",
+            reason="BankIdMismatch",
+        )
+        return BankVerdict(blocked(other), None, False)
+    if found.capabilities is not None and not found.capabilities.fit:
+        # Stalled and not only retried: new backups would not be safe.
+        unfit = Unsupported("; ".join(found.problems), reason="BankNotConsistent")
+        return BankVerdict(blocked(unfit), found, False)
+    shared = (*_site_shared(found, was_shared), *_rolled_back(found))
+    if found.full is not None:
+        # Not Stalled: backups wait, while restores and deletions continue, and deletions free space.
+        return BankVerdict((*blocked(StoreFull(found.full)), *shared), found, False)
+    message = "; ".join(("The bank can be used", *found.problems, *(each.message for each in shared)))
+    return BankVerdict((Condition("Ready", "True", "Validated", message), *shared), found, True)
+
+
+def _site_shared(found: BankFound, was_shared: bool) -> tuple[Condition, ...]:
+    """Starts when both writers have written in turn, and ends when the other one has written nothing for a day."""
+    others = found.others.lately if was_shared else found.others.beside_us
+    if not others:
+        return ()
+    message = (
+        "another operator writes to this bank with the same site name, so backups that do not record their owner do not"
+        f" expire, and the counts of the site include both: {', '.join(others[:5])} (status.writerID of its"
+        " BackupBank). Neither deletes backups of the other. Create a new BackupBank"
+        " with another site name for one of them (docs/banks.md); this condition ends a day after the other"
+        " operator last wrote"
+    )
+    return (Condition(SITE_SHARED, "True", "SiteNameShared", message),)
+
+
+def _rolled_back(found: BankFound) -> tuple[Condition, ...]:
+    lost = found.keys.lost_data_key_id
+    if lost is None:
+        return ()
+    message = (
+        f"the bucket was rolled back to an older state, or objects were deleted from it: data key {lost}, which"
+        " encrypted the newest backups, is gone. New backups use a new data key. To read backups with the lost"
+        f" one again, restore the objects below keys/{lost}/ from a copy of the bucket or from their older"
+        " versions. If this was not done on purpose, change the S3 credentials (docs/security.md)"
+    )
+    return (Condition(ROLLED_BACK, "True", "DataKeyLost", message),)
+
+
+def refusal(
+    name: str, *, bank_id: str | None, not_ready: tuple[str, str] | None, stalled: bool, deleting: bool
+) -> CinderbankError | None:
+    """Returns why a backup or restore cannot use this BackupBank now; None if it can.
+
+    `not_ready` is the reason and message of its condition Ready if that is False. They are repeated on the backup, so
+    that users need not look at another object.
+    """
+    if deleting:
+        return InvalidSpec(f"BackupBank {name} is being deleted", reason="BankNotReady")
+    if not_ready is None:
+        if bank_id is not None:
+            return None
+        return Unavailable(f"BackupBank {name} has not been validated yet", reason="BankNotReady")
+    reason, message = not_ready
+    text = f"BackupBank {name}: {message}"
+    if stalled:
+        return InvalidSpec(text, reason=reason)
+    # A bank that was valid before is tried: it may work again before its next validation.
+    return Unavailable(text, reason=reason) if bank_id is None else None

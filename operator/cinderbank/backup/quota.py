@@ -1,0 +1,152 @@
+"""What a backup needs of the quota, and what it does if waiting for other runs does not help.
+
+It asks twice: before it begins, and before its temporary volume. Then the member of a set takes its turn, and any backup
+notices what a stranger has taken meanwhile.
+
+| the quota is too small, and the backup | it |
+|---|---|
+| holds nothing | is Stalled, and fails after PATIENCE |
+| holds a snapshot that it can take again | deletes it, which may let another backup end, and begins again |
+| holds the snapshot of a set, or one from which data may be stored | is Stalled, and fails after PATIENCE_WITH_SNAPSHOT |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from cinderbank.backup.sets import Stage
+from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
+from cinderbank.errors import OverQuota
+from cinderbank.runs import intents
+from cinderbank.runs.quota import Need, Part, Standing
+from cinderbank.runs.quota_steps import (
+    QUOTA_TOO_SMALL,
+    TOO_SMALL_SINCE,
+    by_project,
+    part_of,
+    standing_of,
+    too_small,
+    with_quota,
+    with_quota_of_nodes,
+    without_quota,
+)
+from cinderbank.runs.reconcile import REFUSED_TRIES
+from cinderbank.runs.rules import age_seconds
+from cinderbank.runs.state import known
+from cinderbank.runs.steps import DeleteSnapshot, Step, TickContext
+
+PATIENCE = timedelta(hours=1)
+PATIENCE_WITH_SNAPSHOT = timedelta(minutes=15)
+"""Shorter, so that those that wait for the quota of this snapshot outlast it."""
+GIVE_BACK = "give-back"
+"""An intent: `tries` counts the snapshots that were given back; `seen` once the last one is gone."""
+
+
+def backup_standing(request: BackupRequest, memory: BackupMemory, now: datetime) -> Standing:
+    source, state = known(memory.source), memory.set
+    snapshot = Part.NONE if request.snapshot_id else part_of(memory, intents.SNAPSHOT, Part.WANTED)
+    need = Need(source.size_gib, source.volume_type, snapshot, part_of(memory, intents.VOLUME, Part.LATER))
+    if _is_giving_back(memory):
+        need = replace(need, snapshot=Part.LEAVING, volume=Part.NONE)
+    standing = replace(standing_of(need, memory, now), backup_id=memory.backup_id or "")
+    if state is None or not state.leader or state.stage is Stage.DONE:
+        return standing
+    return replace(standing, leads=state.members)
+
+
+def backup_standings(request: BackupRequest, memory: BackupMemory, now: datetime, project: str) -> dict[str, Standing]:
+    """By project. Empty before the volume is found, and after the end."""
+    if memory.source is None or (memory.outcome is not None and memory.outcome.final):
+        return {}
+    return by_project(backup_standing(request, memory, now), memory, project)
+
+
+def with_quota_to_begin(seen: BackupObserved, context: TickContext) -> BackupObserved:
+    request, memory = seen.request, seen.memory
+    if memory.source is None or intents.has_created(memory):
+        return seen
+    standing = backup_standing(request, memory, seen.now)
+    if request.snapshot_id is not None and memory.snapshot_taken_at is None:
+        seen = replace(seen, given=context.cinder.find_snapshot(request.snapshot_id))
+    if seen.given is not None:  # the volume may have grown since
+        standing = replace(standing, need=replace(standing.need, size_gib=seen.given.size_gib))
+    return with_quota(seen, context, standing, may_try=intents.find(memory, GIVE_BACK) is None)
+
+
+def with_quota_for(step: Step, seen: BackupObserved, context: TickContext) -> BackupObserved:
+    """Asks for the quota that this step would take."""
+    if seen.memory.source is None:
+        return seen
+    standing = backup_standing(seen.request, seen.memory, seen.now)
+    if not isinstance(step, CreateVolume):
+        return with_quota_of_nodes(seen, context, standing, step)
+    snapshot = Part.NONE if seen.request.snapshot_id else Part.HELD
+    need = replace(standing.need, size_gib=step.snapshot.size_gib, snapshot=snapshot, volume=Part.LATER)
+    return with_quota(seen, context, replace(standing, need=need))
+
+
+def quota_step(o: BackupObserved, delete_snapshots: Callable[[BackupObserved], Step | None]) -> Step | None:
+    """See the table above. None if nothing is short. Raises why the backup fails."""
+    if _is_giving_back(o.memory):
+        return delete_snapshots(o) or BeginAgain()
+    if o.shortage is None:
+        _end_if_refused(o.memory)
+        return None
+    if o.shortage.passes:
+        return without_quota(o)
+    if o.snapshots and _can_begin_again(o):
+        return GiveBack(o.shortage.message)
+    limit_seconds = (PATIENCE_WITH_SNAPSHOT if o.snapshots else PATIENCE).total_seconds()
+    if age_seconds(o, TOO_SMALL_SINCE) >= limit_seconds:
+        raise too_small(o.shortage, "then create a new VolumeBackup")
+    return without_quota(o, f"the backup fails after about {limit_seconds / 60:.0f} minutes without it")
+
+
+def _end_if_refused(memory: BackupMemory) -> None:
+    """A quota that the cloud does not show must not keep a backup from ending either."""
+    error = memory.last_error
+    is_refused = error is not None and error.reason == OverQuota.default_reason and memory.failures >= REFUSED_TRIES
+    if is_refused and not intents.has_created(memory):
+        raise OverQuota(f"{known(error).message}. It was refused {memory.failures} times")
+
+
+def _is_giving_back(memory: BackupMemory) -> bool:
+    return intents.find(memory, GIVE_BACK) is not None and not intents.is_done(memory, GIVE_BACK)
+
+
+def _can_begin_again(o: BackupObserved) -> bool:
+    """False if anything was, or may still be, made of this snapshot: a later one has other data."""
+    memory = o.memory
+    return not (
+        (memory.set is not None and memory.backup_id in memory.set.taken)
+        or intents.has_lost(memory)
+        or intents.made_something(memory, intents.VOLUME)
+        or intents.find(memory, intents.IMAGE)
+        or memory.transfer_attempt
+        or intents.tries(memory, GIVE_BACK) > o.request.retry_limit
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class GiveBack(Step):
+    """Remember that the snapshot is to be deleted, and not to be used any more."""
+
+    intent = GIVE_BACK
+    why: str
+
+    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
+        message = f"no room for the temporary volume: {self.why}. The snapshot is deleted, and taken again later"
+        context.records.event(QUOTA_TOO_SMALL, message, warning=True)
+        return memory
+
+
+@dataclass(frozen=True, slots=True)
+class BeginAgain(Step):
+    """Forget the snapshot that was given back."""
+
+    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
+        for step in (intents.SNAPSHOT, intents.VOLUME, DeleteSnapshot.intent, TOO_SMALL_SINCE):
+            memory = intents.drop(memory, step)
+        return replace(intents.done(memory, GIVE_BACK), snapshot_taken_at=None, size_bytes=None)

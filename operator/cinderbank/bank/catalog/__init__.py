@@ -1,0 +1,1 @@
+"""Lists the backups of a bank, and selects the one that a name, a PVC or a time means."""

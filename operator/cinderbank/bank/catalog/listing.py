@@ -1,0 +1,276 @@
+"""Lists and counts the backups of a bank, at constant memory.
+
+A backup has a seal and no tombstone. Both are listed in parallel in the order of their ids, which is the order of time:
+so memory holds one page of each, whatever the size of the bank. Only a list of the newest N needs memory for N entries,
+because S3 lists from the oldest on.
+
+The operator calls `count` every few minutes. The seal of a backup states the stored size and never changes, so each
+seal is read once and its size is cached (`SealSizes`). One call reads at most SEALS_AT_ONCE of them, the newest first.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from itertools import groupby, islice
+from operator import attrgetter
+
+from cinderbank.bank import layout
+from cinderbank.bank.layout import SealKey
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.store.interface import Listed, ObjectStore, OutOfTime, side_by_side
+from cinderbank.errors import CinderbankError, DataCorrupt, Permanent, Unsupported
+from cinderbank.facts import BackupCount, BackupId, PointKey, VolumeId
+
+FUTURE = timedelta(days=1)
+"""An id that is further in the future is not believed: the clocks of sites differ by less."""
+_BEGUN = attrgetter("backup_id")
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_LAST_MILLISECOND = int((datetime.max.replace(tzinfo=UTC) - _EPOCH).total_seconds() * 1000) - 1
+
+
+@dataclass(frozen=True, slots=True)
+class Filter:
+    """Selects backups; None means any. Times are those when the backup was started, `until` excluded."""
+
+    site: str | None = None
+    volume_id: VolumeId | None = None
+    since: datetime | None = None
+    until: datetime | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CatalogEntry:
+    """A backup as its seal describes it. `problem` says why the seal cannot be read; sizes are then None."""
+
+    site: str
+    backup_id: BackupId
+    volume_id: VolumeId
+    begun: datetime
+    size_bytes: int | None = None
+    stored_bytes: int | None = None
+    problem: str | None = None
+    locked_until: datetime | None = None
+
+
+def begun_at(backup_id: str) -> datetime:
+    """Return the time when this id was created, in milliseconds: it is in the first ten characters of a ULID."""
+    milliseconds = 0
+    for digit in backup_id[:10]:
+        milliseconds = milliseconds * 32 + layout.CROCKFORD.index(digit)
+    # A ULID can encode times up to the year 10889, Python up to 9999.
+    return _EPOCH + timedelta(milliseconds=min(milliseconds, _LAST_MILLISECOND))
+
+
+def rank(key: PointKey, limit: datetime) -> tuple[bool, str, str, str]:
+    """Return a sort key: greater is newer. It is unique, so that the same backups are selected each time. An id with a
+    time of `limit` or later sorts before all others, so that it displaces none of them."""
+    believed = begun_at(key.backup_id) < limit
+    return believed, key.backup_id, key.site, key.volume_id
+
+
+def _id_prefix(moment: datetime) -> str:
+    """Return the first ten characters of every ULID of this millisecond."""
+    milliseconds = max(0, int((moment - _EPOCH) / timedelta(milliseconds=1)))
+    return "".join(layout.CROCKFORD[(milliseconds >> shift) & 31] for shift in range(45, -1, -5))
+
+
+def first_id(moment: datetime) -> str:
+    """Return the least ULID of this millisecond."""
+    return _id_prefix(moment) + "0" * 16
+
+
+def sealed_keys(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[layout.SealKey]:
+    """Yield the keys of seals without a tombstone, oldest first over all sites. Sends LISTs only.
+
+    VOID seals are included: only the body of a seal shows its state (`entry`).
+    """
+    sites = [wanted.site] if wanted.site is not None else list(state.sites(store))
+    streams = [of_site(store, site, wanted) for site in sites]
+    return heapq.merge(*streams, key=_BEGUN)
+
+
+def of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[layout.SealKey]:
+    """As `sealed_keys`, for one site."""
+    return (key for key, _ in dated_of_site(store, site, wanted))
+
+
+def dated_of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[tuple[layout.SealKey, datetime | None]]:
+    """As `of_site`, with the time when the store received each seal."""
+    prefix, start = layout.folder(site, "seals"), ""
+    first = "" if wanted.since is None else _id_prefix(wanted.since)
+    end = None if wanted.until is None else _id_prefix(wanted.until)
+    if first:
+        # This key sorts just before the first id of that millisecond, as "/" sorts before every digit.
+        start = f"{prefix}{first}/"
+    tombs = Tombs(store, site, first)
+    last = ""
+    for row in both_copies(store, prefix, start):
+        name = layout.first(row.key)
+        if name == last:
+            continue
+        last, key = name, layout.parse_seal(name)
+        if key is None:
+            continue
+        if end is not None and key.backup_id >= end:
+            return
+        if wanted.volume_id is not None and key.volume_id != wanted.volume_id:
+            continue
+        if not tombs.has(key.backup_id):
+            yield key, row.last_modified
+
+
+def both_copies(store: ObjectStore, prefix: str, start: str) -> Iterator[Listed]:
+    """Yield both copies of the seals in the order of their ids: a backup is listed as long as one copy of its seal
+    exists."""
+    after = layout.second(start) if start else ""
+    return heapq.merge(
+        store.list_keys(prefix, start_after=start),
+        store.list_keys(layout.second(prefix), start_after=after),
+        key=lambda row: layout.first(row.key),
+    )
+
+
+class Tombs:
+    """Looks up the tombstones of one site, in ascending order of ids."""
+
+    def __init__(self, store: ObjectStore, site: str, first: str = "") -> None:
+        prefix = layout.folder(site, "tombs")
+        rows = store.list_keys(prefix, start_after=f"{prefix}{first}/" if first else "")
+        self._ids = (found for row in rows if (found := layout.parse_tomb(row.key)) is not None)
+        self._at: str | None = ""
+
+    def has(self, backup_id: str) -> bool:
+        while self._at is not None and self._at < backup_id:
+            self._at = next(self._ids, None)
+        return self._at == backup_id
+
+
+def entry(store: ObjectStore, key: layout.SealKey) -> CatalogEntry | None:
+    """Read a seal; None when it is VOID or was deleted in the meantime. Sends one GET.
+
+    A seal that cannot be read becomes an entry with a `problem`, so that it does not hide the other backups. Raises
+    what the store raises when the store itself fails.
+    """
+    begun = begun_at(key.backup_id)
+    try:
+        sealed = state.read_seal(store, *key)
+    except CinderbankError as error:
+        if state.is_of_store(error):
+            raise
+        return CatalogEntry(*key, begun, problem=error.message)
+    if sealed is None or not sealed.is_ok:
+        return None
+    seal = sealed.seal
+    return CatalogEntry(*key, begun, seal.size_bytes, seal.stored_bytes, locked_until=seal.locked_until)
+
+
+def oldest_first(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[CatalogEntry]:
+    """Yield all backups, oldest first, at constant memory. Sends one GET for each."""
+    for key in sealed_keys(store, wanted):
+        found = entry(store, key)
+        if found is not None:
+            yield found
+
+
+def newest_first(store: ObjectStore, limit: int, wanted: Filter = Filter()) -> tuple[list[CatalogEntry], bool]:
+    """Return the newest `limit` backups, newest first, and whether there may be older ones.
+
+    Lists all keys (one LIST per 1000), but reads only the seals of the newest `limit`.
+    """
+    keys = sealed_keys(store, wanted)
+    newest = heapq.nlargest(limit + 1, keys, key=_BEGUN)
+    found = [each for key in newest[:limit] if (each := entry(store, key)) is not None]
+    return found, len(newest) > limit
+
+
+MOST_SEALS = 100_000
+"""The maximum number of seals that `count` lists, with 200 requests. For a larger bank it reports this number and no
+newest backup, because S3 lists from the oldest on."""
+SEALS_AT_ONCE = 1000
+READERS = 8
+
+
+@dataclass(slots=True)
+class SealSizes:
+    """Caches what the seals of one bank say: stored bytes, or None when it is not a backup (VOID, foreign).
+
+    Takes some 200 bytes for each; seals that are not listed any more are removed. Use from one thread at a time.
+    """
+
+    known: dict[SealKey, int | None] = field(default_factory=dict)
+    snapshots: dict[SealKey, datetime | None] = field(default_factory=dict)
+    """Snapshot times of the newest backups; None when the manifest is damaged, which no key can change."""
+
+
+@dataclass(frozen=True, slots=True)
+class BankCounts:
+    all_sites: BackupCount
+    our_site: BackupCount
+
+
+def count(
+    store: ObjectStore, site: str, sizes: SealSizes, keys: Keyring | None = None, seals: ObjectStore | None = None
+) -> BankCounts:
+    """Count the backups of all sites, and those of `site`, which is ours. `sizes` is the cache of earlier calls and is
+    updated. Seals are read through `seals`, if given: a TimedStore limits the time, and the next call continues there.
+    Raises what the store raises."""
+    listed, is_whole = _listed(store)
+    sizes.known = {key: sizes.known[key] for key in listed if key in sizes.known}
+    unknown = sorted((key for key in listed if key not in sizes.known), key=_BEGUN, reverse=True)
+    some = unknown[:SEALS_AT_ONCE]
+    calls = (partial(entry, seals or store, key) for key in some)
+    with closing(side_by_side(calls, READERS)) as reading, suppress(OutOfTime):
+        for key, found in zip(some, map(Future.result, reading), strict=True):
+            # A seal that cannot be read counts as a backup without stored bytes; a check reports it.
+            sizes.known[key] = None if found is None else found.stored_bytes or 0
+    backups = [key for key in listed if sizes.known.get(key, 0) is not None]
+    ours = [key for key in backups if key.site == site]
+    newest = {max(each, key=_BEGUN) for each in (backups, ours) if each and is_whole}
+    sizes.snapshots = {key: sizes.snapshots[key] for key in newest if key in sizes.snapshots}
+    for key in newest - sizes.snapshots.keys():
+        with suppress(Permanent):  # tried again next time: a key or a right may be added later
+            sizes.snapshots[key] = _snapshot_at(store, key, keys)
+    return BankCounts(_counted(backups, sizes, is_whole), _counted(ours, sizes, is_whole))
+
+
+def _counted(backups: list[SealKey], sizes: SealSizes, is_whole: bool) -> BackupCount:
+    newest = max(backups, key=_BEGUN, default=None) if is_whole else None
+    all_known = is_whole and all(key in sizes.known for key in backups)
+    return BackupCount(
+        backups=len(backups),
+        stored_bytes=sum(sizes.known[key] or 0 for key in backups) if all_known else None,
+        newest=None if newest is None else newest.backup_id,
+        newest_snapshot_at=None if newest is None else sizes.snapshots.get(newest),
+    )
+
+
+def _listed(store: ObjectStore) -> tuple[list[SealKey], bool]:
+    """Return the keys of seals without a tombstone, and whether the list is complete: at most MOST_SEALS are listed."""
+    listed: list[SealKey] = []
+    looked_at = 0
+    for site in state.sites(store):
+        tombs = Tombs(store, site)
+        names = groupby(layout.first(row.key) for row in both_copies(store, layout.folder(site, "seals"), ""))
+        for name, _ in islice(names, MOST_SEALS - looked_at):
+            looked_at += 1
+            key = layout.parse_seal(name)
+            if key is not None and not tombs.has(key.backup_id):
+                listed.append(key)
+        if looked_at >= MOST_SEALS:
+            break
+    return listed, looked_at < MOST_SEALS
+
+
+def _snapshot_at(store: ObjectStore, key: SealKey, keys: Keyring | None) -> datetime | None:
+    try:
+        manifest = state.open_manifest(store, key, keys, state.MAX_CATALOG_MANIFEST_BYTES)
+    except (DataCorrupt, Unsupported):
+        return None
+    return None if manifest is None else manifest.description.snapshot_at

@@ -1,0 +1,528 @@
+"""Reads as much of a bank as `bank.catalog.selector` needs to decide on a selector, with a limited number of requests.
+
+The volume's id is in the key of a seal. Names, tags and times are in manifests, and each costs a GET. So keys are
+listed (`bank.catalog.volume_listing`; `bank.catalog.search_cache` keeps them for the next search), and these manifests are read:
+
+1. The newest of each volume, side by side. It has the volume's name and claim.
+2. Of the volumes with the wanted name or claim, until one matches. A selector with neither wants every volume.
+   Of a volume that was still backed up after a restore of it, also those just before and after that restore.
+3. Those that may still be newer than the match; without a match, all that may match. And of a volume whose newest
+   backups cannot be read, the newest that can. If no backup has the claim and the unread ones are too many, a volume
+   with the same claim in its oldest and its newest backup counts as having had no other.
+
+A limit that is reached in the first two steps leaves open which volume is meant, so no backup is selected. In the third
+it is a warning. But if the time ends in the first step, and what was read is kept, OutOfTime is raised: the next try
+goes on from there.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import Future
+from contextlib import closing, contextmanager, nullcontext
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from itertools import chain, islice
+from typing import TypeVar
+
+from cinderbank import lineage
+from cinderbank.bank.catalog import divergence, listing, selector, volume_listing
+from cinderbank.bank.catalog.name_resolution import is_younger
+from cinderbank.bank.catalog.search_cache import Recall, refreshed
+from cinderbank.bank.catalog.selector import Decision, Point, Volume
+from cinderbank.bank.catalog.volume_listing import Shelf, Shelves, TooManyError
+from cinderbank.bank.layout import SealKey
+from cinderbank.bank.metadata import damage_reports, state
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.store.interface import ObjectStore, OutOfTime, side_by_side
+from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
+from cinderbank.facts import BackupId, BackupSelector, Chosen, ChunksFound, NoneChosen, PointKey, Selection, Warned
+from cinderbank.ports.bank import Unreadable
+
+A = TypeVar("A")
+B = TypeVar("B")
+
+MAX_KEYS = 40_000
+"""The maximum number of backups that are read in all. Each takes some 1 kB of memory."""
+MAX_MANIFESTS = 2_000
+"""The maximum number of backups that are read beside the newest and the oldest of each volume."""
+READERS = 16
+IN_TURN = 32
+"""So many reads go one after the other. Threads are not worth it, and most searches need no more."""
+MAX_VERIFIED = 20
+"""The maximum number of backups whose chunks are checked when only verified ones are wanted."""
+MAX_UNREADABLE = 3
+"""After so many unreadable backups a volume is left to the third step, so that it does not use up MAX_MANIFESTS."""
+MAX_RIVALS_SHOWN = 5
+MAX_RESTORES_COMPARED = 8
+"""Of one line: the latest restores around which backups are read."""
+CLOCK_SKEW = timedelta(hours=1)
+"""Tolerance for `asOf`: the id of a backup has the time of our clock, its snapshot that of the cloud's clock."""
+
+
+class _LimitReachedError(Exception):
+    """MAX_KEYS, MAX_MANIFESTS or MAX_VERIFIED."""
+
+
+def read_point(store: ObjectStore, keyring: Keyring | None, key: SealKey) -> tuple[Point, str]:
+    """What a manifest says, and its digest, which is not compared with the seal. Raises if it cannot be read."""
+    read = state.read_manifest(store, *key, keyring, state.MAX_CATALOG_MANIFEST_BYTES)
+    if read is None:
+        raise DataCorrupt(f"backup {key.backup_id} of site {key.site} has no manifest")
+    # Checked before its names are used: a forged manifest could claim any volume name.
+    state.refuse_plain(read[0], keyring)
+    return Point.of(read[0].description, fingerprint=read[0].fingerprint), read[1]
+
+
+def around_restores(points: Iterable[Point], listed: Mapping[Volume, Shelf]) -> set[SealKey]:
+    """The backups that show whether a volume has changed since a younger one of its line was restored."""
+    keys: set[SealKey] = set()
+    for line in selector.lines_of(points):
+        for younger in line[1:][-MAX_RESTORES_COMPARED:]:
+            for older in (each for each in line if is_younger(younger, each) and younger.born_at < each.last_at):
+                shelf = listed[older.site, older.id]
+                after = shelf.ids.before(listing.first_id(younger.born_at))
+                # The last one that was begun before the restore may have taken its snapshot after it.
+                keys.update(map(shelf.key, range(max(after - 2, 0), min(after + 1, len(shelf.ids)))))
+    return keys
+
+
+@dataclass
+class Search:
+    """One search for a backup; call `select` once."""
+
+    store: ObjectStore
+    here: str
+    """Our own site."""
+    selector: BackupSelector
+    keyring: Keyring | None
+    find_chunks: Callable[[SealKey], ChunksFound]
+    now: datetime
+    recall: Recall | None = None
+    _damaged: set[tuple[str, BackupId]] = field(default_factory=set)
+    _volumes: dict[Volume, Shelf] = field(default_factory=dict)
+    """The listed backups."""
+    _kept: dict[str, tuple[Shelves, datetime]] = field(default_factory=dict)
+    """The sites that an earlier search has listed, and when."""
+    _steady: set[Volume] = field(default_factory=set)
+    """Volumes that count as never having had the claim."""
+    _fetched: int = 0
+    """Roughly how many manifests were asked of the store."""
+    _is_first_step: bool = False
+    _has_gained: bool = False
+    """True while the first step reads what the next search can go on with."""
+    _allowed: int = 0
+    """How many backups may be in `_read`."""
+    _read: dict[PointKey, Point | None] = field(default_factory=dict)
+    """None for what turned out to be no backup."""
+    _unconfirmed: dict[PointKey, str] = field(default_factory=dict)
+    """The digests of the manifests that were not compared with their seals yet. Empty for one that an earlier
+    search has read."""
+    _verified: set[PointKey] = field(default_factory=set)
+    _is_cut: bool = False
+    """True when a limit was reached: other backups may match too."""
+    _late: str = ""
+    """A sentence about the limit of time or size that was reached."""
+    _key_problem: InvalidSpec | None = None
+
+    def __post_init__(self) -> None:
+        wanted = self.selector
+        self._claim = selector.claim_wanted(wanted)
+        is_narrow = wanted.volume_id or wanted.volume_name or self._claim
+        # Every volume is in question for a wide selector, so nothing that was kept would spare a request.
+        self._recall = self.recall if self.recall and is_narrow else Recall(lambda: self.now)
+        self._needs_tags = not wanted.tags.keys() <= {lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG}
+        self._future = listing.first_id(self.now + listing.FUTURE)
+        self._end = volume_listing.END if (until := self._until()) is None else listing.first_id(until)
+
+    def select(self) -> Selection:
+        """Search the bank. Raises what the store raises when the store itself fails, and InvalidSpec (BankKeyMissing,
+        BankKeyWrong, ...) when a backup that may be the newest match cannot be read for lack of a key."""
+        with self._until_limit():
+            self._list()
+            self._read_volumes()
+        is_open = self._is_cut and None in (self.selector.volume_id, self.selector.site)
+        with self._until_limit():
+            self._find_steady()
+            self._read_doubtful()
+            if self._read_behind_unreadable():
+                self._read_doubtful()
+        decision = selector.choose(self._points(), self.selector)
+        if decision.rivals:
+            return _ambiguous(decision)
+        chosen = decision.chosen
+        if chosen is None or not self._is_proven(chosen):
+            return self._none()
+        site, backup_id, volume_id = chosen.key
+        if decision.locked:
+            older = f"name backup {backup_id}, or give --as-of {chosen.at.isoformat()} (backupID or asOf in a VolumeRestore)"
+            raise selector.needs_key(decision.locked, older)
+        if is_open:
+            return self._too_wide(
+                f"backup {backup_id} of volume {volume_id} (site {site}) matches, but one of another volume"
+                f" may match too: add volumeID: {volume_id} and site: {site} if that is the volume"
+            )
+        warnings = decision.warnings
+        if self._is_cut:
+            limit = f"the search has reached its limit, so a newer backup may match: {self._looked()}"
+            warnings = (Warned(selector.NOT_ALL_SEARCHED, limit), *warnings)
+        usable = " and can be used" if any(each.reason == selector.PASSED_OVER for each in warnings) else ""
+        message = f"{chosen}, is the newest that matches{usable}; {self._looked()}"
+        return Chosen(backup_id, site, chosen.at, message, warnings)
+
+    @contextmanager
+    def _until_limit(self) -> Iterator[None]:
+        try:
+            yield
+        except _LimitReachedError:
+            self._is_cut = True
+        except OutOfTime as error:
+            if self._has_gained:
+                raise
+            self._is_cut, self._late = True, f"The time limit was reached: {error.message}. "
+        except TooManyError as error:
+            self._is_cut, self._late = True, f"The bank is too large: {error.message}. "
+
+    # Which backups are read
+
+    def _list(self) -> None:
+        volume_id, listed = self.selector.volume_id, dict[Volume, Shelf]()
+        self._recall.drop_old()
+        for site in [self.selector.site] if self.selector.site else list(state.sites(self.store)):
+            found, listed_at = self._recall.shelves(self.store, site, volume_id)
+            if listed_at is not None:
+                self._kept[site] = found, listed_at
+            if volume_id is None:
+                listed |= {(site, each): shelf for each, shelf in found.volumes.items()}
+            else:
+                listed[site, volume_id] = (
+                    refreshed(self.store, found, volume_id) if listed_at else found.shelf(volume_id)
+                )
+        for _, report in damage_reports.read_reports(self.store, self.here):
+            if not isinstance(report, CinderbankError):  # a BankCheck reports this error
+                self._damaged.update(
+                    (site, backup_id)
+                    for (site, backup_id), of in report.damage.backups.items()
+                    if (shelf := listed.get((site, of))) and (backup_id in shelf.ids or site in self._kept)
+                )
+        self._volumes = {volume: shelf for volume, shelf in listed.items() if shelf.ids[0] and shelf.ids[0] < self._end}
+
+    def _places(self, shelf: Shelf) -> Iterator[int]:
+        """Of the backups up to asOf, the last begun first. Those with ids of the future come last."""
+        end = shelf.ids.before(self._end)
+        present = end if shelf.ids[end - 1] < self._future else shelf.ids.before(self._future)
+        return chain(reversed(range(present)), reversed(range(present, end)))
+
+    def _oldest(self, volume: Volume) -> Point | None:
+        shelf = self._volumes[volume]
+        end = shelf.ids.before(self._end)
+        return self._point(shelf.key(shelf.ids.before(self._future) if shelf.ids[end - 1] >= self._future else 0))
+
+    def _count(self) -> int:
+        return sum(each.ids.before(self._end) for each in self._volumes.values())
+
+    def _until(self) -> datetime | None:
+        if self.selector.as_of is None:
+            return None
+        latest = datetime.max.replace(tzinfo=UTC) - 2 * CLOCK_SKEW
+        return min(self.selector.as_of.astimezone(UTC), latest) + CLOCK_SKEW
+
+    def _read_volumes(self) -> None:
+        """The first two steps."""
+        self._is_first_step = self.selector.volume_id is None
+        heads = self._in_question(self._of_every(self._newest, list(self._volumes)))
+        self._is_first_step = self._has_gained = False
+        if self._kept and self.selector.volume_id is None:
+            volumes = [each.volume for each in heads]
+            _each(self._refresh, volumes)
+            heads = self._in_question(self._of_every(self._newest, volumes))
+        # Volumes that have left the wanted claim have long runs of backups that do not match: the third step reads them.
+        _each(self._read_to_match, [each.volume for each in heads if self._claim in (None, each.claim)])
+        if len(heads) > 1:  # the oldest backup tells since when a volume exists, and whether it ever had the claim
+            self._of_every(self._oldest, [each.volume for each in heads])
+        origins = {each.origin for each in heads}
+        related = [each for each in self._points() if each.origin in origins]
+        _each(self._point, sorted(around_restores(related, self._volumes)))
+
+    def _in_question(self, newest: Iterable[Point | None]) -> list[Point]:
+        heads = list(filter(None, newest))
+        called = {each.volume: each.last_claim for each in heads if selector.is_called(each, self.selector)}
+        claims = set(called.values()) - {None}
+        return [each for each in heads if each.volume in called or each.last_claim in claims]
+
+    def _refresh(self, volume: Volume) -> None:
+        if kept := self._kept.get(volume[0]):
+            self._volumes[volume] = refreshed(self.store, kept[0], self._volumes[volume].volume_id)
+
+    def _of_every(self, read: Callable[[Volume], Point | None], volumes: Sequence[Volume]) -> list[Point | None]:
+        """Read an end of each of these volumes, in any order. That does not count for MAX_MANIFESTS."""
+        left = self._allowed - len(self._read) if self._read else MAX_MANIFESTS
+        self._allowed, found = MAX_KEYS, list[Point | None]()
+        try:
+            with self._recall.turn if len(volumes) > IN_TURN else nullcontext():
+                # An earlier search may have read nearly all. Threads would then cost more than they save.
+                waiting, limit = iter(volumes), self._fetched + IN_TURN
+                for volume in waiting:
+                    found.append(read(volume))
+                    if self._fetched >= limit:
+                        break
+                return found + _each(read, list(waiting))
+        finally:
+            self._allowed = min(len(self._read) + left, MAX_KEYS)
+
+    def _in_time(self, volume: Volume) -> Iterator[Point]:
+        shelf = self._volumes[volume]
+        for place in self._places(shelf):
+            if (point := self._point(shelf.key(place))) and selector.is_in_time(point, self.selector):
+                yield point
+
+    def _newest(self, volume: Volume) -> Point | None:
+        some = zip(range(MAX_UNREADABLE), self._in_time(volume), strict=False)
+        return next((point for _, point in some if not point.unreadable), None)
+
+    def _read_to_match(self, volume: Volume) -> None:
+        """Read up to the first good match, and one more: two backups need not take their snapshots in order."""
+        points = self._in_time(volume)
+        for point in points:
+            sealed = self._confirmed(point) if selector.has_tags(point, self.selector) else None
+            if sealed and not sealed.problem:
+                next(points, None)
+                return
+
+    def _find_steady(self) -> None:
+        """Keep a search for a claim without backups from ending at MAX_MANIFESTS."""
+        if self._claim is None or (decision := self._decide()).chosen or decision.rivals:
+            return
+        if self._count() > self._allowed:
+            oldest = list(filter(None, self._of_every(self._oldest, list(self._volumes))))
+            volumes = selector.by_volume(self._points())
+            self._steady = {
+                each.volume
+                for each in oldest
+                if not each.unreadable and self._claim not in each.claims
+                if all(other.claims == each.claims for other in volumes[each.volume])
+                if self._newest(each.volume) is not None
+            }
+
+    def _read_doubtful(self) -> None:
+        """The third step. A new match changes what is in doubt."""
+        while not (decision := self._decide()).rivals:
+            for key in self._read_ahead(self._doubtful(decision.chosen)):
+                point = self._point(key)
+                if (
+                    not point
+                    or not selector.is_in_time(point, self.selector)
+                    or not selector.has_tags(point, self.selector)
+                ):
+                    continue
+                if decision.chosen is None or point.rank > decision.chosen.rank:
+                    break
+            else:
+                self._decide()
+                return
+
+    def _read_ahead(self, keys: Iterator[SealKey]) -> Iterator[SealKey]:
+        """Yield these keys. If they are many, the next ones are read side by side."""
+        yield from islice(keys, IN_TURN)
+        while some := list(islice(keys, max(1, min(8 * READERS, self._allowed - len(self._read))))):
+            _each(self._point, [key for key in some if self._recalled(key) is None])
+            yield from some
+
+    def _read_behind_unreadable(self) -> bool:
+        """Find out name and claim of the volumes of which only unreadable backups were read. Returns True if it has for
+        any. A volume whose oldest backup is unreadable too costs one request."""
+        unknown = sorted(self._volumes.keys() - {each.volume for each in self._points() if not each.unreadable})
+        readable = [each.volume for each in self._of_every(self._oldest, unknown) if each and not each.unreadable]
+        return any(_each(lambda volume: any(not each.unreadable for each in self._in_time(volume)), readable))
+
+    def _doubtful(self, chosen: Point | None) -> Iterator[SealKey]:
+        """The unread backups that may match and be newer than `chosen`, the last begun first."""
+        volumes = selector.by_volume(each for each in self._points() if selector.is_in_time(each, self.selector))
+        claim, likely, unlikely = self._claim, [], []
+        for volume, shelf in self._volumes.items():
+            own, is_chosen = volumes.get(volume), chosen is not None and chosen.volume == volume
+            if chosen is None and volume in self._steady:
+                continue
+            if own is None or (claim and own[0].last_claim is None and not is_chosen):
+                likely.append(self._unread(shelf, chosen))
+            elif is_chosen or selector.is_called(own[0], self.selector):
+                likely.append(self._unread(shelf, chosen, by_seal=True))
+            elif claim and (chosen is None or own[0].origin == chosen.origin):
+                unlikely.append(self._unread(shelf, chosen))  # its volume has another claim now, and may have had this
+        for each in (likely, unlikely):
+            yield from heapq.merge(*each, key=lambda key: (key.backup_id < self._future, key.backup_id), reverse=True)
+
+    def _unread(self, shelf: Shelf, chosen: Point | None, *, by_seal: bool = False) -> Iterator[SealKey]:
+        """Those that were begun after `chosen`. With `by_seal` also those that were sealed after its snapshot: a snapshot
+        is earlier than its seal, however long its backup has waited."""
+        newer = 0 if chosen is None else shelf.ids.before(chosen.key.backup_id + "~")
+        for place in self._places(shelf):
+            is_late = by_seal and chosen and (sealed_at := shelf.sealed_at(place)) and sealed_at > chosen.at
+            if (place >= newer or is_late) and (key := shelf.key(place)) not in self._read:
+                yield key
+
+    def _decide(self) -> Decision:
+        """Decide on what was read, until the chosen backup passes its checks."""
+        while (chosen := (decision := selector.choose(self._points(), self.selector)).chosen) and not self._is_proven(
+            chosen
+        ):
+            if chosen.key in self._unconfirmed:
+                self._confirmed(chosen)
+            else:
+                self._verify(chosen)
+            if self._read[chosen.key] != chosen:
+                self._read_to_match(chosen.volume)
+        return decision
+
+    # Reading one backup
+
+    def _points(self) -> list[Point]:
+        return list(filter(None, self._read.values()))
+
+    def _point(self, key: SealKey) -> Point | None:
+        if key not in self._read:
+            if len(self._read) >= self._allowed:
+                raise _LimitReachedError
+            try:
+                point, digest = self._recalled(key), ""
+                if point is None:
+                    self._fetched += 1
+                    point, digest = read_point(self.store, self.keyring, key)
+                    if self._recall.keep(point) and self._is_first_step and not self._needs_tags:
+                        self._has_gained = True
+                    point = selector.lean(point, self.selector.tags)
+                self._read[key], self._unconfirmed[key] = self._judged(point), digest
+            except CinderbankError as error:
+                self._read[key] = self._unreadable(key, error)
+        return self._read[key]
+
+    def _recalled(self, key: SealKey) -> Point | None:
+        return None if self._needs_tags else self._recall.point(key)
+
+    def _judged(self, point: Point) -> Point:
+        site, backup_id, _ = point.key
+        fault = selector.DAMAGED if (site, backup_id) in self._damaged else ""
+        is_future = backup_id >= self._future or point.at >= self.now + listing.FUTURE
+        return replace(point, fault=fault, is_future=is_future) if fault or is_future else point
+
+    def _was_deleted(self, key: SealKey) -> bool:
+        """Only a kept listing has deleted backups."""
+        return key.site in self._kept and state.has_tomb(self.store, *key.session)
+
+    def _unreadable(self, key: SealKey, error: CinderbankError) -> Point | None:
+        """None if its seal is void or gone. Raises the error again when the store itself fails."""
+        if state.is_of_store(error):
+            raise error
+        if listing.entry(self.store, key) is None or self._was_deleted(key):
+            return None
+        if isinstance(error, InvalidSpec):
+            self._key_problem = self._key_problem or error
+        return Point(key, listing.begun_at(key.backup_id), unreadable=Unreadable(error.reason, error.message))
+
+    def _confirmed(self, point: Point) -> Point | None:
+        """Compare a manifest with its seal, and return what the backup turns out to be."""
+        key = SealKey(*point.key)
+        if key in self._unconfirmed:
+            try:
+                sealed = state.read_seal(self.store, *key)
+                if sealed is None or not sealed.is_ok or self._was_deleted(key):
+                    self._read[key] = None
+                elif sealed.seal.manifest_digest != self._unconfirmed[key]:
+                    manifest = state.sealed_manifest(self.store, sealed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
+                    point = Point.of(manifest.description, fingerprint=manifest.fingerprint)
+                    self._read[key] = self._judged(selector.lean(point, self.selector.tags))
+            except CinderbankError as error:
+                self._read[key] = self._unreadable(key, error)
+            del self._unconfirmed[key]
+        return self._read[key]
+
+    def _verify(self, point: Point) -> None:
+        if len(self._verified) >= MAX_VERIFIED:
+            raise _LimitReachedError
+        key = SealKey(*point.key)
+        try:
+            if not (look := self.find_chunks(key)).is_whole:
+                lost = f"{look.looked} of {look.total} chunks were checked, and {look.missing} are lost"
+                self._read[key] = replace(point, fault=look.problem or lost)
+        except CinderbankError as error:
+            self._read[key] = self._unreadable(key, error)
+        self._verified.add(key)
+
+    def _is_proven(self, point: Point) -> bool:
+        is_verified = point.key in self._verified or not self.selector.require_verified
+        return is_verified and point.key not in self._unconfirmed
+
+    # Messages
+
+    def _looked(self) -> str:
+        said = f"{len(self._read)} of {self._count()} backups were read"
+        if self._steady:
+            said += ", of volumes with one other claim, or none, only the oldest and the newest"
+        if self._kept and self.selector.volume_id is None:
+            said += f", other volumes as listed at {min(at for _, at in self._kept.values()):%H:%M:%SZ}"
+        if skipped := [each.unreadable for each in self._points() if each.unreadable]:
+            said += f", {len(skipped)} could not be read (the first: {skipped[0].message[:500]})"
+        return said
+
+    def _too_wide(self, what: str) -> NoneChosen:
+        return NoneChosen(
+            "SelectorTooWide",
+            f"spec.source.bank.selector is too wide for this bank: {self._looked()}, which is not all, and"
+            f" {what}. {self._late}Add volumeID or site, or name the backup by backupID",
+        )
+
+    def _none(self) -> NoneChosen:
+        if self._key_problem is not None:
+            raise self._key_problem
+        if self._is_cut:
+            return self._too_wide(f"none of them matches; {self._closest()}")
+        return NoneChosen(
+            "NoBackupFits",
+            f"no backup matches spec.source.bank.selector: {self._looked()}; {self._closest()}. Check the bank's"
+            " location and the selector, and make a new VolumeRestore",
+        )
+
+    def _closest(self) -> str:
+        """The newest backup that nearly matches, and why it does not."""
+        wanted = self.selector
+        for point in sorted(self._points(), key=lambda each: each.rank, reverse=True):
+            if selector.is_called(point, wanted) and selector.has_tags(point, wanted, selector.claim_wanted(wanted)):
+                if not selector.is_in_time(point, wanted):
+                    return f"the closest is {point}: its snapshot is later than asOf"
+                if not selector.has_tags(point, wanted):
+                    return f"the closest is {point}: its volume had left the claim"
+                return f"the closest is {point}" + (point.problem and f": {point.problem}")
+        return "none is similar" + (" among those up to asOf, so try a later time" if wanted.as_of else "")
+
+
+def _each(call: Callable[[A], B], among: Sequence[A]) -> list[B]:
+    if len(among) <= IN_TURN:
+        return list(map(call, among))
+    with closing(side_by_side((partial(call, each) for each in among), READERS)) as calls:
+        return list(map(Future.result, calls))
+
+
+def _ambiguous(decision: Decision) -> NoneChosen:
+    if rivals := decision.diverged:
+        how = "Select one with volumeID in a new VolumeRestore"
+        if options := divergence.options(rivals):
+            fields = "selector.site, or restore.site of a policy" if "--site" in options else "selector.tags"
+            how = f"Choose with {options} (in a manifest: {fields}); see docs/failback.md"
+        return NoneChosen(
+            "SelectorAmbiguous",
+            f"spec.source.bank.selector matches different volumes. {divergence.described(rivals, 'volume')}. {how}",
+        )
+    shown = " and ".join(
+        f"backup {each.key.backup_id} of volume {each.key.volume_id} (site {each.key.site}), of {each.at.isoformat()}"
+        + (", a restored volume" if lineage.RESTORE_UID in each.metadata else "")
+        for each in decision.rivals[:MAX_RIVALS_SHOWN]
+    )
+    sites, volumes = zip(*(each.volume for each in decision.rivals), strict=True)
+    tell = [name for name, of in (("volumeID", volumes), ("site", sites)) if len(set(of)) > 1]
+    return NoneChosen(
+        "SelectorAmbiguous",
+        f"spec.source.bank.selector matches different volumes: {shown}. Select one with {' or '.join(tell)} in"
+        " a new VolumeRestore",
+    )

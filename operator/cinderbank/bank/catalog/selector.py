@@ -1,0 +1,379 @@
+"""Decides which backup a selector means, and names the newer ones that it passes over. Pure functions.
+
+"Newest" means the latest snapshot. A volume has the name of its newest readable backup up to asOf. Of several volumes
+that match, `bank.catalog.name_resolution` tells the current one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+
+from cinderbank import lineage
+from cinderbank.bank.catalog.divergence import described
+from cinderbank.bank.catalog.name_resolution import (
+    Holder,
+    State,
+    are_apart,
+    are_related,
+    current,
+    have_diverged,
+    holder_of,
+    is_younger,
+    joined,
+    not_replaced,
+    share_claim,
+    succeeds,
+)
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import BackupSelector, PointKey, Warned
+from cinderbank.ports.bank import BackupDescription, Unreadable
+
+PASSED_OVER = "NewerBackupPassedOver"
+FOLLOWED = "RestoredVolumeFollowed"
+VOLUME_SUPERSEDED = "VolumeSuperseded"
+DIVERGED = "VolumesDiverged"
+NOT_ALL_SEARCHED = "NotAllSearched"
+
+LOCKED = frozenset({"BankKeyMissing", "BankKeyWrong", "BankKeyRetired"})
+"""The reasons of a backup that another key would open."""
+DAMAGED = "a check or a restore drill found it damaged"
+MOST_WARNINGS = 8
+
+Volume = tuple[str, str]
+"""Site and id."""
+
+
+@dataclass(frozen=True, slots=True)
+class Point:
+    """One backup, as far as the choice depends on it."""
+
+    key: PointKey
+    at: datetime
+    """Time of the snapshot. For an unreadable backup: when it was begun."""
+    name: str = ""
+    backup_name: str = ""
+    tags: Mapping[str, str] = field(default_factory=dict)
+    metadata: Mapping[str, str] = field(default_factory=dict)
+    """Of the volume."""
+    unreadable: Unreadable | None = None
+    fault: str = ""
+    """Why it must not be restored, although it can be read."""
+    is_future: bool = False
+    """True if its time is not believed. It then counts as the oldest."""
+    fingerprint: str = ""
+    """See `Manifest.fingerprint`. Empty if it is not known."""
+    owner: str = field(default="", compare=False)
+    """`lineage.owner_of` its tags, which `lean` removes."""
+    # A search asks for these several times of each of thousands of backups.
+    claims: tuple[tuple[str, str] | None, ...] = field(init=False, compare=False, repr=False)
+    """Its claim, and the one that its volume was created for."""
+    origin: str = field(init=False, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        claims = lineage.claim_of(self.tags, self.metadata), lineage.claim_of({}, self.metadata)
+        object.__setattr__(self, "claims", claims)
+        object.__setattr__(self, "owner", self.owner or lineage.owner_of(self.tags))
+        object.__setattr__(self, "origin", lineage.origin_of(self.key.volume_id, self.metadata))
+
+    @classmethod
+    def of(cls, about: BackupDescription, fault: str = "", fingerprint: str = "") -> Point:
+        key, metadata = PointKey(about.site, about.backup_id, about.volume_id), lineage_in(about.volume_metadata)
+        names = about.volume_name, about.backup_name
+        return cls(key, about.snapshot_at, *names, about.tags, metadata, fault=fault, fingerprint=fingerprint)
+
+    @property
+    def volume(self) -> Volume:
+        return self.key.site, self.key.volume_id
+
+    @property
+    def rank(self) -> tuple[bool, datetime, str]:
+        return not self.is_future, self.at, self.key.backup_id
+
+    @property
+    def claim(self) -> tuple[str, str] | None:
+        return self.claims[0]
+
+    @property
+    def last_claim(self) -> tuple[str, str] | None:
+        """Its claim, or else the one that its volume was created for."""
+        return self.claims[0] or self.claims[1]
+
+    @property
+    def is_locked(self) -> bool:
+        return self.unreadable is not None and self.unreadable.reason in LOCKED
+
+    @property
+    def problem(self) -> str:
+        if self.unreadable:
+            return f"it cannot be read ({self.unreadable.reason}): {self.unreadable.message[:500]}"
+        return self.fault or ("its time is in the future" if self.is_future else "")
+
+    def is_newer_than(self, other: Point) -> bool:
+        if self.unreadable or self.is_future:
+            return self.at > other.at or self.key.backup_id > other.key.backup_id
+        return self.rank > other.rank
+
+    def __str__(self) -> str:
+        name = self.name if len(self.name) <= 80 else f"{self.name[:79]}…"  # it comes from a manifest
+        about = f"(site {self.key.site}), begun" if self.unreadable else f"({name!r}), of"
+        return f"backup {self.key.backup_id} of volume {self.key.volume_id} {about} {self.at.isoformat()}"
+
+
+def lineage_in(metadata: Mapping[str, str]) -> dict[str, str]:
+    """The part of a volume's metadata that a choice depends on."""
+    names = (*lineage.MARKS, lineage.CSI_CLAIM_NAMESPACE, lineage.CSI_CLAIM_NAME)
+    return {name: metadata[name] for name in names if name in metadata}
+
+
+def lean(point: Point, tags: Iterable[str] = ()) -> Point:
+    """The backup with only these tags and those of its claim. Thousands are kept in memory."""
+    names = (*tags, lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG, lineage.UNBOUND_TAG)
+    kept = {name: point.tags[name] for name in names if name in point.tags}
+    return replace(point, tags=kept, metadata=lineage_in(point.metadata))
+
+
+def is_in_time(point: Point, wanted: BackupSelector) -> bool:
+    return wanted.as_of is None or point.at <= wanted.as_of
+
+
+def claim_wanted(wanted: BackupSelector) -> tuple[str, str] | None:
+    return lineage.claim_of(wanted.tags, {})
+
+
+def has_tags(point: Point, wanted: BackupSelector, claim: tuple[str, str] | None = None) -> bool:
+    """True if tags and backupName match. A backup has the two tags of its claim, or of `claim`, even if only its
+    volume's metadata names it."""
+    tags = dict(point.tags)
+    if claim := claim or point.claim:
+        tags[lineage.CLAIM_NAMESPACE_TAG], tags[lineage.CLAIM_NAME_TAG] = claim
+    is_named = wanted.backup_name in (None, point.backup_name)
+    return not point.unreadable and is_named and wanted.tags.items() <= tags.items()
+
+
+def is_called(newest: Point, wanted: BackupSelector) -> bool:
+    """True if the volume with this newest backup has the wanted name, and has or had the wanted claim."""
+    return wanted.volume_name in (None, newest.name) and claim_wanted(wanted) in (None, *newest.claims)
+
+
+def by_volume(points: Iterable[Point]) -> dict[Volume, list[Point]]:
+    """The readable backups of each volume, the newest first."""
+    found: dict[Volume, list[Point]] = {}
+    for point in sorted((each for each in points if not each.unreadable), key=lambda each: each.rank, reverse=True):
+        found.setdefault(point.volume, []).append(point)
+    return found
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    chosen: Point | None = None
+    rivals: tuple[Point, ...] = ()
+    """If a person must choose: the newest backup of each volume in question."""
+    are_copies: bool = False
+    """True if restores connect all rivals."""
+    locked: Point | None = None
+    """A newer backup that may match, and that a key would open. Nothing may be restored then."""
+    warnings: tuple[Warned, ...] = ()
+    diverged: tuple[Holder, ...] = ()
+    """With `are_copies`: the rivals, with their histories."""
+
+
+def choose(points: Iterable[Point], wanted: BackupSelector) -> Decision:
+    """Decides among these backups, which must have the wanted site and volume id."""
+    points = _concerned([each for each in points if is_in_time(each, wanted)], wanted)
+    volumes = by_volume(points)
+    fitting = by_volume(each for each in points if has_tags(each, wanted))
+    holders = {volume: _holder(own, volumes[volume]) for volume, own in fitting.items()}
+    line = joined(each for volume, each in holders.items() if wanted.volume_name in (None, volumes[volume][0].name))
+    if named := current(line):
+        line = _with_heirs(line, named, holders.values())
+    left, spoiled = list(line), list[Point]()
+    while holder := current(left):
+        own = fitting[holder.site, holder.id]
+        if chosen := next((each for each in own if not each.fault), None):
+            ours = {(each.site, each.id) for each in line}
+            passed = [*spoiled, *_newer(points, chosen, ours, wanted)]
+            # An unreadable backup may be of any volume that no readable one shows to be another.
+            locked = (it for it in passed if it.is_locked and (it.volume in ours or it.volume not in volumes))
+            strangers = [own for volume, own in volumes.items() if volume not in ours]
+            warnings = (
+                *followed(holder, left, "volume", by_claim=claim_wanted(wanted) is not None),
+                *_successors(holder, [own for own in strangers if has_tags(own[0], wanted, claim_wanted(wanted))]),
+                *_diverged_elsewhere(holder, [own for own in volumes.values() if own[0].origin == chosen.origin]),
+                *passed_over((each, _why_not(each, chosen, wanted)) for each in passed),
+            )
+            newest_locked = max(locked, key=lambda it: it.rank, default=None)
+            return Decision(chosen, locked=newest_locked, warnings=bounded(warnings))
+        spoiled += own
+        left = [each for each in left if are_related(holder, each)]
+    open_ones = not_replaced(left)
+    left = open_ones if len(open_ones) > 1 else left
+    rivals = sorted((fitting[each.site, each.id][0] for each in left), key=lambda each: each.rank, reverse=True)
+    are_copies = all(are_related(left[0], each) for each in left[1:])
+    return Decision(rivals=tuple(rivals), are_copies=are_copies, diverged=tuple(left) if are_copies else ())
+
+
+def _concerned(points: list[Point], wanted: BackupSelector) -> list[Point]:
+    """Leaves out the volumes that can change neither the choice nor a warning, as they may be thousands. Those stay that
+    have or had the name or the claim, share a claim or a line with one of those, or have an unreadable backup."""
+    claim = claim_wanted(wanted)
+    if claim is None and wanted.volume_name is None:
+        return points
+    near = [each for each in points if (claim in each.claims if claim else each.name == wanted.volume_name)]
+    volumes = {each.volume for each in near}
+    claims = {one for each in points if each.volume in volumes for one in each.claims} - {None}
+    if claims != {claim}:
+        volumes |= {each.volume for each in points if not claims.isdisjoint(each.claims)}
+    origins = {each.origin for each in points if each.volume in volumes}
+    volumes |= {each.volume for each in points if each.unreadable or each.origin in origins}
+    return [each for each in points if each.volume in volumes]
+
+
+def _holder(fitting: Sequence[Point], every: Sequence[Point]) -> Holder:
+    newest = fitting[0]
+    times = [newest.at, min(each.at for each in every)]
+    bound = (each.at for each in fitting if lineage.CLAIM_NAME_TAG in each.tags and each.claim == newest.last_claim)
+    found = holder_of(*newest.volume, times, {newest.key.volume_id: newest.metadata})
+    owners = tuple(dict.fromkeys(each.owner for each in every if each.owner))
+    states = tuple(State(each.at, each.fingerprint) for each in every if each.rank <= newest.rank)
+    return replace(found, claim=newest.last_claim, bound_at=next(bound, None), owners=owners, states=states)
+
+
+def lines_of(points: Iterable[Point]) -> Iterator[list[Holder]]:
+    """The volumes of each line that has several, the oldest first."""
+    lines: dict[str, list[list[Point]]] = {}
+    for own in by_volume(points).values():
+        lines.setdefault(own[0].origin, []).append(own)
+    return (joined(_holder(own, own) for own in line) for line in lines.values() if len(line) > 1)
+
+
+def diverged(points: Iterable[Point]) -> dict[Volume, Warned]:
+    """A warning for each volume that has diverged from one in another place, whatever their names are."""
+    found: dict[Volume, Warned] = {}
+    for line in lines_of(points):
+        heads = not_replaced(line) if any(are_apart(line[0], each) for each in line) else []
+        if rivals := [one for one in heads if any(have_diverged(one, other) for other in heads)]:
+            text = f"several volumes continue the same data. {described(rivals, 'volume')}"
+            found |= {(each.site, each.id): Warned(DIVERGED, text) for each in rivals}
+    return found
+
+
+def _diverged_elsewhere(holder: Holder, related: Iterable[Sequence[Point]]) -> list[Warned]:
+    """Warns of a diverged volume that the selector does not match, such as one with another name."""
+    found = diverged(each for own in related for each in own).get((holder.site, holder.id))
+    return [found] if found else []
+
+
+def _with_heirs(line: Sequence[Holder], named: Holder, holders: Iterable[Holder]) -> list[Holder]:
+    """Adds the volumes that were restored into the claim of `named`, and those that have that claim in another
+    place. They have other names, such as restored-UID."""
+    known = {(each.site, each.id) for each in line}
+    others = [it for it in holders if it.claim == named.claim and (it.site, it.id) not in known]
+    if named.claim is None or not others:
+        return list(line)
+    every = joined([*line, *others])
+    named = next(each for each in every if (each.site, each.id) == (named.site, named.id))
+    if any(have_diverged(each, named) for each in every):
+        return [each for each in every if (each.site, each.id) in known or are_related(each, named)]
+    return [it for it in every if (it.site, it.id) in known or (are_related(it, named) and succeeds(it, named))]
+
+
+def _newer(points: Sequence[Point], chosen: Point, ours: set[Volume], wanted: BackupSelector) -> Iterator[Point]:
+    """The newer backups that match, or might."""
+    claim = claim_wanted(wanted)
+    newest = {volume: own[0] for volume, own in by_volume(points).items()}
+    for point in (each for each in points if each.is_newer_than(chosen)):
+        if point.unreadable:
+            other = newest.get(point.volume) if claim and point.volume not in ours else None
+            if other is None or other.last_claim in (None, claim):
+                yield point
+        elif point.volume in ours and has_tags(point, wanted):
+            yield point
+        elif claim and has_tags(point, wanted, claim):
+            # The claim's own volume, or a later one, after it has left the claim. Not an earlier one that is retained.
+            is_later = point.last_claim == claim and point.volume not in ours and not _is_ancestor(point, chosen)
+            if point.volume == chosen.volume or is_later:
+                yield point
+
+
+def _is_ancestor(point: Point, chosen: Point) -> bool:
+    old, new = _holder([point], [point]), _holder([chosen], [chosen])
+    return are_related(new, old) and is_younger(new, old)
+
+
+def _why_not(point: Point, chosen: Point, wanted: BackupSelector) -> str:
+    if point.problem:
+        return point.problem
+    if not has_tags(point, wanted):
+        return "it does not show that the claim still had this volume"
+    return f"volume {chosen.key.volume_id} has replaced that volume"
+
+
+def followed(holder: Holder, line: Sequence[Holder], kind: str, *, by_claim: bool = False) -> Iterator[Warned]:
+    """Warns if the name was taken from another volume or server. Only a claim proves that a restore was no copy."""
+    others = [
+        it for it in line if it is not holder and not (by_claim and share_claim(holder, it) and are_related(holder, it))
+    ]
+    if holder.is_restored and others:
+        other = max(others, key=lambda each: each.last_at)
+        yield Warned(
+            FOLLOWED,
+            f"a restore made {kind} {holder.id} (site {holder.site}), and it is taken to have replaced {kind} {other.id}"
+            f" (site {other.site}), last backed up at {other.last_at.isoformat()}. If you mean that one, give its id",
+        )
+
+
+def _successors(holder: Holder, strangers: Iterable[Sequence[Point]]) -> Iterator[Warned]:
+    """Warns of the newest volume that may have replaced this one under another name."""
+    found = [own[0] for own in strangers if succeeds(_holder(own, own), holder)]
+    if found:
+        yield _superseded(holder, max(found, key=lambda each: each.rank))
+
+
+def _superseded(holder: Holder, by: Point) -> Warned:
+    return Warned(
+        VOLUME_SUPERSEDED, f"volume {holder.id} seems to have been replaced by a restored volume, which has {by}"
+    )
+
+
+def superseded(points: Iterable[Point]) -> dict[Volume, Warned]:
+    """A warning for each volume whose place a restored one has taken."""
+    volumes = by_volume(points)
+    groups: dict[object, list[Holder]] = {}
+    for own in volumes.values():
+        holder = _holder(own, own)
+        for shared in filter(None, (holder.origins, own[0].name, holder.claim)):
+            groups.setdefault(shared, []).append(holder)
+    found = {}
+    for group in map(joined, groups.values()):
+        restored = [each for each in reversed(group) if each.is_restored]
+        for old in group:
+            if new := next((each for each in restored if succeeds(each, old)), None):
+                found[old.site, old.id] = _superseded(old, volumes[new.site, new.id][0])
+    return found
+
+
+def passed_over(reasons: Iterable[tuple[Point, str]]) -> list[Warned]:
+    """A warning for each of these backups, the newest first."""
+    ordered = sorted(reasons, key=lambda each: each[0].rank, reverse=True)
+    return [Warned(PASSED_OVER, f"the newer {point}, is passed over: {why}") for point, why in ordered]
+
+
+def bounded(warnings: Iterable[Warned]) -> tuple[Warned, ...]:
+    """At most MOST_WARNINGS, which a status has room for. The last one counts those that are left out."""
+    found = tuple(dict.fromkeys(warnings))
+    if len(found) <= MOST_WARNINGS:
+        return found
+    more = f"{len(found) - MOST_WARNINGS + 1} more newer backups are passed over; `cinderbank bank ls` lists them"
+    return (*found[: MOST_WARNINGS - 1], Warned(PASSED_OVER, more))
+
+
+def needs_key(locked: Point, older: str) -> InvalidSpec:
+    """The error that stops a restore. `older` says how to restore the older data all the same."""
+    assert locked.unreadable is not None
+    return InvalidSpec(
+        f"the newer {locked}, may match, and needs a key: {locked.unreadable.message}. To restore older data"
+        f" without that key, {older}",
+        reason=locked.unreadable.reason,
+    )

@@ -1,0 +1,240 @@
+"""Lists the backups of a site by volume, in 34 bytes for each.
+
+Seals are in the order of time, and a LIST returns 1000. A listing that turns out to be long is cut into ranges of ids,
+which are listed side by side.
+"""
+
+from __future__ import annotations
+
+import math
+from array import array
+from bisect import bisect_left
+from collections import deque
+from collections.abc import Generator, Iterator
+from concurrent.futures import Future
+from contextlib import closing
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from functools import partial
+from itertools import groupby, pairwise, takewhile
+
+from cinderbank.bank import layout
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.layout import SealKey
+from cinderbank.bank.store.interface import ObjectStore, side_by_side
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import BackupId, VolumeId
+
+MOST_BACKUPS = 1_000_000
+MOST_VOLUMES = 20_000
+"""Of one site. A search keeps some 2 kB for each."""
+FEW_BACKUPS = 2_000
+"""So many are listed in one go."""
+RANGES = 8
+RANGE_BACKUPS = 25_000
+"""After so many the rest of a range is cut again."""
+ID_BYTES, UUID_BYTES = 26, 36
+END = "8"
+"""Sorts after every id."""
+
+
+class TooManyError(InvalidSpec):
+    """More than MOST_BACKUPS or MOST_VOLUMES."""
+
+    default_reason = "SelectorTooWide"
+
+
+@dataclass(slots=True)
+class Ids:
+    """Backup ids in ascending order."""
+
+    packed: bytearray = field(default_factory=bytearray)
+
+    def __len__(self) -> int:
+        return len(self.packed) // ID_BYTES
+
+    def __getitem__(self, place: int) -> BackupId:
+        return BackupId(self.packed[place * ID_BYTES : (place + 1) * ID_BYTES].decode())
+
+    def __iter__(self) -> Iterator[BackupId]:
+        return map(self.__getitem__, range(len(self)))
+
+    def __contains__(self, backup_id: str) -> bool:
+        return self[self.before(backup_id)] == backup_id
+
+    def before(self, text: str) -> int:
+        """The number of ids that sort before this text."""
+        count = len(self)
+        return count if not count or self[count - 1] < text else bisect_left(self, text)
+
+    def append(self, backup_id: str) -> None:
+        self.packed += backup_id.encode()
+
+
+@dataclass(slots=True)
+class Shelf:
+    """The backups of one volume. VOID seals are included, as in `catalog.sealed_keys`."""
+
+    site: str
+    volume_id: VolumeId
+    ids: Ids = field(default_factory=Ids)
+    seconds: array[float] = field(default_factory=lambda: array("d"))
+    """When the store received each seal. NaN if it does not say."""
+
+    def key(self, place: int) -> SealKey:
+        return SealKey(self.site, self.ids[place], self.volume_id)
+
+    def newest_first(self, before: str = END) -> Iterator[SealKey]:
+        """The backups whose ids sort before this text."""
+        return map(self.key, reversed(range(self.ids.before(before))))
+
+    def sealed_at(self, place: int) -> datetime | None:
+        return None if math.isnan(seconds := self.seconds[place]) else datetime.fromtimestamp(seconds, UTC)
+
+    def with_backup(self, backup_id: BackupId, sealed_at: datetime | None) -> Shelf:
+        """A shelf that also has this backup. This one is not changed, as other threads may read it."""
+        if backup_id in self.ids:
+            return self
+        place, packed, seconds = self.ids.before(backup_id), self.ids.packed[:], self.seconds[:]
+        packed[place * ID_BYTES : place * ID_BYTES] = backup_id.encode()
+        seconds.insert(place, _seconds(sealed_at))
+        return Shelf(self.site, self.volume_id, Ids(packed), seconds)
+
+
+@dataclass(slots=True)
+class Shelves:
+    """The backups of one site."""
+
+    site: str
+    volumes: dict[VolumeId, Shelf] = field(default_factory=dict)
+    deleted: Ids = field(default_factory=Ids)
+    """The sessions that have a tombstone."""
+
+    def shelf(self, volume_id: VolumeId) -> Shelf:
+        return self.volumes.get(volume_id) or Shelf(self.site, volume_id)
+
+
+@dataclass(slots=True)
+class _Range:
+    """The seals with ids after `after`, up to and with `last`."""
+
+    after: str
+    last: str
+    names: bytearray = field(default_factory=bytearray)
+    """Backup id and volume id of each."""
+    seconds: array[float] = field(default_factory=lambda: array("d"))
+    deleted: Ids = field(default_factory=Ids)
+    stopped_at: str = ""
+    """The last id that was listed, if more follow."""
+
+    def backups(self) -> Iterator[tuple[BackupId, VolumeId, float]]:
+        """Those without a tombstone."""
+        size, deleted = ID_BYTES + UUID_BYTES, iter(self.deleted)
+        tomb: str = ""
+        for place, seconds in enumerate(self.seconds):
+            name = self.names[place * size : (place + 1) * size].decode()
+            backup_id = BackupId(name[:ID_BYTES])
+            while tomb < backup_id:
+                tomb = next(deleted, END)
+            if tomb != backup_id:
+                yield backup_id, VolumeId(name[ID_BYTES:]), seconds
+
+
+def keys(store: ObjectStore, site: str, now: datetime, since: datetime | None = None) -> Iterator[SealKey]:
+    """Yield the keys of the seals without a tombstone, in no order. Memory does not grow with their number."""
+    # "/" sorts before every digit, so this text sorts just before the first id of that time.
+    after = "" if since is None else listing.first_id(since)[:-1] + "/"
+    for part in _ranges(store, site, now, None, after):
+        yield from (SealKey(site, backup_id, volume_id) for backup_id, volume_id, _ in part.backups())
+
+
+def of_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None = None) -> Shelves:
+    """List the seals without a tombstone, of all volumes or of one. Raises TooManyError, and what the store raises."""
+    done, count = [], 0
+    with closing(_ranges(store, site, now, volume_id)) as ranges:
+        for part in ranges:
+            done.append(part)
+            if (count := count + len(part.seconds)) > MOST_BACKUPS:
+                raise TooManyError(f"site {site} has more than {MOST_BACKUPS} backups")
+    return _shelved(site, done)
+
+
+def of_small_site(store: ObjectStore, site: str) -> Shelves | None:
+    """As `of_site`; None if the site has more than FEW_BACKUPS."""
+    part = _fill(store, site, None, _Range("", END), FEW_BACKUPS)
+    return None if part.stopped_at else _shelved(site, [part])
+
+
+def _ranges(
+    store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None, after: str = ""
+) -> Generator[_Range]:
+    yield (first := _fill(store, site, volume_id, _Range(after, END), FEW_BACKUPS))
+    waiting = deque(_rest(first, now))
+    while waiting:
+        calls = (partial(_fill, store, site, volume_id, waiting.popleft(), RANGE_BACKUPS) for _ in range(len(waiting)))
+        with closing(side_by_side(calls, RANGES)) as filling:
+            for filled in map(Future.result, filling):
+                waiting += _rest(filled, now)
+                yield filled
+
+
+def _fill(store: ObjectStore, site: str, volume_id: VolumeId | None, part: _Range, most: int) -> _Range:
+    prefix, tombs = layout.folder(site, "seals"), layout.folder(site, "tombs")
+    # "/" sorts after the "." that follows the id in the key of a seal.
+    rows = listing.both_copies(store, prefix, part.after and f"{prefix}{part.after}/")
+    count, last = 0, ""
+    for name, copies in groupby(rows, lambda row: layout.first(row.key)):
+        if (key := layout.parse_seal(name)) is None:
+            continue
+        if key.backup_id > part.last:
+            break
+        if count >= most and key.backup_id != last:
+            part.stopped_at = last
+            break
+        count, last = count + 1, key.backup_id
+        if volume_id in (None, key.volume_id):
+            part.names += (key.backup_id + key.volume_id).encode()
+            part.seconds.append(_seconds(next(copies).last_modified))
+    listed = store.list_keys(tombs, start_after=part.after and tombs + part.after)
+    end = part.stopped_at or part.last
+    for deleted in takewhile(lambda each: each <= end, filter(None, (layout.parse_tomb(row.key) for row in listed))):
+        part.deleted.append(deleted)
+    return part
+
+
+def _rest(part: _Range, now: datetime) -> list[_Range]:
+    """Cut what is left of a range into ranges of equal time."""
+    if not part.stopped_at:
+        return []
+    low = listing.begun_at(part.stopped_at)
+    high = now if part.last == END else listing.begun_at(part.last)
+    cuts = {listing.first_id(low + (high - low) / RANGES * number) for number in range(1, RANGES)}
+    inside = sorted(each for each in cuts if part.stopped_at < each < part.last)
+    return [_Range(*ends) for ends in pairwise([part.stopped_at, *inside, part.last])]
+
+
+def _shelved(site: str, parts: list[_Range]) -> Shelves:
+    """Empties `parts`, to free their memory early."""
+    found = Shelves(site)
+    parts.sort(key=lambda each: each.after, reverse=True)
+    while parts:
+        part = parts.pop()
+        found.deleted.packed += part.deleted.packed
+        for backup_id, volume_id, seconds in part.backups():
+            if (shelf := found.volumes.get(volume_id)) is None:
+                if len(found.volumes) >= MOST_VOLUMES:
+                    raise TooManyError(f"site {site} has backups of more than {MOST_VOLUMES} volumes")
+                shelf = found.volumes[volume_id] = Shelf(site, volume_id)
+            shelf.ids.append(backup_id)
+            shelf.seconds.append(seconds)
+    return found
+
+
+def _seconds(moment: datetime | None) -> float:
+    return math.nan if moment is None else moment.timestamp()
+
+
+def running(store: ObjectStore, site: str) -> frozenset[BackupId]:
+    """The sessions that have an intent."""
+    names = (layout.parse_intent(row.key) or "" for row in store.list_keys(layout.folder(site, "intents")))
+    return frozenset(BackupId(name) for name in names if layout.is_backup_id(name))

@@ -1,0 +1,113 @@
+"""Deals with what version 0.1.0 left in a bank, or still writes at a site that is not upgraded.
+
+    objects without a second copy   no loss; maintenance writes the copy            `SingleCopies`, bank.repair
+    tombstones without a cause      deletions without a roll                        `second_copies`, bank.needs
+    proofs                          a difference becomes the report of a drill      `take_over_proofs`
+
+Its JSON objects have no `sum`, which tells them from those of all later releases.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import datetime
+from functools import cached_property
+from itertools import compress
+from uuid import NAMESPACE_URL, uuid5
+
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import SEAL_OK, Seal, has_sum
+from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.metadata import damage_reports, state
+from cinderbank.bank.metadata.inventory import Inventory
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, for_each, is_empty
+from cinderbank.errors import DataCorrupt, Forbidden, StoreFull, Unsupported
+
+log = logging.getLogger(__name__)
+
+
+class SingleCopies:
+    """Tells a second copy that was never written from one that is lost. Reads only.
+
+    Each answer is kept, so that it stays the same while maintenance writes the copies.
+    """
+
+    def __init__(self, store: ObjectStore) -> None:
+        self._store = store
+        self._backups: dict[SealKey, bool] = {}
+
+    def of_backup(self, key: SealKey) -> bool:
+        """Return True when version 0.1.0 sealed this backup, and none of its objects has a second copy."""
+        if key not in self._backups:
+            prefixes = layout.seal_prefix(*key.session), layout.backup_prefix(*key)
+            self._backups[key] = self._has_old_seal(key) and is_empty(self._store, *map(layout.second, prefixes))
+        return self._backups[key]
+
+    def of_object(self, first_copy: bytes) -> bool:
+        """The same for bank.json, a key or a damage report. These have no objects that belong to them, so the backups
+        show whether maintenance has been here since version 0.1.0 wrote."""
+        return not has_sum(first_copy) and not self._is_bank_upgraded
+
+    def _has_old_seal(self, key: SealKey) -> bool:
+        name = layout.seal(*key)
+        with suppress(DataCorrupt, Unsupported):
+            body = self._store.get(name, MAX_CONTROL_BYTES)
+            return body is not None and not has_sum(body) and Seal.parse(body, name).state == SEAL_OK
+        return False
+
+    @cached_property
+    def _is_bank_upgraded(self) -> bool:
+        """True when backups have second copies, and none waits for them."""
+        has_copies = False
+        for site in state.sites(self._store):
+            prefix = layout.folder(site, "seals")
+            copied = {layout.first(row.key) for row in self._store.list_keys(layout.second(prefix))}
+            has_copies = has_copies or bool(copied)
+            for row in self._store.list_keys(prefix):
+                key = None if row.key in copied else layout.parse_seal(row.key)
+                if key is not None and self.of_backup(key) and not state.has_tomb(self._store, *key.session):
+                    return False
+        return has_copies
+
+
+def has_its_tomb(store: ObjectStore, known: Inventory, session: SessionRef) -> bool:
+    """Return True when version 0.1.0 wrote the tombstone of this session. Sends a GET only if one was listed."""
+    with suppress(DataCorrupt):
+        tomb = state.read_tomb(store, *session) if session in known.tombs else None
+        return tomb is not None and tomb.cause is None
+    return False
+
+
+def second_copies(store: ObjectStore, known: Inventory) -> Iterator[str]:
+    """Yield the second copies of the backups that version 0.1.0 has deleted; they need not wait for a roll.
+
+    It does not know them. So it deletes the tombstone after 30 days, and they would be a backup again.
+    """
+    keys = sorted(key for key in (known.seals.keys() | known.parts.keys()) - known.voided if key.session in known.tombs)
+    for key in compress(keys, for_each(lambda key: has_its_tomb(store, known, key.session), keys)):
+        yield from (row.key for row in store.list_keys(layout.second(layout.seal(*key))))
+        if key.backup_id not in known.pinned((key.site, key.volume_id)):
+            prefix = layout.second(layout.backup_prefix(*key))
+            yield from (row.key for row in store.list_keys(prefix) if layout.is_session_object(prefix, row.key))
+
+
+def take_over_proofs(store: ObjectStore, known: Inventory, now: datetime) -> Iterator[str]:
+    """Write a damage report for each proof that a drill got other bytes than its backup has. Yields the proofs that may
+    then be deleted: these, and those of deleted backups. Sends one LIST for each site. Idempotent."""
+    seals = {key.session: key for key in known.seals}
+    for site in state.sites(store):
+        for row in store.list_keys(layout.folder(site, "proofs")):
+            if (proof := layout.parse_proof(row.key)) is None:
+                continue
+            backup = SessionRef(*proof[:2])
+            if backup in known.tombs:
+                yield row.key
+            elif proof[2] == "different" and backup in seals:
+                try:
+                    damage_reports.report_drill(store, site, str(uuid5(NAMESPACE_URL, row.key)), seals[backup], now)
+                except (Forbidden, StoreFull) as error:
+                    log.warning("%s cannot become a damage report: %s", row.key, error.message)
+                    continue
+                yield row.key

@@ -1,0 +1,1 @@
+"""Writes, commits and reads the data of one backup, including deduplication and patches."""

@@ -1,0 +1,34 @@
+"""Writes heartbeats in the background. Without them a collection ends a session or a pin after a day."""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from cinderbank.bank.data.commit import BEAT_SECONDS
+from cinderbank.errors import CinderbankError
+
+log = logging.getLogger(__name__)
+
+
+@contextmanager
+def heartbeats(write: Callable[[], None], every_seconds: float = BEAT_SECONDS) -> Iterator[None]:
+    """Call `write` regularly while the block runs, also after a call has failed."""
+    over = threading.Event()
+
+    def write_regularly() -> None:
+        while not over.wait(every_seconds):
+            try:
+                write()
+            except CinderbankError as error:
+                log.warning("a heartbeat could not be written: %s", error.message)
+
+    thread = threading.Thread(target=write_regularly, name="heartbeats", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        over.set()
+        thread.join()

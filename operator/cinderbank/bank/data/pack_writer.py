@@ -1,0 +1,157 @@
+"""Writes what the chunks of one group share in a backup with patches: packs, and the hashes of their blocks.
+
+An index entry names both, so the entries of a group are added when its last chunk is done and both are stored.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+
+from cinderbank.bank.data.patching import pack_bytes
+from cinderbank.bank.data.writer import BackupWriter, StoredChunk
+from cinderbank.bank.format import block_hashes
+from cinderbank.bank.format.block_hashes import Row, decode_rows, encode_rows, name_of, row_of_full
+from cinderbank.bank.format.chunk import Envelope, max_object_bytes
+from cinderbank.bank.format.index import StoredObject
+from cinderbank.bank.format.patch import Patch, encode_pack
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import Body, Buffer
+
+log = logging.getLogger(__name__)
+
+MOST_HASH_OBJECTS = 8
+"""A backup stores only the rows that have changed, until those of a group lie in this many objects."""
+
+Put = Callable[[int, Body], StoredObject]
+"""Stores an object of this attempt under a number."""
+
+
+@dataclass(frozen=True, slots=True)
+class Patched:
+    """A patch that is not stored yet."""
+
+    patch: Patch
+    row: Row
+    base: StoredChunk
+    """With the patches that stay."""
+    allocation: int
+
+    def stored_in(self, pack: StoredObject) -> StoredChunk:
+        entry = replace(self.base.entry, hash=self.patch.hash, allocation=self.allocation)
+        return StoredChunk(self.base.session, entry, (*self.base.packs, pack))
+
+
+class Group:
+    """Thread-safe. Every chunk calls `enter`, in order; then, from any thread, at most one of the `add` methods, and
+    `leave`. Whoever creates the group calls `leave` once more, when no other chunk will enter.
+
+    Memory: one pack, and the old and new rows of 64 chunks (0.5 MiB for each object).
+    """
+
+    def __init__(self, number: int, writer: BackupWriter, put: Put, resumed: Callable[[int], None]) -> None:
+        """`resumed` is called with the size of each pack of an earlier attempt that is used."""
+        self.number = number
+        self._writer = writer
+        self._geometry = writer.geometry
+        self._put = put
+        self._resumed = resumed
+        self._lock = threading.Lock()
+        self._inside = 1
+        self._chunks: list[tuple[StoredChunk, Row | None]] = []
+        self._open: list[Patched] = []
+        self._earlier_packs: set[StoredObject] = set()
+        self._reading: dict[StoredObject, threading.Lock] = {}
+        self._old_rows: dict[StoredObject, dict[bytes, Row]] = {}
+
+    def enter(self) -> None:
+        with self._lock:
+            self._inside += 1
+
+    def leave(self) -> None:
+        """The last one to leave stores what is left. Raises what the store raises."""
+        with self._lock:
+            self._inside -= 1
+            if self._inside:
+                return
+        self._store_pack(self._open)
+        self._finish()
+
+    def old_row(self, base: StoredChunk) -> Row | None:
+        """Return the row of a chunk of the base; None if it has none, or it is lost. Raises outages."""
+        if base.hashes is None:
+            return None
+        with self._lock:
+            reading = self._reading.setdefault(base.hashes, threading.Lock())
+        with reading:
+            if base.hashes not in self._old_rows:
+                self._old_rows[base.hashes] = self._read_rows(base.hashes.key)
+        return self._old_rows[base.hashes].get(name_of(base.entry.hash, base.objects))
+
+    def _read_rows(self, key: str) -> dict[bytes, Row]:
+        try:
+            body = self._writer.store.get(key, max_object_bytes(block_hashes.most_bytes(self._geometry)))
+            if body is not None:
+                return decode_rows(Envelope(self._writer.keys), body, self._geometry, key)
+            why = f"{key} is missing"
+        except redundancy.DAMAGE as error:
+            why = error.message
+        log.warning("changed chunks are stored in full, as the hashes of their blocks cannot be read: %s", why)
+        return {}
+
+    def add_stored(self, chunk: StoredChunk, padded: Buffer | None) -> None:
+        """Add a chunk that the bank has. If it has no row and no patches, it gets one from its bytes, if they were read."""
+        row = None
+        if padded is not None and chunk.hashes is None and not chunk.packs:
+            row = row_of_full(padded, self._geometry.block_bytes)
+        self.add_with_row(chunk, row)
+
+    def add_with_row(self, chunk: StoredChunk, row: Row | None) -> None:
+        with self._lock:
+            self._chunks.append((chunk, row))
+
+    def add_patch(self, patched: Patched, noted: Sequence[StoredChunk]) -> None:
+        """Add a patch, and store a pack if one is full. `noted` are the patches of earlier attempts for this chunk."""
+        identity = Envelope(self._writer.keys).digest(patched.patch.head) if noted else None
+        if pack := next((each.packs[0] for each in noted if each.entry.hash == identity), None):
+            with self._lock:
+                is_first = pack not in self._earlier_packs
+                self._earlier_packs.add(pack)
+            self._resumed(pack.stored_bytes if is_first else 0)
+            self.add_with_row(patched.stored_in(pack), patched.row)
+            return
+        full: list[Patched] = []
+        with self._lock:
+            if sum(each.patch.stored_bytes for each in (*self._open, patched)) > pack_bytes(self._geometry.chunk_bytes):
+                full, self._open = self._open, []
+            self._open.append(patched)
+        self._store_pack(full)
+
+    def _store_pack(self, members: Sequence[Patched]) -> None:
+        if not members:
+            return
+        patches = sorted((each.patch for each in members), key=lambda each: each.index)
+        # A chunk with a patch has no full object in this attempt, so its number is free.
+        number, envelope = patches[0].index, Envelope(self._writer.keys)
+        pack = self._put(number, encode_pack(envelope, patches, self._writer.chunk_key(number)))
+        for each in members:
+            self._writer.note_patch(each.patch.index, envelope.digest(each.patch.head), each.allocation, pack)
+            self.add_with_row(each.stored_in(pack), each.row)
+
+    def _finish(self) -> None:
+        chunks = sorted(self._chunks, key=lambda each: each[0].entry.index)
+        older = {chunk.hashes for chunk, row in chunks if row is None and chunk.hashes}
+        if len(older) >= MOST_HASH_OBJECTS and any(row for _, row in chunks):
+            chunks = [(replace(chunk, hashes=None), row or self.old_row(chunk)) for chunk, row in chunks]
+        rows = {name_of(chunk.entry.hash, chunk.objects): row for chunk, row in chunks if row}
+        stored = None
+        if rows:
+            number = self._geometry.chunk_count + self.number
+            key = self._writer.chunk_key(number)
+            stored = self._put(number, encode_rows(Envelope(self._writer.keys), rows, key))
+        for chunk, row in chunks:
+            # Without the name of a lost object, the chunk gets a new row in the next backup.
+            is_lost = chunk.hashes is not None and self._old_rows.get(chunk.hashes) == {}
+            self._writer.add(replace(chunk, hashes=stored if row else None if is_lost else chunk.hashes))

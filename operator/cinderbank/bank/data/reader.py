@@ -1,0 +1,346 @@
+"""Reads a backup and checks every byte; also checks that its chunks exist without reading them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from concurrent.futures import Future
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from queue import SimpleQueue
+
+import numpy as np
+import numpy.typing as npt
+
+from cinderbank.bank import layout
+from cinderbank.bank.data.pack_cache import Pack, PackCache
+from cinderbank.bank.format import chunk, index
+from cinderbank.bank.format.chunk import Envelope, may_be_chunk
+from cinderbank.bank.format.index import ContentSummary, Entry, StoredObject, allocation_column, allocation_map
+from cinderbank.bank.format.index_parts import read_part_body
+from cinderbank.bank.format.manifest import Manifest
+from cinderbank.bank.format.patch import Below, Patch, decode_pack, patched
+from cinderbank.bank.format.records import LockClaim
+from cinderbank.bank.metadata import damage_reports, state
+from cinderbank.bank.metadata.chunk_presence import OPEN_LISTINGS, ChunkListing
+from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
+from cinderbank.bank.store.concurrency import most_chunks
+from cinderbank.bank.store.interface import (
+    ARCHIVED_REASON,
+    Buffer,
+    DataWithheld,
+    ObjectStore,
+    OutOfTime,
+    first_versions,
+)
+from cinderbank.bank.store.parallel import Flight, lines_of
+from cinderbank.errors import DataCorrupt, InvalidSpec, Permanent, SourceGone, Unsupported
+from cinderbank.facts import BackupId, ChunksFound, VolumeId
+from cinderbank.ports.cloud import Secret
+
+__all__ = ["MAX_LOOKED", "OPEN_LISTINGS", "BackupReader", "ChunkListing", "find_chunks"]
+
+MAX_LOOKED = 1_000_000
+"""The maximum number of chunks to check, including holes: a volume of 4 TiB in chunks of 4 MiB, with some 1000 LISTs
+for each session that it uses."""
+DECODING_BYTES = 16 << 20
+"""The chunks that are decoded at once. Each takes two more buffers of its size meanwhile."""
+
+
+def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None) -> ChunksFound:
+    """Check whether the chunks of a backup exist and can be read. A chunk that a check found damaged counts as missing.
+    Stops early at a chunk that is withheld, at MAX_LOOKED, or when a TimedStore runs out of time. Raises what
+    BackupReader.open and the store raise."""
+    reader = BackupReader.open(store, site, backup_id, keys)
+    total, looked, missing = reader.geometry.chunk_count, 0, 0
+    listing = ChunkListing(store)
+    try:
+        damage = damage_reports.known_damage(store, reader.manifest.sessions, skips_unreadable=True)
+        listing.prefetch(reader.manifest.sessions)
+        for entry in reader.entries():
+            if looked == MAX_LOOKED:
+                break
+            if entry.is_hole:
+                looked += 1
+                continue
+            is_doubted = has_other_size = False
+            for at, (ref, number, stated_bytes) in enumerate(reader.manifest.objects(entry)):
+                stored = listing.size_of(ref, number)
+                is_there = may_be_chunk(stored, reader.geometry.most_plain_bytes(entry.index, is_pack=at > 0))
+                refusal = listing.access(ref, number, reader.keys).refusal if is_there else None
+                if isinstance(refusal, DataWithheld | InvalidSpec):
+                    raise refusal
+                is_doubted |= bool(refusal) or damage.has_chunk(ref, number) or not is_there
+                has_other_size |= stored != stated_bytes
+            looked += 1
+            if is_doubted:
+                # A listing or a report may be out of date, so neither alone may refuse a restore.
+                with suppress(Permanent):
+                    if not missing and reader.read_chunk(entry):
+                        continue
+                missing += 1
+            elif has_other_size:  # no proof of damage, but a reason to read the chunk
+                try:
+                    reader.read_chunk(entry)
+                except DataCorrupt:
+                    missing += 1
+    except DataCorrupt as error:
+        found = ChunksFound(total, looked, missing, error.message)
+        return replace(found, problem_reason=error.reason) if error.reason == ARCHIVED_REASON else found
+    except OutOfTime:
+        pass
+    return ChunksFound(total, looked, missing)
+
+
+class BackupReader:
+    """Reads a sealed backup. Memory: its manifest, one index part at a time, and some packs (`bank.data.pack_cache`)."""
+
+    def __init__(self, store: ObjectStore, site: str, manifest: Manifest, keys: Keyring | None = None) -> None:
+        self._store = store
+        self._keys: BackupKeys | None = None
+        if keys is not None and manifest.hash_key is not None:
+            self._keys = keys.reading(manifest.hash_key)
+        self._site = site
+        self._read_ahead: dict[int, tuple[Buffer, str]] = {}
+        self.manifest = manifest
+        self.lock: LockClaim | None = None
+        """What its seal claims, if it was opened by its seal."""
+        self.geometry = manifest.geometry
+        self._packs = PackCache(self.geometry.chunk_bytes)
+        self.lines = lines_of(store)
+        originals = first_versions(store)
+        self._of_originals = None if originals is None else BackupReader(originals, site, manifest, keys)
+        self._decoders = max(1, min(os.cpu_count() or 1, DECODING_BYTES // self.geometry.chunk_bytes))
+        self._envelopes: SimpleQueue[Envelope | None] = SimpleQueue()
+        for _ in range(self._decoders):
+            self._envelopes.put(None)
+
+    @classmethod
+    def open(
+        cls,
+        store: ObjectStore,
+        site: str,
+        backup_id: BackupId,
+        keys: Keyring | None = None,
+        volume_id: VolumeId | None = None,
+    ) -> BackupReader:
+        """Open a backup; `volume_id` saves a LIST when it is known. Raises SourceGone (BackupNotFound) when the backup
+        is not sealed or was deleted, DataCorrupt, InvalidSpec (BankKeyMissing, BankKeyWrong, BankPlainBackup)."""
+        return cls.of_seal(store, site, backup_id, state.committed(store, site, backup_id, volume_id), keys)
+
+    @classmethod
+    def of_seal(
+        cls, store: ObjectStore, site: str, backup_id: BackupId, sealed: state.Sealed | None, keys: Keyring | None
+    ) -> BackupReader:
+        """As `open`, given the result of `state.committed`."""
+        if sealed is None:
+            raise SourceGone(
+                f"the bank at {store.where()} holds no backup {backup_id} of site {site}", reason="BackupNotFound"
+            )
+        reader = cls(store, site, state.sealed_manifest(store, sealed, keys), keys)
+        reader.lock = sealed.seal.lock
+        return reader
+
+    @property
+    def keys(self) -> BackupKeys | None:
+        """The keys of this backup; None when it is not encrypted."""
+        return self._keys
+
+    def escrowed_key(self) -> Secret:
+        """Return the key of the encrypted volume. Raises SourceGone (EncryptionKeyNotFound)."""
+        about, escrow = self.manifest.description, self.manifest.escrow
+        if escrow is None:
+            raise SourceGone(
+                f"backup {about.backup_id} of site {about.site} contains no volume key", reason="EncryptionKeyNotFound"
+            )
+        return escrow.secret
+
+    def envelope(self) -> Envelope:
+        """Return a decoder for the chunks of this backup; use one per worker."""
+        return Envelope(self._keys)
+
+    def most_chunks(self, reserved_bytes: int = 0) -> int:
+        """Return how many chunks a job can read at once, if it needs `reserved_bytes` for something else."""
+        chunk_bytes = self.geometry.chunk_bytes
+        reserved_bytes += 2 * self._decoders * chunk_bytes
+        if not self.geometry.block_bytes or len(self.manifest.sessions) == 1:
+            return most_chunks(chunk_bytes, reserved_bytes)
+        # Chunks in flight keep packs that the cache has dropped.
+        return most_chunks(chunk_bytes * 5 // 4, reserved_bytes + self._packs.most_bytes)
+
+    def flight(self, least: int, reserved_bytes: int = 0) -> Flight:
+        """Return a flight for calls of `read_chunk`. `least` chunks are enough beside the store."""
+        most = self.most_chunks(reserved_bytes)
+        return Flight(self.lines, self.geometry.chunk_bytes, min(least, max(2, most)), most)
+
+    def entries(self) -> Iterator[Entry]:
+        """Yield all entries in order. Memory: one index part, whatever the size of the volume.
+
+        Raises DataCorrupt (ContentHashMismatch) before the entries of the last part when the index does not match the
+        manifest's content hash: so a caller that forwards the data never completes a wrong volume.
+        """
+        summary = ContentSummary(self.geometry)
+        for number in range(len(self.manifest.parts)):
+            body, key = self.part_body(number)
+            summary.add(body)
+            if number + 1 == len(self.manifest.parts):
+                self._compare(summary)
+            yield from index.read_part(body, self.geometry, number, len(self.manifest.sessions), key)
+
+    def _compare(self, summary: ContentSummary) -> None:
+        about = self.manifest.description
+        found = summary.content_hash(), summary.data_bytes()
+        if found != (about.content_hash, about.data_bytes):
+            raise DataCorrupt(
+                f"backup {about.backup_id}: its index has content hash {found[0][:16]}... and {found[1]} "
+                f"bytes of data, the manifest says {about.content_hash[:16]}... and {about.data_bytes}",
+                reason="ContentHashMismatch",
+            )
+
+    def entries_left(self) -> Iterator[Entry | None]:
+        """As `entries`, but yields None for each chunk whose index part is lost. Raises outages, and Unsupported for a
+        newer format."""
+        for number in range(len(self.manifest.parts)):
+            yielded = 0
+            try:
+                for entry in self._part(number):
+                    yield entry
+                    yielded += 1
+            except DataCorrupt:
+                for _ in range(yielded, self.geometry.part_length(number)):
+                    yield None
+
+    def allocation_maps(self, salvage: bool = False) -> npt.NDArray[np.uint64]:
+        """Return the allocation bitmap of each chunk, 0 for a hole; 8 bytes for each. Only the hash of each index part
+        is checked; `entries` checks the entries. With `salvage`, chunks of a lost part get 0."""
+        maps = np.zeros(self.geometry.chunk_count, np.uint64)
+        for number in range(len(self.manifest.parts)):
+            first = number * self.geometry.part_entries
+            try:
+                body, _ = self.part_body(number)
+            except DataCorrupt:
+                if not salvage:
+                    raise
+                continue
+            found = allocation_column(body, self.geometry.entry_bytes)
+            maps[first : first + len(found)] = found
+        return maps
+
+    def read_ahead(self, most_bytes: int) -> None:
+        """Read the index now, for its next use, if it is one part of at most this size. Raises outages only."""
+        if len(self.manifest.parts) == 1 and self.geometry.chunk_count * self.geometry.entry_bytes <= most_bytes:
+            with suppress(DataCorrupt, Unsupported, InvalidSpec):  # its user meets them again
+                self._read_ahead[0] = self.part_body(0)
+
+    def _part(self, number: int) -> Iterator[Entry]:
+        body, key = self.part_body(number)
+        yield from index.read_part(body, self.geometry, number, len(self.manifest.sessions), key)
+
+    def part_body(self, number: int) -> tuple[Buffer, str]:
+        """Return the plain bytes of an index part, whose hash is checked, and its key."""
+        if (found := self._read_ahead.pop(number, None)) is not None:
+            return found
+        about, ref = self.manifest.description, self.manifest.parts[number]
+        key = layout.index_part(self._site, about.backup_id, about.volume_id, ref.attempt, number)
+        entries = self.geometry.part_length(number)
+        try:
+            return read_part_body(self._store, key, entries, ref, self._keys, self.geometry.entry_bytes), key
+        except DataCorrupt:
+            if self._of_originals is None:
+                raise
+        return self._of_originals.part_body(number)
+
+    def read_chunk(self, entry: Entry) -> Buffer:
+        """Return the plain bytes of a chunk that is not a hole. Thread-safe. Raises DataCorrupt, naming backup, chunk and
+        byte range."""
+        try:
+            return self._read_chunk(entry)
+        except DataCorrupt:
+            if self._of_originals is None:
+                raise
+        return self._of_originals.read_chunk(entry)
+
+    def _read_chunk(self, entry: Entry) -> Buffer:
+        full, *packs = self.manifest.objects(entry)
+        key, length = full.key, self.geometry.chunk_length(entry.index)
+        with self._packs.fetching(packs, self._fetch_pack) as fetched:
+            body = self._store.get(key, chunk.max_object_bytes(length))
+        patches = self._patches_in(entry, packs, fetched)
+        del fetched
+        if body is None:
+            raise self._corrupt(entry, f"{key} is missing")
+        with self._decoding() as envelope:
+            with self._naming(entry):
+                plain = envelope.decode(body, length, key)
+                del body
+                if patches:
+                    key = f"{key} with its {len(patches)} patches"
+                    plain = patched(envelope, plain, patches, key)
+            if envelope.digest(plain) != entry.hash:
+                raise self._corrupt(entry, f"{key} does not have the hash that the index states")
+        missing = self.geometry.chunk_bytes - len(plain)
+        padded = b"".join((plain, bytes(missing))) if missing else plain
+        # A qcow2 image leaves out what the bitmap marks as zeros, and the chunk's hash does not cover the bitmap.
+        if entry.allocation.bit_count() < index.ALLOCATION_BITS and allocation_map(padded) & ~entry.allocation:
+            raise self._corrupt(entry, f"{key} holds data where the index says zeros")
+        return plain
+
+    def read_patches(self, entry: Entry, packs: Sequence[StoredObject]) -> list[Patch]:
+        """Return the patches of a chunk in these of its packs, each checked against the entry. Thread-safe. Raises as
+        `read_chunk`."""
+        try:
+            return self._patches_in(entry, packs, self._packs.fetched(packs, self._fetch_pack))
+        except DataCorrupt:
+            if self._of_originals is None:
+                raise
+        return self._of_originals.read_patches(entry, packs)
+
+    def _patches_in(self, entry: Entry, packs: Sequence[StoredObject], futures: Sequence[Future[Pack]]) -> list[Patch]:
+        found, objects = [], self.manifest.objects(entry)
+        for pack, fetched in zip(packs, futures, strict=True):
+            with self._naming(entry):
+                if isinstance(error := fetched.exception(), Permanent):
+                    # A new one: the remembered error would keep the frames, and so the bytes, of all its chunks.
+                    raise type(error)(error.message, reason=error.reason)
+                patch, below = fetched.result().get(entry.index), objects[: objects.index(pack, 1)]
+                is_last = pack == objects[-1]
+                if (
+                    patch is None
+                    or patch.below != tuple(map(Below.of, below))
+                    or (is_last and patch.hash != entry.hash)
+                ):
+                    raise DataCorrupt(f"{pack.key} does not have the patch that the index names")
+            found.append(patch)
+        return found
+
+    def _fetch_pack(self, pack: StoredObject) -> Pack:
+        body = self._store.get(pack.key, chunk.max_object_bytes(self.geometry.chunk_bytes))
+        if body is None:
+            raise DataCorrupt(f"{pack.key} is missing")
+        with self._decoding() as envelope:
+            return decode_pack(envelope, body, self.geometry.chunk_bytes, pack.key)
+
+    @contextmanager
+    def _decoding(self) -> Iterator[Envelope]:
+        """Wait for a turn to decode: many answers may arrive at once."""
+        envelope = self._envelopes.get()
+        try:
+            yield (envelope := envelope or self.envelope())
+        finally:
+            self._envelopes.put(envelope)
+
+    @contextmanager
+    def _naming(self, entry: Entry) -> Iterator[None]:
+        """Add the chunk to an error. Not if one of our keys is missing (InvalidSpec), or the object is in an archive."""
+        try:
+            yield
+        except (DataCorrupt, Unsupported) as error:
+            if error.reason == ARCHIVED_REASON:
+                raise
+            raise self._corrupt(entry, error.message) from error
+
+    def _corrupt(self, entry: Entry, why: str) -> DataCorrupt:
+        return DataCorrupt(
+            f"backup {self.manifest.description.backup_id}: chunk {entry.index} "
+            f"(bytes {self.geometry.byte_range(entry.index)}) cannot be restored: {why}"
+        )

@@ -1,0 +1,1 @@
+"""Encodes, compresses and encrypts the objects that docs/bank-format.md describes."""

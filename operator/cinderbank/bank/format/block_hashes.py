@@ -1,0 +1,102 @@
+"""The hashes of the blocks of chunks, by which a backup finds what has changed without reading the old data.
+
+They are only a hint: no restore reads them, and a chunk whose row is lost is stored in full at its next change. But a wrong
+row would make a wrong patch. So the object ends with a hash, and each row names the exact objects that it describes.
+
+A block's hash is the XOR of its pieces of 16 bytes after AES-XTS under a random key of the row. That is the hash inside of
+PMAC: each place has a permutation of its own, so to whoever does not know the key, a change gives 128 random bits. Unlike
+GMAC or BLAKE3 it takes one call for many blocks.
+"""
+
+from __future__ import annotations
+
+import os
+import struct
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+import numpy as np
+from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
+
+from cinderbank.bank.format.chunk import HASH_BYTES, Envelope, Holds, digest
+from cinderbank.bank.format.index import GROUP_CHUNKS, MOST_PATCHES, Geometry, StoredObject
+from cinderbank.bank.store.interface import Body, Buffer
+from cinderbank.errors import DataCorrupt
+
+BLOCK_HASH_BYTES = 16
+_HEAD = struct.Struct(f"<{HASH_BYTES}s16s{MOST_PATCHES}I")
+_UNIT_BYTES = 512 << 10
+"""What is encrypted at once stays in the cache of a core."""
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """The blocks of one stored chunk, padded with zeros to the full size."""
+
+    key: bytes
+    hashes: bytes
+    layers: bytes
+    """For each block the last patch that has it, from 1; 0 for the full chunk."""
+    patch_bytes: tuple[int, ...] = ()
+    """The stored size of each patch."""
+
+
+def hash_blocks(key: bytes, padded: Buffer, block_bytes: int) -> bytes:
+    blocks = np.frombuffer(padded, np.uint8).reshape(-1, block_bytes)
+    if block_bytes < BLOCK_HASH_BYTES:
+        blocks = np.pad(blocks, ((0, 0), (0, BLOCK_HASH_BYTES - block_bytes)))
+    cipher = Cipher(algorithms.AES(digest(key)), modes.XTS(bytes(16)))
+    count, width = blocks.shape
+    step = min(count, max(1, _UNIT_BYTES // width))
+    encrypted, hashes = np.empty(step * width + 16, np.uint8), np.empty((count, 2), np.uint64)
+    words = encrypted[:-16].view(np.uint64).reshape(step, -1)
+    for at in range(0, count, step):
+        cipher.encryptor().update_into(blocks[at : at + step].reshape(-1).data, encrypted.data)
+        np.bitwise_xor.reduce(words, axis=1, out=hashes[at : at + step, 1])
+        np.bitwise_xor.reduce(words[:, ::2], axis=1, out=hashes[at : at + step, 0])
+    # The second halves: all words without the first halves. numpy is faster over adjacent words.
+    hashes[:, 1] ^= hashes[:, 0]
+    return hashes.tobytes()
+
+
+def row_of_full(padded: Buffer, block_bytes: int) -> Row:
+    """Return the row of a chunk without patches."""
+    key = os.urandom(16)
+    return Row(key, hash_blocks(key, padded, block_bytes), bytes(len(padded) // block_bytes))
+
+
+def name_of(chunk_hash: bytes, objects: Sequence[StoredObject]) -> bytes:
+    """Return the name of the row for a chunk with this hash that consists of these objects."""
+    return digest(chunk_hash + " ".join(each.key for each in objects).encode("ascii"))
+
+
+def most_bytes(geometry: Geometry) -> int:
+    """Return the greatest plain size of an object with rows."""
+    return GROUP_CHUNKS * _row_bytes(geometry) + HASH_BYTES
+
+
+def _row_bytes(geometry: Geometry) -> int:
+    return _HEAD.size + geometry.chunk_blocks * (BLOCK_HASH_BYTES + 1)
+
+
+def encode_rows(envelope: Envelope, rows: Mapping[bytes, Row], key: str) -> Body:
+    """Return the object with these rows, which are given by name."""
+    packed = (
+        _HEAD.pack(name, row.key, *(*row.patch_bytes, *[0] * MOST_PATCHES)[:MOST_PATCHES]) + row.hashes + row.layers
+        for name, row in rows.items()
+    )
+    return envelope.with_hash(b"".join(packed), key, Holds.BLOCK_HASHES)
+
+
+def decode_rows(envelope: Envelope, body: bytes, geometry: Geometry, key: str) -> dict[bytes, Row]:
+    """Return the rows by name. Raises as `Envelope.decode`."""
+    plain, step = bytes(envelope.hashed(body, most_bytes(geometry), key, Holds.BLOCK_HASHES)), _row_bytes(geometry)
+    if len(plain) % step:
+        raise DataCorrupt(f"{key}: {len(plain)} bytes are no rows of {step}")
+    rows = {}
+    for start in range(0, len(plain), step):
+        name, row_key, *sizes = _HEAD.unpack_from(plain, start)
+        layers_at = start + step - geometry.chunk_blocks
+        hashes, layers = plain[start + _HEAD.size : layers_at], plain[layers_at : start + step]
+        rows[name] = Row(row_key, hashes, layers, tuple(filter(None, sizes)))
+    return rows

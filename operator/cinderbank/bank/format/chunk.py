@@ -1,0 +1,268 @@
+"""Encodes and decodes the binary objects of a bank: compression, encryption and a header of 40 bytes.
+
+docs/bank-format.md lists the fields of the header. An encrypted payload is bound to the header, the bank and the
+object's own key: an object that was moved to another key, backup, site or bank does not decrypt.
+
+Decoding trusts no input: the length that the caller expects limits every allocation, and a zstd frame that claims
+another content size is refused before it is decompressed.
+"""
+
+from __future__ import annotations
+
+import os
+import struct
+from dataclasses import dataclass
+from enum import IntEnum
+from typing import Protocol
+
+import zstandard
+from blake3 import blake3
+
+from cinderbank.bank.format.crypto import NONCE_BYTES, TAG_BYTES, DataKey
+from cinderbank.bank.store.interface import Buffer, joined
+from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
+
+MAGIC = b"OSBK"
+VERSION = 1
+VERSION_OF_PATCHES = 2
+"""Of all envelopes that a reader without patches would misunderstand."""
+HASH_BYTES = 32
+COMPRESSION_NONE = 0
+COMPRESSION_ZSTD = 1
+ENCRYPTION_NONE = 0
+ENCRYPTION_AES_256_GCM = 1
+HEADER = struct.Struct("<4sBBBB16sI12s")
+HEADER_BYTES = HEADER.size
+MIN_CHUNK_BYTES = 4 * 1024
+MAX_CHUNK_BYTES = 16 * 1024 * 1024
+DEFAULT_CHUNK_BYTES = 4 * 1024 * 1024
+ZSTD_LEVEL = 1
+KEPT_PERCENT = 97
+"""The compressed form is stored only when it is at least 3 % smaller: a raw chunk costs no CPU at restore."""
+SAMPLED_FROM_BYTES = 1 << 20
+SAMPLES = 16
+SAMPLE_BYTES = 4096
+_NO_KEY = bytes(16)
+_NO_NONCE = bytes(12)
+
+
+class Holds(IntEnum):
+    """What an envelope contains, as far as its key does not tell."""
+
+    BY_KEY = 0
+    PATCHES = 1
+    BLOCK_HASHES = 2
+    WIDE_ENTRIES = 3
+
+
+def may_be_chunk(stored_bytes: int | None, plain_bytes: int) -> bool:
+    """Return False when a chunk of `plain_bytes` is missing (None), or when its object has an impossible size."""
+    return stored_bytes is not None and HEADER_BYTES < stored_bytes <= max_object_bytes(plain_bytes)
+
+
+def max_object_bytes(plain_bytes: int) -> int:
+    """Return the maximum size of an object that holds `plain_bytes` of payload; a larger object was not written by
+    us."""
+    return HEADER_BYTES + plain_bytes + TAG_BYTES
+
+
+def digest(plain: Buffer, hash_key: bytes | None = None) -> bytes:
+    """Return the BLAKE3-256 hash of the plain bytes; keyed when the backup is encrypted."""
+    return blake3(plain).digest() if hash_key is None else blake3(plain, key=hash_key).digest()
+
+
+def is_envelope(body: bytes) -> bool:
+    """Return True when the object starts with the magic number of an envelope. Nothing else is checked."""
+    return body.startswith(MAGIC)
+
+
+class EnvelopeKeys(Protocol):
+    """The keys of one encrypted backup; thread-safe."""
+
+    @property
+    def hash_key_id(self) -> str | None:
+        """The data key that `hash_key` is derived from, as named in the manifest. Two backups can compare and share
+        chunks only when it is the same."""
+
+    @property
+    def hash_key(self) -> bytes:
+        """The key of the backup's chunk hashes (32 bytes)."""
+
+    @property
+    def current(self) -> DataKey:
+        """The data key that encrypts new objects."""
+
+    def data_key(self, data_key_id: bytes) -> DataKey:
+        """Return the data key of this id. Raises InvalidSpec (BankKeyWrong) when none of our keys decrypts it."""
+
+
+class Envelope:
+    """Encodes and decodes objects. NOT thread-safe because of its zstd contexts: create one per worker.
+
+    With `keys` it encrypts, and rejects objects that are not encrypted. Without `keys` it writes plain objects, and
+    rejects encrypted ones.
+    """
+
+    def __init__(self, keys: EnvelopeKeys | None = None) -> None:
+        self._keys = keys
+        self._compressor = zstandard.ZstdCompressor(level=ZSTD_LEVEL, write_content_size=True)
+        # 2^24 is MAX_CHUNK_BYTES: no frame of ours can want a larger window.
+        self._decompressor = zstandard.ZstdDecompressor(max_window_size=MAX_CHUNK_BYTES)
+
+    def digest(self, plain: Buffer) -> bytes:
+        """Return the hash of these bytes as index and manifest store it: keyed in an encrypted backup."""
+        return digest(plain, None if self._keys is None else self._keys.hash_key)
+
+    def encode(self, plain: Buffer, key: str, holds: Holds = Holds.BY_KEY) -> bytes:
+        """Return the object for `plain` (at most MAX_CHUNK_BYTES). It can be decoded only when it is stored at `key`.
+        Holds no reference to `plain` afterwards."""
+        return joined(self.pieces(plain, key, holds))
+
+    def pieces(self, plain: Buffer, key: str, holds: Holds = Holds.BY_KEY) -> tuple[Buffer, ...]:
+        """As `encode`, but without a copy: one of the pieces may be `plain` itself, which MUST NOT change until they
+        are stored."""
+        length = len(plain)
+        compression, payload = (COMPRESSION_NONE, plain) if holds is Holds.PATCHES else self._compressed(plain)
+        if self._keys is None:
+            return _header(compression, length, holds), payload
+        # The nonce is random and never derived from the content: another version of zstd compresses the same plain text
+        # to other bytes, and two messages under one nonce can both be decrypted.
+        nonce, data_key = os.urandom(NONCE_BYTES), self._keys.current
+        header = _header(compression, length, holds, ENCRYPTION_AES_256_GCM, data_key.id, nonce)
+        return header, data_key.encrypt(payload, header, nonce, key)
+
+    def with_hash(self, plain: bytes, key: str, holds: Holds) -> tuple[Buffer, ...]:
+        """As `pieces`, for an object whose hash no index has: it ends with its own. That hash has no key, so that it
+        can be compared without the manifest."""
+        return self.pieces(plain + digest(plain), key, holds)
+
+    def hashed(self, body: bytes, most_bytes: int, key: str, holds: Holds) -> Buffer:
+        """Return what `with_hash` was given. Raises as `decode`."""
+        plain = memoryview(self.decode(body, most_bytes, key, may_be_less=True, holds=holds))
+        if digest(plain[:-HASH_BYTES]) != plain[-HASH_BYTES:]:
+            raise DataCorrupt(f"{key}: does not have the hash that it ends with")
+        return plain[:-HASH_BYTES]
+
+    def compress(self, plain: Buffer) -> bytes:
+        """Return an unencrypted envelope, for use inside of another one."""
+        compression, payload = self._compressed(plain)
+        return b"".join((_header(compression, len(plain)), payload))
+
+    def expand(self, body: bytes, plain_bytes: int, key: str) -> Buffer:
+        """Return what `compress` was given. Raises as `decode`."""
+        header = Header.parse(body, key)
+        if (header.plain_bytes, header.encryption, header.holds) != (plain_bytes, ENCRYPTION_NONE, Holds.BY_KEY):
+            raise DataCorrupt(f"{key}: a part of it does not hold {plain_bytes} plain bytes")
+        return self._expanded(header, memoryview(body)[HEADER_BYTES:], key)
+
+    def _compressed(self, plain: Buffer) -> tuple[int, Buffer]:
+        length = len(plain)
+        if length >= SAMPLED_FROM_BYTES:
+            # Random and already compressed data do not shrink: samples show that at a hundredth of the cost.
+            view, step = memoryview(plain), length // SAMPLES
+            sample = b"".join(view[at : at + SAMPLE_BYTES] for at in range(0, length, step))
+            if len(self._compressor.compress(sample)) * 100 > len(sample) * KEPT_PERCENT:
+                return COMPRESSION_NONE, plain
+        payload = self._compressor.compress(plain)
+        if len(payload) * 100 > length * KEPT_PERCENT:
+            return COMPRESSION_NONE, plain
+        return COMPRESSION_ZSTD, payload
+
+    def decode(
+        self, body: bytes, plain_bytes: int, key: str, *, may_be_less: bool = False, holds: Holds = Holds.BY_KEY
+    ) -> Buffer:
+        """The plain bytes of the envelope at `key`, which MUST hold exactly `plain_bytes` of them; with
+        `may_be_less` at most that many, as only the header states the length.
+
+        The caller still has to compare the hash. Raises DataCorrupt, Unsupported for a version or
+        algorithm from the future, InvalidSpec (BankKeyMissing, BankKeyWrong) without the right key.
+        """
+        header = Header.parse(body, key)
+        if header.holds is not holds:
+            raise DataCorrupt(f"{key}: is an envelope of kind {header.holds:d}, expected {holds:d}")
+        if header.plain_bytes > plain_bytes or (header.plain_bytes < plain_bytes and not may_be_less):
+            raise DataCorrupt(f"{key}: header says {header.plain_bytes} plain bytes, expected {plain_bytes}")
+        payload: Buffer = memoryview(body)[HEADER_BYTES:]
+        if header.encryption != ENCRYPTION_NONE:
+            payload = self._decrypted(header, body[:HEADER_BYTES], payload, key)
+        elif self._keys is not None:
+            raise DataCorrupt(f"{key}: is not encrypted, but its backup is")
+        return self._expanded(header, payload, key)
+
+    def _expanded(self, header: Header, payload: Buffer, key: str) -> Buffer:
+        if header.compression == COMPRESSION_ZSTD:
+            return self._decompress(payload, header.plain_bytes, key)
+        if len(payload) != header.plain_bytes:
+            raise DataCorrupt(f"{key}: payload has {len(payload)} bytes, the header says {header.plain_bytes}")
+        return payload
+
+    def _decrypted(self, header: Header, raw: bytes, payload: Buffer, key: str) -> bytes:
+        if self._keys is None:
+            raise InvalidSpec(
+                f"{key} is encrypted (data key {header.data_key_id.hex()}), and no key is configured",
+                reason="BankKeyMissing",
+            )
+        data_key = self._keys.data_key(header.data_key_id)
+        plain = data_key.decrypt(payload, raw, header.nonce, key)
+        if plain is None:
+            raise DataCorrupt(f"{key}: does not decrypt: it was changed, or was stored under another key")
+        return plain
+
+    def _decompress(self, payload: Buffer, plain_bytes: int, key: str) -> bytes:
+        try:
+            claimed = zstandard.get_frame_parameters(payload).content_size
+            # The decompressor allocates the size that the frame claims, so that is compared first.
+            if claimed != plain_bytes:
+                raise DataCorrupt(f"{key}: zstd frame does not claim {plain_bytes} bytes")
+            plain = self._decompressor.decompress(payload, allow_extra_data=False)
+        except zstandard.ZstdError as error:
+            raise DataCorrupt(f"{key}: zstd frame is damaged: {error}") from error
+        if len(plain) != plain_bytes:
+            raise DataCorrupt(f"{key}: zstd frame holds {len(plain)} bytes, not {plain_bytes}")
+        return plain
+
+
+def _header(
+    compression: int,
+    plain_bytes: int,
+    holds: Holds = Holds.BY_KEY,
+    encryption: int = ENCRYPTION_NONE,
+    data_key_id: bytes = _NO_KEY,
+    nonce: bytes = _NO_NONCE,
+) -> bytes:
+    version = VERSION_OF_PATCHES if holds else VERSION
+    return HEADER.pack(MAGIC, version, compression, encryption, holds, data_key_id, plain_bytes, nonce)
+
+
+@dataclass(frozen=True, slots=True)
+class Header:
+    """The header of an envelope: its first 40 bytes. `parse` checks every field but the plain length."""
+
+    compression: int
+    encryption: int
+    data_key_id: bytes
+    plain_bytes: int
+    nonce: bytes
+    holds: Holds = Holds.BY_KEY
+
+    @classmethod
+    def parse(cls, body: bytes, key: str) -> Header:
+        """Parse the header of an object. Raises DataCorrupt, or Unsupported for a header of a newer version."""
+        if len(body) < HEADER_BYTES:
+            raise DataCorrupt(f"{key}: {len(body)} bytes are too few for a header")
+        magic, version, compression, encryption, holds, data_key, length, nonce = HEADER.unpack_from(body)
+        if magic != MAGIC:
+            raise DataCorrupt(f"{key}: magic is not OSBK")
+        if version != VERSION and not (version == VERSION_OF_PATCHES and Holds.BY_KEY < holds <= max(Holds)):
+            raise Unsupported(f"{key}: envelope version {version} is not known; use a newer cinderbank")
+        if encryption not in (ENCRYPTION_NONE, ENCRYPTION_AES_256_GCM) or compression not in (
+            COMPRESSION_NONE,
+            COMPRESSION_ZSTD,
+        ):
+            raise Unsupported(
+                f"{key}: compression {compression} or encryption {encryption} is not known; use a newer cinderbank"
+            )
+        unset = data_key == _NO_KEY and nonce == _NO_NONCE
+        if (holds and version == VERSION) or (encryption == ENCRYPTION_NONE and not unset):
+            raise DataCorrupt(f"{key}: key id, nonce or reserved byte is set without encryption")
+        return cls(compression, encryption, data_key, length, nonce, Holds(holds))

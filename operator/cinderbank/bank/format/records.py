@@ -1,0 +1,458 @@
+"""Reads and writes the JSON objects of a bank, such as intent, seal, tombstone and roll.
+
+Writing: keys are sorted, without white space, in ASCII, so that equal content is equal bytes. Reading: sizes are
+limited, duplicate keys and NaN are refused, and every field is checked by name, type and range; failures are
+DataCorrupt and name the object's key and the field. An object ends with the SHA-256 of everything before it (`sum`), so
+that a changed byte is found without any other object.
+
+An unknown major version or an unknown required feature is refused; unknown optional features and fields are ignored.
+
+Seals and tombstones contain nothing random, and no time of their own, so that writing one again writes the same bytes: a retry can
+compare them and recognise its own first attempt.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import uuid
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from enum import StrEnum
+from typing import Any, NoReturn, TypeVar
+
+from cinderbank.bank import layout
+from cinderbank.bank.store.versions import LockMode, Retention
+from cinderbank.errors import DataCorrupt, Unsupported
+from cinderbank.facts import BackupId, VolumeId
+
+T = TypeVar("T")
+MAX_TEXT = 4096
+MAX_MAP_ENTRIES = 1024
+MAX_INTEGER = (1 << 63) - 1
+MAX_STRUCTURE = 1_000_000
+"""The maximum number of `[`, `{` and `,` in one object: 16 MiB of `{},` would become 400 MiB of Python objects."""
+FORMAT_MAJOR = 1
+ENCRYPTION = "encryption"
+"""A required feature of the seal of an encrypted backup: a reader that cannot decrypt reports it by name."""
+VOLUME_ENCRYPTION = "volume-encryption"
+"""A required feature of the manifest of an encrypted volume's backup: a reader that does not know it would restore the
+ciphertext without its key, and nobody could ever read that volume."""
+PATCHES = "patches"
+"""A required feature of a manifest whose index can name patches."""
+KNOWN_FEATURES = frozenset({ENCRYPTION, VOLUME_ENCRYPTION, PATCHES})
+_HEX = re.compile(r"[0-9a-f]*", re.ASCII)
+_SUM = b',"sum":"'
+_SUM_END = re.compile(rb'([0-9a-f]{64})"\} *')
+
+
+def canonical(document: Mapping[str, Any]) -> bytes:
+    return json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=True, allow_nan=False).encode(
+        "ascii"
+    )
+
+
+def to_json(fields: Mapping[str, Any], name: str, *required: str) -> bytes:
+    """Return the canonical bytes of an object of the kind `name`. `required` are features that a reader must know to
+    read it correctly."""
+    stamp = {"name": name, "major": FORMAT_MAJOR, "required": sorted(required), "optional": []}
+    return with_sum({"format": stamp, **fields})
+
+
+def with_sum(document: Mapping[str, Any]) -> bytes:
+    """Return the canonical bytes of a non-empty object, with `sum` as its last field."""
+    text = canonical(document)[:-1]
+    return text + _SUM + hashlib.sha256(text).hexdigest().encode("ascii") + b'"}'
+
+
+def has_sum(body: bytes) -> bool:
+    """Return True when a JSON object ends with a checksum, as all do but those of version 0.1.0."""
+    return _SUM_END.fullmatch(body.rpartition(_SUM)[2]) is not None
+
+
+def _no_constant(text: str) -> NoReturn:
+    raise ValueError(f"{text} is not JSON")
+
+
+def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    fields = dict(pairs)
+    if len(fields) != len(pairs):
+        raise ValueError("duplicate key")
+    return fields
+
+
+class Fields:
+    """Reads the fields of one JSON object and checks their types. Unknown fields, which a newer version may have
+    written, are ignored."""
+
+    def __init__(self, fields: Mapping[str, Any], where: str) -> None:
+        self._fields = fields
+        self.where = where
+        self.required: frozenset[str] = frozenset()
+        """The features that a reader must know."""
+
+    @classmethod
+    def parse(cls, body: bytes, where: str, name: str = "") -> Fields:
+        """Parse the body of an object. The caller has limited its size. Raises DataCorrupt when the object is of
+        another kind than `name`, Unsupported (BankFormatUnknown) for a newer format."""
+        if body.count(b"[") + body.count(b"{") + body.count(b",") > MAX_STRUCTURE:
+            raise DataCorrupt(f"{where}: too complex: more than {MAX_STRUCTURE} of the characters [ {{ and ,")
+        text, _, end = body.rpartition(_SUM)
+        found = _SUM_END.fullmatch(end)
+        if text and found and found[1] != hashlib.sha256(text).hexdigest().encode("ascii"):
+            raise DataCorrupt(f"{where}: was changed after it was written: its checksum does not match")
+        try:
+            document = json.loads(body.decode("utf-8"), object_pairs_hook=_unique, parse_constant=_no_constant)
+        # ValueError: bad JSON, bad UTF-8, a number of too many digits; RecursionError: nested deep.
+        except (ValueError, RecursionError) as error:
+            raise DataCorrupt(f"{where}: not JSON: {str(error)[:200]}") from error
+        if not isinstance(document, dict):
+            raise DataCorrupt(f"{where}: not a JSON object")
+        fields = cls(document, where)
+        if name:
+            fields._check_format(name)
+        return fields
+
+    def _check_format(self, name: str) -> None:
+        fields = self.object("format")
+        if fields.text("name") != name:
+            raise fields.bad("name", f"not {name}")
+        major = fields.integer("major", 1)
+        self.required = frozenset(fields.texts("required"))
+        unknown = sorted(self.required - KNOWN_FEATURES)
+        if major != FORMAT_MAJOR or unknown:
+            needs = f"features {', '.join(unknown)[:200]}" if unknown else f"format {major}"
+            raise Unsupported(
+                f"{self.where} needs {needs}, which this cinderbank does not know; use a newer one",
+                reason="BankFormatUnknown",
+            )
+
+    def bad(self, name: str, why: str) -> DataCorrupt:
+        """Return the error for an invalid field; the caller raises it."""
+        return DataCorrupt(f"{self.where}: field {name}: {why}")
+
+    def _get(self, name: str) -> Any:
+        if name not in self._fields:
+            raise self.bad(name, "missing")
+        return self._fields[name]
+
+    def optional(self, name: str, read: Callable[[str], T]) -> T | None:
+        """Return the field as `read` parses it; None when it is null or absent."""
+        return None if self._fields.get(name) is None else read(name)
+
+    def text(self, name: str, longest: int = MAX_TEXT) -> str:
+        value = self._get(name)
+        if not isinstance(value, str) or len(value) > longest:
+            raise self.bad(name, f"not a string of at most {longest} characters")
+        return value
+
+    def checked(self, name: str, valid: Callable[[str], bool], what: str) -> str:
+        """A string that fits a pattern."""
+        value = self.text(name)
+        if not valid(value):
+            raise self.bad(name, f"not a {what}")
+        return value
+
+    def uuid(self, name: str) -> str:
+        return self.checked(name, layout.is_uuid, "UUID")
+
+    def site(self, name: str) -> str:
+        return self.checked(name, layout.is_site, "site name")
+
+    def backup_id(self, name: str) -> BackupId:
+        return BackupId(self.checked(name, layout.is_backup_id, "backup id"))
+
+    def volume_id(self, name: str) -> VolumeId:
+        return VolumeId(self.checked(name, layout.is_uuid, "volume id"))
+
+    def hex(self, name: str, digits: int) -> str:
+        value = self.text(name)
+        if len(value) != digits or not _HEX.fullmatch(value):
+            raise self.bad(name, f"not {digits} lower-case hex digits")
+        return value
+
+    def moment(self, name: str) -> datetime:
+        """A time in UTC."""
+        try:
+            moment = datetime.fromisoformat(self.text(name, 64))
+            if moment.tzinfo is not None:
+                return moment.astimezone(UTC)
+        # OverflowError: an offset can push year 1 or 9999 over the edge.
+        except (ValueError, OverflowError) as error:
+            raise self.bad(name, "not an ISO 8601 time") from error
+        raise self.bad(name, "has no UTC offset")
+
+    def integer(self, name: str, lowest: int = 0, highest: int = MAX_INTEGER) -> int:
+        value = self._get(name)
+        # bool is an int in Python, and not in JSON.
+        if isinstance(value, bool) or not isinstance(value, int) or not lowest <= value <= highest:
+            raise self.bad(name, f"not an integer in {lowest}..{highest}")
+        return value
+
+    def boolean(self, name: str) -> bool:
+        value = self._get(name)
+        if not isinstance(value, bool):
+            raise self.bad(name, "not true or false")
+        return value
+
+    def object(self, name: str) -> Fields:
+        value = self._get(name)
+        if not isinstance(value, dict):
+            raise self.bad(name, "not an object")
+        return Fields(value, f"{self.where}: {name}")
+
+    def objects(self, name: str, most: int) -> list[Fields]:
+        value = self._get(name)
+        if not isinstance(value, list) or len(value) > most:
+            raise self.bad(name, f"not a list of at most {most}")
+        if not all(isinstance(item, dict) for item in value):
+            raise self.bad(name, "holds an element that is not an object")
+        return [Fields(item, f"{self.where}: {name}[{i}]") for i, item in enumerate(value)]
+
+    def texts(self, name: str, most: int = 64) -> tuple[str, ...]:
+        value = self._get(name)
+        if not isinstance(value, list) or len(value) > most:
+            raise self.bad(name, f"not a list of at most {most}")
+        if not all(isinstance(item, str) and len(item) <= MAX_TEXT for item in value):
+            raise self.bad(name, "holds an element that is not a short string")
+        return tuple(value)
+
+    def text_map(self, name: str) -> dict[str, str]:
+        value = self._get(name)
+        if not isinstance(value, dict) or len(value) > MAX_MAP_ENTRIES:
+            raise self.bad(name, f"not an object of at most {MAX_MAP_ENTRIES} entries")
+        for key, item in value.items():
+            if not isinstance(item, str) or max(len(key), len(item)) > MAX_TEXT:
+                raise self.bad(name, "holds an element that is not a short string")
+        return dict(value)
+
+
+@dataclass(frozen=True, slots=True)
+class BankHeader:
+    """The content of bank.json. The first operator or command that opens the bank writes it, once."""
+
+    bank_id: str
+    created: str
+    has_patches: bool = False
+    """True if backups have patches unless their writer is told otherwise."""
+    NAME = "cinderbank"
+
+    @classmethod
+    def new(cls, now: datetime) -> BankHeader:
+        return cls(str(uuid.uuid4()), now.astimezone(UTC).isoformat(timespec="seconds"), has_patches=True)
+
+    def dump(self) -> bytes:
+        more = {"patches": True} if self.has_patches else {}
+        return to_json({"bank_id": self.bank_id, "created": self.created, **more}, self.NAME)
+
+    @classmethod
+    def parse(cls, body: bytes, where: str) -> BankHeader:
+        document = Fields.parse(body, where, cls.NAME)
+        has_patches = bool(document.optional("patches", document.boolean))
+        return cls(document.uuid("bank_id"), document.text("created", 64), has_patches)
+
+
+@dataclass(frozen=True, slots=True)
+class BaseRef:
+    """A backup that an intent protects from deletion ("pins"). The volume tells where its manifest is, even after the
+    seal is deleted; None in an intent of an older version."""
+
+    site: str
+    backup_id: BackupId
+    volume_id: VolumeId | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Intent:
+    """Protects what a running session uses: `bases` must not be deleted while it exists. `volume_id` is set for a
+    writer and None for a reader."""
+
+    volume_id: VolumeId | None
+    bases: tuple[BaseRef, ...] = ()
+    intent_id: str = field(default_factory=lambda: str(uuid.uuid4()), compare=False)
+    """Distinguishes this intent from a later one at the same key, written after this one was lost: the later one does
+    not protect what was borrowed under this one."""
+    NAME = "cinderbank-intent"
+
+    def dump(self) -> bytes:
+        bases = [
+            {"site": base.site, "id": base.backup_id} | ({} if base.volume_id is None else {"volume": base.volume_id})
+            for base in self.bases
+        ]
+        fields = {"volume_id": self.volume_id, "bases": bases, "intent_id": self.intent_id}
+        return to_json(fields, self.NAME)
+
+    @classmethod
+    def parse(cls, body: bytes, where: str) -> Intent:
+        document = Fields.parse(body, where, cls.NAME)
+        bases = tuple(
+            BaseRef(row.site("site"), row.backup_id("id"), row.optional("volume", row.volume_id))
+            for row in document.objects("bases", 256)
+        )
+        volume_id = document.optional("volume_id", document.volume_id)
+        if has_sum(body):
+            return cls(volume_id, bases, document.uuid("intent_id"))
+        # Version 0.1.0 wrote no id. No intent that replaces this one can have the nil UUID.
+        return cls(volume_id, bases, document.optional("intent_id", document.uuid) or str(uuid.UUID(int=0)))
+
+
+SEAL_OK = "OK"
+SEAL_VOID = "VOID"
+"""A collection writes this seal for a dead session, which then can never become a backup."""
+
+
+@dataclass(frozen=True, slots=True)
+class LockClaim:
+    """Says that objects of a backup were locked. In a manifest: all that it needs but the seal. In a seal: all."""
+
+    retention: Retention
+    since: datetime
+    """When the last of them was locked, by the clock of the writer."""
+    shared: str = ""
+    """A hash of the versions of bank.json and keys/ that were locked."""
+
+    def to_fields(self) -> dict[str, str]:
+        until, since = (each.astimezone(UTC).isoformat() for each in (self.retention.until, self.since))
+        return {"mode": self.retention.mode.value, "until": until, "since": since, "shared": self.shared}
+
+    @classmethod
+    def of(cls, document: Fields) -> LockClaim | None:
+        """Parse the field `lock`. One that is not understood claims nothing, and must not make a backup unreadable."""
+        with suppress(DataCorrupt, ValueError):
+            lock = document.object("lock")
+            retention = Retention(LockMode(lock.text("mode")), lock.moment("until"))
+            return cls(retention, lock.moment("since"), lock.text("shared", 64))
+        return None
+
+
+@dataclass(frozen=True, slots=True)
+class Seal:
+    """The seal commits a backup. It contains the sizes, so that listing backups needs no manifests."""
+
+    state: str
+    manifest_digest: str
+    size_bytes: int
+    stored_bytes: int
+    zero_bytes: int = 0
+    reused_bytes: int = 0
+    base_id: BackupId | None = None
+    encrypted: bool = False
+    lock: LockClaim | None = None
+    NAME = "cinderbank-seal"
+
+    @property
+    def locked_until(self) -> datetime | None:
+        return self.lock.retention.until if self.lock else None
+
+    def dump(self) -> bytes:
+        fields = {
+            "state": self.state,
+            "manifest": self.manifest_digest,
+            "size_bytes": self.size_bytes,
+            "stored_bytes": self.stored_bytes,
+            "zero_bytes": self.zero_bytes,
+            "reused_bytes": self.reused_bytes,
+            "base_id": self.base_id,
+            **({"lock": self.lock.to_fields()} if self.lock else {}),
+        }
+        return to_json(fields, self.NAME, *([ENCRYPTION] if self.encrypted else []))
+
+    @classmethod
+    def parse(cls, body: bytes, where: str) -> Seal:
+        document = Fields.parse(body, where, cls.NAME)
+        state, digest = document.text("state", 16), document.text("manifest", 71)
+        if state not in (SEAL_OK, SEAL_VOID):
+            raise document.bad("state", "not OK or VOID")
+        if not re.fullmatch("sha256:[0-9a-f]{64}", digest):
+            raise document.bad("manifest", "not sha256:<64 hex digits>")
+        return cls(
+            state,
+            digest,
+            document.integer("size_bytes"),
+            document.integer("stored_bytes"),
+            document.optional("zero_bytes", document.integer) or 0,
+            document.optional("reused_bytes", document.integer) or 0,
+            document.optional("base_id", document.backup_id),
+            ENCRYPTION in document.required,
+            LockClaim.of(document),
+        )
+
+
+VOID = Seal(SEAL_VOID, "sha256:" + "0" * 64, 0, 0)
+"""The seal that ends a session. It names no manifest, and its bytes are always the same."""
+
+
+class Cause(StrEnum):
+    """Why a session has a tombstone."""
+
+    DISCARDED = "Discarded"
+    """It never became a backup: no other backup borrows its chunks."""
+    DELETING = "Deleting"
+    """It was a backup that is being deleted: its roll is not written yet."""
+    DELETED = "Deleted"
+    """It was a backup, and its roll was written. While the roll cannot be found, its chunks are kept."""
+
+
+@dataclass(frozen=True, slots=True)
+class Tomb:
+    """Marks a session as deleted or discarded, permanently. The volume tells where manifest and index were; None when
+    nothing in the bank told it."""
+
+    volume_id: VolumeId | None
+    cause: Cause | None = Cause.DISCARDED
+    """None in a tombstone of version 0.1.0: the session may have been a backup, and no roll was written."""
+    NAME = "cinderbank-tomb"
+
+    def dump(self) -> bytes:
+        return to_json({"volume_id": self.volume_id, "cause": self.cause}, self.NAME)
+
+    @classmethod
+    def parse(cls, body: bytes, where: str) -> Tomb:
+        document = Fields.parse(body, where, cls.NAME)
+        if not has_sum(body) and document.optional("cause", document.text) is None:
+            return cls(document.volume_id("volume_id"), None)
+        cause = document.text("cause", 16)
+        if cause not in frozenset(Cause):
+            raise document.bad("cause", f"not one of {', '.join(Cause)}")
+        return cls(document.optional("volume_id", document.volume_id), Cause(cause))
+
+
+MAX_ROLL_BYTES = 1 << 20
+MAX_ROLL_IDS = 15_000
+"""The maximum length of each list; two lists of that length are some 900 KB of JSON."""
+
+
+@dataclass(frozen=True, slots=True)
+class Roll:
+    """The backups of one volume at one site at the moment when one of them was deleted: `live` ones, and those that are
+    `over`.
+
+    Only backups in `live`, and later ones that borrow from these, can need chunks of a session in `over`.
+    """
+
+    live: frozenset[BackupId]
+    over: frozenset[BackupId]
+    NAME = "cinderbank-roll"
+
+    @property
+    def deleted(self) -> frozenset[BackupId]:
+        """Those of `over` that were not brought back. One that was is in both lists: it is kept like any backup, and
+        never lends again, because an older copy of this roll would not know who has borrowed."""
+        return self.over - self.live
+
+    def dump(self) -> bytes:
+        return to_json({"live": sorted(self.live), "over": sorted(self.over)}, self.NAME)
+
+    @classmethod
+    def parse(cls, body: bytes, where: str) -> Roll:
+        document = Fields.parse(body, where, cls.NAME)
+        found = []
+        for name in ("live", "over"):
+            ids = document.texts(name, MAX_ROLL_IDS)
+            if not all(map(layout.is_backup_id, ids)):
+                raise document.bad(name, "holds an element that is not a backup id")
+            found.append(frozenset(map(BackupId, ids)))
+        return cls(*found)

@@ -1,0 +1,270 @@
+"""Shows a bucket with versions as it was at a time, read-only.
+
+An object is the newest of its versions that was written until then, and absent if that is a delete marker.
+
+Ceph and SeaweedFS give a version the present time whenever its lock is extended, which a thief can do as well. In such a
+store the time of a locked version only says that it is not younger. What a bank locks is written once, so its first
+version is taken as soon as the object is known to have existed: by the time in its id, or in the seal of its backup.
+"""
+
+from __future__ import annotations
+
+import threading
+from abc import ABC, abstractmethod
+from bisect import bisect_left
+from collections import OrderedDict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from functools import cached_property, lru_cache
+from itertools import islice
+from operator import attrgetter
+
+from cinderbank.bank import layout
+from cinderbank.bank.catalog.listing import begun_at
+from cinderbank.bank.format.crypto import made_seconds
+from cinderbank.bank.format.records import BankHeader, Seal
+from cinderbank.bank.layout import SessionRef
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, Body, DeleteFailure, Listed, Peeked
+from cinderbank.bank.store.versions import (
+    NO_IDS,
+    PAGE_VERSIONS,
+    SKEW,
+    Forwarding,
+    Version,
+    VersionedStore,
+    by_key,
+    folder_of,
+    moves_times,
+    of_key,
+    oldest,
+    require_versions,
+)
+from cinderbank.errors import Forbidden, InvalidSpec
+
+KEPT_VERSIONS = 50_000
+"""Of chunks, so that reading one takes one request: some 20 MiB."""
+SETTLED = timedelta(minutes=1)
+"""From a seal until its writer has finished. The time to open a bank is no later: before a thief destroys anything, he
+may add what misleads a restore, such as reports of damage."""
+
+
+def shown(moment: datetime) -> str:
+    """Return a time as `at` takes it, without loss."""
+    exact = moment.astimezone(UTC).isoformat(timespec="milliseconds" if moment.microsecond else "seconds")
+    return exact.replace("+00:00", "Z")
+
+
+@dataclass(frozen=True, slots=True)
+class _Page:
+    """The chosen versions of all keys of a folder from `first` to `last`."""
+
+    first: str
+    last: str | None
+    """None: to the end of the folder."""
+    versions: list[Version]
+
+
+class View(Forwarding, ABC):
+    """A read-only ObjectStore with one version of each key, as `choose` says. Thread-safe."""
+
+    def __init__(self, store: VersionedStore) -> None:
+        super().__init__(store)
+        self._pages: OrderedDict[str, list[_Page]] = OrderedDict()
+        """The last two of each folder of chunks: reads are not quite in order."""
+        self._kept = 0
+        self._lock = threading.RLock()
+
+    @abstractmethod
+    def choose(self, versions: Iterator[Version]) -> Version | None:
+        """Return the one to show of the versions of a key, which come newest first; None if the key is absent."""
+
+    def version(self, key: str) -> Version | None:
+        """Raises as `require_versions` for bank.json, which every reader needs."""
+        if layout.is_chunk(key):
+            return self._chunk(key)
+        found = self.choose(of_key(self.inner, key))
+        if layout.first(key) == layout.BANK and (found is None or found.id in NO_IDS):
+            require_versions(self.inner)
+        return found
+
+    def _chunk(self, key: str) -> Version | None:
+        folder = folder_of(key)
+        with self._lock:  # also while it lists: the other threads wait for the same page
+            pages = self._pages.pop(folder, [])
+            self._pages[folder] = pages
+            page = next((it for it in pages if it.first <= key and (it.last is None or key <= it.last)), None)
+            if page is None:
+                page = self._page(folder, key)
+                self._kept += len(page.versions) + 1 - sum(len(each.versions) + 1 for each in pages[1:])
+                pages[:] = [page, *pages[:1]]
+                while self._kept > KEPT_VERSIONS:
+                    self._kept -= sum(len(each.versions) + 1 for each in self._pages.popitem(last=False)[1])
+        at = bisect_left(page.versions, key, key=attrgetter("key"))
+        return page.versions[at] if at < len(page.versions) and page.versions[at].key == key else None
+
+    def _page(self, folder: str, key: str) -> _Page:
+        # From the 256 chunks around this one on. With two versions for each key it takes two requests.
+        first, count, last, versions = key[:-2], 0, "", list[Version]()
+        for last, found in by_key(self.inner, folder, first):
+            versions.extend(filter(None, [self.choose(found)]))
+            if (count := count + 1) >= PAGE_VERSIONS - 1 and last >= key:
+                return _Page(first, last, versions)
+        return _Page(first, None, versions)
+
+    def get(self, key: str, max_bytes: int) -> bytes | None:
+        version = self.version(key)
+        return self.inner.get_version(version, max_bytes) if version else None
+
+    def head(self, key: str) -> int | None:
+        version = self.version(key)
+        return version.size_bytes if version else None
+
+    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+        version = self.version(row.key)
+        return self.inner.peek_version(version, count_bytes) if version else None
+
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+        # The store's own common prefixes would also name folders that did not exist then.
+        told, after = "", start_after
+        while True:
+            skipped = 0
+            for key, versions in by_key(self.inner, prefix, after):
+                if told and key.startswith(told):
+                    if (skipped := skipped + 1) >= PAGE_VERSIONS // 2 and key < f"{told}~":
+                        after = f"{told}~"
+                        break
+                elif (version := self.choose(versions)) is not None:
+                    if delimiter and (end := key.find(delimiter, len(prefix))) >= 0:
+                        told, skipped = key[: end + 1], 0
+                        yield Listed(told, is_prefix=True)
+                    else:
+                        yield version.row
+            else:
+                return
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        raise self._read_only()
+
+    def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
+        raise self._read_only()
+
+    def _read_only(self) -> Forbidden:
+        return Forbidden(f"the bank at {self.where()} can only be read; leave out `at`", reason="BankReadOnly")
+
+
+class Originals(View):
+    """Each object as it was first written, also if it was deleted since."""
+
+    def choose(self, versions: Iterator[Version]) -> Version | None:
+        return oldest(versions)
+
+    def header_of(self, version: Version) -> BankHeader | None:
+        """None if it cannot be read."""
+        with suppress(*redundancy.DAMAGE):
+            return BankHeader.parse(self.inner.get_version(version, MAX_CONTROL_BYTES) or b"", version.key)
+        return None
+
+    def created_at(self, version: Version) -> datetime | None:
+        """What a version of bank.json says of its age."""
+        with suppress(ValueError, OverflowError):
+            return (
+                datetime.fromisoformat(header.created).astimezone(UTC) if (header := self.header_of(version)) else None
+            )
+        return None
+
+    @cached_property
+    def _header(self) -> tuple[datetime, datetime | None] | None:
+        """When bank.json was first written, by the store and by its own words."""
+        version = self.version(layout.BANK) or self.version(layout.second(layout.BANK))
+        return None if version is None else (version.last_modified, self.created_at(version))
+
+    def has_moved_times(self, at: datetime) -> bool:
+        """True if the store is known to move times, or if bank.json, the first object of a bank, seems younger than it is
+        or than `at`. Nobody can make it so in another store, as long as it is locked: so no backup can be forged into the
+        past there."""
+        if self._header is None:
+            return False
+        written, created = self._header
+        return moves_times(self.inner) or written > at or created is None or written > created + SKEW
+
+    def seal_of(self, version: Version) -> Seal | None:
+        """None if it cannot be read."""
+        with suppress(*redundancy.DAMAGE):
+            return Seal.parse(self.inner.get_version(version, MAX_CONTROL_BYTES) or b"", version.key)
+        return None
+
+    def sealed_at(self, version: Version, seal: Seal | None) -> datetime:
+        """Return when the first version of a seal was written."""
+        claim = seal.lock if seal else None
+        if claim is None or claim.since >= version.last_modified or not self.has_moved_times(claim.since + SETTLED):
+            return version.last_modified
+        return claim.since
+
+
+class AsOf(View):
+    """The bank as it was at a time, by the clock of the store."""
+
+    def __init__(self, store: VersionedStore, at: datetime, now: datetime) -> None:
+        """Raises InvalidSpec for a time in the future."""
+        super().__init__(store)
+        if at > now + SKEW:
+            raise InvalidSpec(f"at: {shown(at)} is in the future; give a time before the damage, in UTC or with a zone")
+        self.at = at
+        self.originals = Originals(store)
+        self._was_sealed = lru_cache(maxsize=4096)(self._look_for_seal)
+
+    def where(self) -> str:
+        return f"{self.inner.where()} (as of {shown(self.at)})"
+
+    def choose(self, versions: Iterator[Version]) -> Version | None:
+        first = None
+        for each in versions:
+            if each.last_modified <= self.at:
+                if not each.is_marker:
+                    return each
+                if layout.first(each.key) != layout.BANK:  # which a new bank at the same place writes again
+                    return None
+                break
+            first = first if each.is_marker else each
+        if first is None:
+            return None
+        is_shown = self._opens_older_key(layout.first(first.key)) or (
+            self.originals.has_moved_times(self.at) and self._existed(first)
+        )
+        return replace(first, last_modified=self.at) if is_shown else None
+
+    def _opens_older_key(self, key: str) -> bool:
+        """A KEK that was added later must open the past too: those of that time may have been destroyed since."""
+        if layout.parse_wrapped_key(key) is None:
+            return False
+        return any(each.last_modified <= self.at for each in self.inner.list_versions(folder_of(key)))
+
+    def _existed(self, first: Version) -> bool:
+        """For an object whose versions all seem to be younger."""
+        if (key := layout.first(first.key)) == layout.BANK:
+            return (created := self.originals.created_at(first)) is not None and created <= self.at
+        if wrapped := layout.parse_wrapped_key(key):
+            return made_seconds(wrapped[0]) <= (self.at + SKEW).timestamp()
+        if lender := layout.parse_chunk_session(key):
+            # Its seal may be gone for long.
+            return begun_at(lender[1]) <= self.at or self._was_sealed(SessionRef(*lender))
+        described = layout.parse_backup_object(key)
+        backup = described.backup if described else layout.parse_seal(key)
+        return backup is not None and self._was_sealed(backup.session)
+
+    def _look_for_seal(self, session: SessionRef) -> bool:
+        if begun_at(session.backup_id) > self.at + SKEW:
+            return False
+        listed = (
+            each for prefix in redundancy.both(layout.seal_prefix(*session)) for each in by_key(self.inner, prefix)
+        )
+        for first in filter(None, (oldest(versions) for _, versions in islice(listed, 4))):
+            if first.last_modified <= self.at:
+                return True
+            seal = self.originals.seal_of(first)
+            if seal and seal.lock and seal.lock.since <= self.at:
+                return True
+        return False

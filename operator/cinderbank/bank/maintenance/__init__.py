@@ -1,0 +1,1 @@
+"""Deletes backups, collects garbage, and repairs metadata."""

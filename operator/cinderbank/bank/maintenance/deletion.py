@@ -1,0 +1,488 @@
+"""Deletes backups, and sessions that never became one.
+
+    PUT the tombstone       from now on it is not a backup, and not a base of a new one
+    DELETE seal, intent     so that it is not a backup even when the tombstone is lost
+    PUT the roll            lists the remaining backups, which may need its chunks (bank.inventory)
+    DELETE chunks           those that no other backup needs, if that is little work
+
+A collection (bank.collect) deletes the rest: what is much work, what is pinned, and what cannot be decided now. A full
+store accepts no tombstone: there the seal is deleted first, which ends the backup as well.
+
+Deletions and collections complete a plan before they delete anything: it is what a dry run shows, and what the share of
+deleted chunks is computed from. It holds 8 bytes for each chunk to delete, at most PLANNED_CHUNKS of them; the next run
+deletes the others.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from array import array
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from dataclasses import KW_ONLY, dataclass, field
+from enum import StrEnum
+from functools import partial
+from itertools import accumulate, compress, groupby, islice
+
+import numpy as np
+
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import Cause, Tomb
+from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.maintenance.references import WINDOW_PLACES, Judge, LiveChunks, Needs, mark
+from cinderbank.bank.metadata import inventory, state
+from cinderbank.bank.metadata.inventory import Inventory, Volume, read_rolls, write_roll
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import BATCH_KEYS, ObjectStore, delete_or_raise, for_each, is_empty
+from cinderbank.errors import BrokenInvariant, Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
+from cinderbank.facts import BackupId, VolumeId
+
+log = logging.getLogger(__name__)
+
+PLANNED_CHUNKS = 4_000_000
+LISTINGS_AT_ONCE = 16
+DELETES_AT_ONCE = 4
+"""Few, because one request deletes up to 1000 objects."""
+
+
+class Why(StrEnum):
+    DELETED = "Deleted"
+    """Its backup was deleted."""
+    ABANDONED = "Abandoned"
+    """Its session never became a backup, and ended long ago."""
+    SUPERSEDED = "Superseded"
+    """The backup is kept; its manifest does not use this attempt."""
+
+
+@dataclass(slots=True)
+class Deletable:
+    """The objects of one session that are to be deleted."""
+
+    key: SealKey
+    why: Why
+    objects: int = 0
+    bytes: int = 0
+    chunks: array[int] = field(default_factory=lambda: array("Q"))
+    """attempt << 32 | index."""
+    others: list[str] = field(default_factory=list)
+    """Keys of index parts and of the journal."""
+    postponed: bool = False
+    """True when there are more, for the next run."""
+
+    def keys(self) -> Iterator[str]:
+        for packed in self.chunks:
+            yield layout.chunk(*self.key.session, packed >> 32, packed & 0xFFFF_FFFF)
+        yield from self.others
+
+
+@dataclass(slots=True)
+class Plan:
+    deletable: dict[SessionRef, Deletable] = field(default_factory=dict)
+    borrowed: set[SessionRef] = field(default_factory=set)
+    """Sessions in `deletable` of which other backups still need chunks."""
+    chunks_seen: int = 0
+    chunks_to_delete: int = 0
+
+    @property
+    def share_percent(self) -> float:
+        """The share of the listed chunks that is to be deleted."""
+        return 100.0 * self.chunks_to_delete / self.chunks_seen if self.chunks_seen else 0.0
+
+
+@dataclass(eq=False, repr=False)
+class Planner:
+    """Lists the objects of sessions, compares them with what live backups name, and plans what to delete.
+
+    With `counts_all` it continues to count after `most_chunks`, so that the share covers all chunks.
+    """
+
+    _store: ObjectStore
+    _inventory: Inventory
+    _keys: Keyring | None
+    _most_chunks: int = PLANNED_CHUNKS
+    _: KW_ONLY
+    counts_all: bool = True
+    plan: Plan = field(default_factory=Plan, init=False)
+    _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
+    """Guards `plan`: the sessions of a volume are listed side by side."""
+
+    def add(self, volume: Volume, sessions: Iterable[BackupId], needs: Needs) -> None:
+        """Add one volume to the plan. Memory: one window of chunk numbers, and a page of each listing. When an
+        index part of a live backup cannot be read, it sets `needs.kept` and plans to delete nothing of this volume."""
+        keys = [SealKey(volume[0], each, volume[1]) for each in sorted(sessions)]
+        before, freeable = self.plan.chunks_to_delete, needs.freeable
+        may_go = for_each(partial(self._survey, needs, freeable), keys, LISTINGS_AT_ONCE)
+        try:
+            if any(may_go):
+                self._compare(list(compress(keys, may_go)), needs)
+        except DataCorrupt as error:
+            needs.kept = error.message
+            self.plan.chunks_to_delete = before
+            for key in keys:
+                self.plan.deletable.pop(key.session, None)
+
+    def _survey(self, needs: Needs, freeable: set[BackupId], key: SealKey) -> bool:
+        """Plan what needs no index. Returns True when chunks of this session may be deleted; those of the others are
+        counted, because the share includes them."""
+        if key.backup_id in freeable:
+            self._plan_others(key, needs)
+            if key.backup_id in needs.over or key.backup_id in needs.ended:
+                return True
+        elif not self.counts_all:
+            return False
+        attempts = Counter(attempt for attempt, _, _ in state.session_chunks(self._store, key.session))
+        if key.backup_id in freeable:
+            # The attempt that wrote the index has named all that it stored. So no index is read for most backups.
+            indexed = {part.attempt for part in needs.live[key.backup_id].parts}
+            if attempts and len(indexed | attempts.keys()) > 1:
+                return True
+        with self._lock:
+            self.plan.chunks_seen += attempts.total()
+        return False
+
+    def _compare(self, goes: list[SealKey], needs: Needs) -> None:
+        # Only a backup whose manifest names one of these sessions can need its chunks.
+        sessions = {key.session for key in goes}
+        backups = [each for each in needs.live.values() if not sessions.isdisjoint(each.sessions)]
+        places = max((backup.geometry.object_count for backup in backups), default=0)
+        for start in range(0, max(places, 1), WINDOW_PLACES):
+            window = range(start, min(start + WINDOW_PLACES, places))
+            live = mark(self._store, self._keys, backups, window)
+            for_each(partial(self._plan_chunks, needs, live, last=window.stop >= places), goes, LISTINGS_AT_ONCE)
+
+    def _plan_chunks(self, needs: Needs, live: LiveChunks, key: SealKey, *, last: bool) -> None:
+        """Plan the chunks of one window; with `last` also all chunks after it."""
+        listed = state.session_chunks(self._store, key.session, live.window.start, None if last else live.window.stop)
+        for attempt, of_attempt in groupby(listed, key=lambda each: each[0]):
+            rows = ((number, row.size_bytes) for _, number, row in of_attempt)
+            while page := list(islice(rows, BATCH_KEYS)):
+                with self._lock:
+                    self._judge(key, needs, attempt, live, page)
+                    if self.is_full and not self.counts_all:
+                        self.plan.deletable[key.session].postponed = True
+                        return
+
+    @property
+    def is_full(self) -> bool:
+        return self.plan.chunks_to_delete >= self._most_chunks
+
+    def _judge(self, key: SealKey, needs: Needs, attempt: int, live: LiveChunks, page: list[tuple[int, int]]) -> None:
+        places = np.array([place for place, _ in page], np.uint32)
+        self.plan.chunks_seen += len(page)
+        dead = ~live.holds(key.session, attempt, places)
+        if not dead.all():
+            self.plan.borrowed.add(key.session)
+        for (place, size), goes in zip(page, dead.tolist(), strict=True):
+            if not goes:
+                continue
+            deletable = self._deletable(key, needs, size)
+            if self.is_full:
+                deletable.postponed = True
+            else:
+                deletable.chunks.append(attempt << 32 | place)
+            self.plan.chunks_to_delete += 1
+
+    def _plan_others(self, key: SealKey, needs: Needs) -> None:
+        """Plan the journal, and index parts that the manifest does not name. Those of a deleted backup are deleted with
+        its manifest, at the very end."""
+        others: list[tuple[str, int]] = []
+        if key.backup_id not in needs.over:
+            backup = needs.live.get(key.backup_id)
+            parts = () if backup is None else backup.parts
+            named = {(part.attempt, number) for number, part in enumerate(parts)}
+            for place in self._inventory.parts.get(key, ()):
+                if place not in named:
+                    others += [(name, 0) for name in redundancy.both(layout.index_part(*key, *place))]
+        if self._inventory.journals is None or key.session in self._inventory.journals:
+            prefix = layout.journal_prefix(*key.session)
+            rows = self._store.list_keys(prefix)
+            others += [(row.key, row.size_bytes) for row in rows if layout.is_session_object(prefix, row.key)]
+        with self._lock:
+            for name, size_bytes in others:
+                self._deletable(key, needs, size_bytes).others.append(name)
+
+    def _deletable(self, key: SealKey, needs: Needs, size_bytes: int) -> Deletable:
+        """Return the entry of this session in the plan, with one more object counted."""
+        deletable = self.plan.deletable.get(key.session)
+        if deletable is None:
+            why = Why.ABANDONED if key.backup_id in needs.ended else Why.SUPERSEDED
+            why = Why.DELETED if key.backup_id in needs.over else why
+            deletable = self.plan.deletable[key.session] = Deletable(key, why)
+        deletable.objects += 1
+        deletable.bytes += size_bytes
+        return deletable
+
+
+@dataclass(slots=True)
+class Sweeper:
+    """Deletes objects. Counts those that the store refuses to delete, and continues with the others. Thread-safe."""
+
+    store: ObjectStore
+    deleted: int = 0
+    refused: Counter[str] = field(default_factory=Counter)
+    """The number of refusals by the store's error code, as for an object lock or a policy."""
+    example: str = ""
+    """An example of a key that was refused."""
+    _lock: threading.Lock = field(default_factory=threading.Lock, init=False, repr=False, compare=False)
+
+    def delete(self, keys: Iterable[str]) -> bool:
+        """Delete objects. Returns False when the store refused to delete one of them."""
+        accepted = [self._delete_batch(batch) for batch in _batches(keys)]
+        return all(accepted)
+
+    def delete_planned(self, planned: Iterable[Deletable]) -> set[SessionRef]:
+        """Delete these objects in any order. Returns the sessions of which the store refused to delete one."""
+
+        def refused(work: tuple[SessionRef, list[str]]) -> SessionRef | None:
+            return None if self._delete_batch(work[1]) else work[0]
+
+        batches = ((each.key.session, batch) for each in planned for batch in _batches(each.keys()))
+        return set(filter(None, for_each(refused, batches, DELETES_AT_ONCE)))
+
+    def _delete_batch(self, batch: list[str]) -> bool:
+        failures = self.store.delete_many(batch)
+        with self._lock:
+            self.deleted += len(batch) - len(failures)
+            for failure in failures:
+                self.refused[failure.code] += 1
+                self.example = failure.key
+        return not failures
+
+    def renew_tomb(self, key: SealKey) -> bool:
+        """Write the tombstone again, so that its retention starts after the last data was deleted. Returns False when
+        the store refuses that (for the objects of another site, with S3 keys of ours only)."""
+        tomb = layout.tomb(*key.session)
+        try:
+            self.store.put(tomb, Tomb(key.volume_id, Cause.DELETED).dump())
+        except StoreFull:
+            pass  # freeing space is more urgent; the tombstone keeps its age
+        except Forbidden as error:
+            with self._lock:
+                self.refused[error.reason] += 1
+                self.example = tomb
+            return False
+        return True
+
+    def delete_metadata(self, key: SealKey) -> bool:
+        """Delete seal, manifest and index parts of a deleted backup, after its own chunks. The tombstone is renewed
+        first. Returns False when the store refuses that, or one of the deletions."""
+        rows = (
+            row.key
+            for place in redundancy.both(layout.backup_prefix(*key))
+            for row in self.store.list_keys(place)
+            if layout.is_session_object(place, row.key)
+        )
+        return self.renew_tomb(key) and self.delete_seal(key) and self.delete(rows)
+
+    def delete_seal(self, key: SealKey) -> bool:
+        """Delete the seal; returns False when the store refuses. A VOID seal is kept for ever: without it a suspended
+        writer could still write its own seal."""
+        if not state.may_be_sealed(self.store, key):
+            return True
+        return self.delete(redundancy.both(layout.seal(*key)))
+
+
+def _batches(keys: Iterable[str]) -> Iterator[list[str]]:
+    rest = iter(keys)
+    while batch := list(islice(rest, BATCH_KEYS)):
+        yield batch
+
+
+BATCHES_PER_CALL = 32
+MOST_BACKUPS = 512
+MOST_LOOKED_AT = 32
+MOST_INDEX_PARTS = 64
+"""256 MiB of index: this runs in the operator's own process."""
+
+
+def delete(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None = None) -> bool:
+    """Delete a backup, and free its space if that is little work; see `ports.Bank.delete`. Raises StoreFull when the
+    store is full and other backups still need something of this one: call again when there is room."""
+    volume_id = _volume_of(store, site, backup_id)
+    if volume_id is None:
+        return True
+    key = SealKey(site, backup_id, volume_id)
+    is_full = is_noted = False
+    try:
+        is_noted = _tomb(store, key)
+    except StoreFull:
+        # No new pin can be written on a full store either, and without its seal it is neither a backup nor a base.
+        is_full = True
+    Sweeper(store).delete_seal(key)
+    # The intent of a sealed session has no use any more, and would protect its chunks.
+    state.delete_intent(store, site, backup_id)
+    if is_full:
+        return _free_full(store, key, keys)
+    try:
+        if not is_noted:
+            write_roll(store, site, volume_id, backup_id)
+        return _free(store, key, keys, is_roll_new=not is_noted)
+    except StoreFull:
+        return True
+    except (Conflict, DataCorrupt, Unsupported, InvalidSpec) as error:
+        log.info("backup %s is deleted, its space is left to maintenance: %s", backup_id, error)
+        return True
+
+
+def _free_full(store: ObjectStore, key: SealKey, keys: Keyring | None) -> bool:
+    """Free space first, then write tombstone and roll when there is room."""
+    finished = _free(store, key, keys)
+    try:
+        if not _tomb(store, key):
+            write_roll(store, key.site, key.volume_id, key.backup_id)
+    except StoreFull:
+        chunks = layout.session_chunks_prefix(*key.session)
+        if not finished or not is_empty(store, chunks, *redundancy.both(layout.backup_prefix(*key))):
+            raise
+    return finished
+
+
+def discard(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None = None) -> bool:
+    """Delete a session that never became a backup; see `ports.Bank.discard`.
+
+    Deletes only what it lists before it looks at the tombstone: this stays as long as one of these objects exists, so
+    the session cannot be sealed meanwhile, however long this process is suspended.
+    """
+    volume_id = _volume_of(store, site, backup_id)
+    key = None if volume_id is None else SealKey(site, backup_id, volume_id)
+    prefixes = [layout.journal_prefix(site, backup_id), layout.session_chunks_prefix(site, backup_id)]
+    prefixes += [] if key is None else redundancy.both(layout.backup_prefix(*key))
+    rows = (row.key for each in prefixes for row in store.list_keys(each) if layout.is_session_object(each, row.key))
+    batches = [list(islice(rows, BATCH_KEYS)) for _ in range(BATCHES_PER_CALL)]
+    tomb = _read_tomb(store, site, backup_id)
+    if tomb is None and key is not None and state.is_sealed_ok(store, key):
+        raise BrokenInvariant(f"backup {backup_id} is sealed; it can be deleted, not discarded")
+    if key is None and not batches[0]:
+        return True
+    name = layout.tomb(site, backup_id)
+    try:
+        if tomb is None:
+            store.put(name, Tomb(volume_id, Cause.DELETING).dump())
+        # This may be a backup that was deleted before: then seal and manifest are missing, but other backups may have
+        # borrowed its chunks.
+        was_deleted = tomb is not None and tomb.cause is not Cause.DISCARDED
+        if key is not None and (was_deleted or _may_have_lent(store, key)):
+            return delete(store, site, backup_id, keys)
+        store.put(name, Tomb(volume_id, Cause.DISCARDED).dump())
+    except StoreFull:
+        if key is not None and _may_have_lent(store, key):
+            return delete(store, site, backup_id, keys)
+        log.info("session %s is discarded without a tomb: the store is full", backup_id)
+    state.delete_intent(store, site, backup_id)
+    for batch in batches:
+        delete_or_raise(store, batch)
+    return len(batches[-1]) < BATCH_KEYS
+
+
+def _volume_of(store: ObjectStore, site: str, backup_id: BackupId) -> VolumeId | None:
+    """Return the volume of a session, from any object that is left of it; None when nothing is."""
+    tomb = _read_tomb(store, site, backup_id)
+    if tomb is not None and tomb.volume_id is not None:
+        return tomb.volume_id
+    with suppress(DataCorrupt):
+        sealed = state.read_seal(store, site, backup_id)
+        if sealed is not None:
+            return sealed.key.volume_id
+    with suppress(DataCorrupt):
+        intent = state.read_intent(store, site, backup_id)
+        if intent is not None and intent.volume_id is not None:
+            return intent.volume_id
+    return state.find_volume(store, site, backup_id)
+
+
+def _read_tomb(store: ObjectStore, site: str, backup_id: BackupId) -> Tomb | None:
+    """Read a tombstone; one that cannot be read counts as that of a backup."""
+    try:
+        return state.read_tomb(store, site, backup_id)
+    except DataCorrupt:
+        return Tomb(None, Cause.DELETING)
+
+
+def _may_have_lent(store: ObjectStore, key: SealKey) -> bool:
+    """Return True when other backups may have borrowed chunks of this session, which has a tombstone.
+
+    A writer reads the seal of its base first, and its tombstone afterwards. So with a tombstone and without a seal
+    nobody has borrowed, unless a deletion removed the seal: then a roll names the session as long as it has a chunk.
+    """
+    return state.may_be_sealed(store, key) or state.has_manifest(store, key) or _is_over(store, key)
+
+
+def _is_over(store: ObjectStore, key: SealKey) -> bool:
+    """Return True when a roll names this backup as deleted."""
+    of_volume = read_rolls(store, key.site, key.volume_id)
+    return any(key.backup_id in roll.over for _, roll in of_volume)
+
+
+def _tomb(store: ObjectStore, key: SealKey) -> bool:
+    """Write the tombstone unless one with volume and cause exists. Returns True when the roll of this deletion was
+    written already."""
+    tomb = _read_tomb(store, *key.session)
+    if tomb is None or tomb.volume_id is None or tomb.cause is None:
+        store.put(layout.tomb(*key.session), Tomb(key.volume_id, Cause.DELETING).dump())
+        return False
+    # A lost roll is written again.
+    of_volume = read_rolls(store, key.site, key.volume_id)
+    return tomb.cause is Cause.DELETED and any(key.backup_id in roll.deleted for _, roll in of_volume)
+
+
+def _lends_far(store: ObjectStore, key: SealKey, known: Inventory, keys: Keyring | None) -> bool:
+    """Return True when a backup borrows from this one although more than MOST_INDEX_PARTS lie between them. Each backup
+    borrows through the one before it, so these do too: one manifest shows what reading all of them would."""
+    later = sorted(each for each in known.parts if each > key and each.session not in known.tombs)
+    for other, parts in zip(later, accumulate(len(known.parts[each]) for each in later), strict=True):
+        if parts > MOST_INDEX_PARTS:
+            with suppress(*redundancy.DAMAGE):
+                read = state.read_manifest(store, *other, keys)
+                return read is not None and key.session in read[0].sessions
+            break
+    return False
+
+
+def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_roll_new: bool = False) -> bool:
+    """Delete the chunks that no other backup needs. Returns True when this call cannot delete more: what the store
+    refuses to delete (an object lock) is retried by maintenance, not by ticks."""
+    volume: Volume = key.site, key.volume_id
+    known = inventory.of_volume(store, volume)
+    had_tomb = key.session in known.tombs
+    known.tombs.setdefault(key.session, None)
+    known.voided.discard(key)  # a full store has kept the old tombstone
+    if key.backup_id in known.pinned(volume) or len(known.parts) > MOST_BACKUPS or _lends_far(store, key, known, keys):
+        return True
+    judge = Judge(store, known, keys, lambda moment: False, frozenset([key.backup_id]))
+    # An older roll does not know the backups that were brought back since.
+    stored = [] if is_roll_new else [each.backup_id for each in known.parts if each.session not in known.tombs]
+    needs = judge.needs(volume, [key.backup_id, *stored])
+    if needs.kept:
+        log.info("backup %s is deleted, its space stays for now: %s", key.backup_id, needs.kept)
+    borrowers = [each for each in needs.live.values() if key.session in each.sessions]
+    if key.backup_id not in needs.over or sum(len(backup.parts) for backup in borrowers) > MOST_INDEX_PARTS:
+        return True
+    planner = Planner(store, known, keys, BATCHES_PER_CALL * BATCH_KEYS, counts_all=False)
+    planner.add(volume, [key.backup_id], needs)
+    # Without its tombstone (see `bank.maintenance.gc`) the session may have lent what was just listed.
+    if needs.kept or (had_tomb and not state.has_tomb(store, *key.session)):
+        return True
+    deletable = planner.plan.deletable.get(key.session)
+    sweeper = Sweeper(store)
+    if deletable is None or not sweeper.delete_planned([deletable]):
+        if deletable is not None and deletable.postponed:
+            return False
+        others = (SealKey(key.site, each, key.volume_id) for each in needs.over - {key.backup_id})
+        # A pinned one may have a manifest and no chunks.
+        if sweeper.delete_metadata(key) and not any(other in known.parts for other in others):
+            # The rolls are deleted when no chunk is left of any backup that they list as `over`; maintenance checks
+            # long rolls.
+            over = [layout.session_chunks_prefix(key.site, each) for each in sorted(needs.over | needs.undeleted)]
+            if known.rolls[volume] and len(over) <= MOST_LOOKED_AT and is_empty(store, *over):
+                redundancy.delete(store, known.rolls[volume])
+    if sweeper.refused:
+        log.warning(
+            "the store refused to delete %d objects (%s), such as %s; maintenance tries again",
+            sum(sweeper.refused.values()),
+            ", ".join(sorted(sweeper.refused)),
+            sweeper.example,
+        )
+    return True

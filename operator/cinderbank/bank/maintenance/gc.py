@@ -1,0 +1,449 @@
+"""Collects garbage: deletes what no backup needs any more, while backups, restores and deletions run.
+
+    restore lost copies of small objects               bank.repair
+    end sessions without a heartbeat                   this module
+    list the objects of the bank                       bank.inventory
+    decide per volume what may be deleted, and why     bank.needs, the one rule of all deletions
+    compare it with what is stored, and delete         bank.deletion
+    delete manifests and index parts without chunks    bank.deletion; the tombstones are kept for a while
+
+No object is deleted because another one is missing, so collections need no lock and no order between them:
+docs/adr/0015, docs/how-it-works.md, tests/model. A collection may be killed or suspended between any two requests.
+Each step ends before the next one begins; within a step, different volumes and sessions are worked on side by side.
+
+To end a dead session, a VOID seal is written first, create-only: either the writer or the collection gets the seal, so
+a suspended collection cannot end a session that was sealed in the meantime. Then the intent is deleted. On a store that
+does not honour If-None-Match, writers' sessions are not ended, and their space is not freed. When a session is ended
+although its backup is running, only that backup fails (its seal is refused).
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from itertools import groupby
+
+from cinderbank.bank import compat as bank_compat
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import VOID, Cause, Roll
+from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance.deletion import Plan, Planner, Sweeper
+from cinderbank.bank.maintenance.references import DEAD_AFTER, ENDED_KEPT, ROLL_NOT_DUE, Judge, Needs
+from cinderbank.bank.metadata import inventory, state
+from cinderbank.bank.metadata.inventory import Inventory, Volume
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import ObjectStore, ask_clock, for_each, is_empty, is_older, side_by_side
+from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable, Unsupported
+from cinderbank.facts import BackupId, JobFailed
+
+log = logging.getLogger(__name__)
+
+DELETION_TAKES = timedelta(minutes=10)
+"""A deletion that has not written its roll after this time counts as interrupted."""
+
+JUDGED_AHEAD = 3
+"""The number of volumes whose manifests are read at the same time. One volume at a time is compared with its indexes,
+which is what takes memory."""
+
+Progress = Callable[[str], None]
+"""Called with a short text about the current step."""
+
+
+@dataclass(frozen=True, slots=True)
+class CollectRules:
+    """The limits of a collection."""
+
+    dry_run: bool = False
+    """Write and delete nothing; report what would be deleted, and why."""
+    max_delete_percent: int = 50
+    """The maximum share of all chunks to delete; a collection that would delete more is refused."""
+    dead_after: timedelta = DEAD_AFTER
+    """A session without a heartbeat for this time is ended. Measured by the store's clock."""
+    ended_kept: timedelta = ENDED_KEPT
+    """See ENDED_KEPT."""
+    tombs_kept: timedelta = timedelta(days=30)
+    """How long a tombstone is kept after the last data was deleted: longer than any request can be delayed."""
+
+
+@dataclass(frozen=True, slots=True)
+class FreedSession:
+    """What was deleted of one session, or would be in a dry run."""
+
+    site: str
+    backup_id: str
+    why: str
+    """Deleted, Abandoned or Superseded."""
+    objects: int
+    bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class KeptVolume:
+    """A volume of which nothing was deleted, because it is not known what its backups need."""
+
+    site: str
+    volume_id: str
+    message: str
+
+
+@dataclass(slots=True)
+class CollectReport:
+    dry_run: bool
+    refusal: JobFailed | None = None
+    """Why the collection deleted nothing."""
+    kept: list[KeptVolume] = field(default_factory=list)
+    """In the order of site and volume."""
+    sessions: list[FreedSession] = field(default_factory=list)
+    """In the order of site and backup id."""
+    freed_objects: int = 0
+    """Requests to delete that the store accepted; in a dry run those that would be sent."""
+    freed_bytes: int = 0
+    """The size of deleted chunks and journals, as listed; the store may free the space later."""
+    broken_sessions: int = 0
+    broken_readers: int = 0
+    kept_dead_sessions: int = 0
+    """Dead sessions that were not ended because the store ignores If-None-Match, is full, or denies the right."""
+    mended_copies: int = 0
+    """The number of restored copies of small objects."""
+    unsealed_backups: int = 0
+    """Dead sessions that have a manifest: `cinderbank bank repair` can make them backups."""
+    unknown_sessions: int = 0
+    """Sessions with chunks but without any object that describes them; kept."""
+    delete_percent: float = 0.0
+    chunks_seen: int = 0
+    live_backups: int = 0
+    removed_tombs: int = 0
+    refused_deletes: dict[str, int] = field(default_factory=dict)
+    """The number of deletions that the store refused, by its error code: an object lock, a policy."""
+    refused_example: str = ""
+    complete: bool = True
+    """False when there is more to delete; collect again."""
+
+
+def collect(
+    store: ObjectStore,
+    site: str,
+    keys: Keyring | None = None,
+    rules: CollectRules | None = None,
+    progress: Progress = lambda text: None,
+) -> CollectReport:
+    """Delete what no backup needs; `site` is our own site. The bank MUST have been opened.
+
+    Idempotent, and may be killed at any moment. Memory: some KiB for each backup, 8 bytes for each chunk to delete (32
+    MiB at most), and the chunk bitmaps of one volume (`bank.maintenance.references`). A volume that cannot be checked is skipped and
+    reported in `kept`; what affects the whole bank is reported as `refusal`. Raises what the store raises (Unavailable,
+    Forbidden, AuthRefused).
+    """
+    collection = Collection(store, site, keys, rules or CollectRules(), progress)
+    try:
+        collection.collect()
+    except (Unsupported, InvalidSpec) as error:
+        unknown = error.reason == Unsupported.default_reason
+        collection.report.refusal = JobFailed(
+            "BankFormatUnknown" if unknown else error.reason,
+            f"nothing was deleted, because it is not known what is needed: {error.message}",
+            retryable=False,
+        )
+    return collection.report
+
+
+@dataclass(eq=False, repr=False)
+class Collection:
+    """Runs one collection and fills `report`."""
+
+    _store: ObjectStore
+    _site: str
+    _keys: Keyring | None
+    _rules: CollectRules
+    _progress: Progress
+    # Both come from the store, except in a dry run, which writes nothing, not even to ask for the time: a wrong local
+    # clock then makes the report inexact.
+    _now: datetime = field(default_factory=lambda: datetime.now(UTC))
+    _conditional_put: bool = True
+
+    def __post_init__(self) -> None:
+        self.report = CollectReport(self._rules.dry_run)
+
+    def collect(self) -> None:
+        """Run the collection. Raises Unsupported for an object of a newer version, InvalidSpec for one that needs
+        another key."""
+        rules, report = self._rules, self.report
+        if not rules.dry_run:
+            self._ask_clock()
+            self._progress("looking for lost copies")
+            report.mended_copies = repair.mend_copies(self._store, self._keys)
+        self._progress("checking heartbeats")
+        ended, stale = self._end_dead_sessions()
+        self._progress("listing the bank")
+        known = inventory.of_bank(self._store)
+        if rules.dry_run:
+            for session in ended:
+                known.intents.pop(session, None)
+        judge = Judge(
+            self._store,
+            known,
+            self._keys,
+            lambda at: is_older(at, rules.ended_kept, self._now),
+            finishes=not rules.dry_run,
+        )
+        planner = Planner(self._store, known, self._keys)
+        judged: dict[Volume, Needs] = {}
+        volumes, unknown = inventory.by_volume(self._store, known)
+        report.unknown_sessions = len(unknown)
+        ordered = sorted(volumes.items())
+        with closing(side_by_side((partial(judge.needs, *each) for each in ordered), JUDGED_AHEAD)) as judging:
+            for (volume, sessions), found in zip(ordered, judging, strict=True):
+                self._progress(f"comparing what the backups of volume {volume[1]} need with what is stored")
+                needs = judged[volume] = found.result()
+                planner.add(volume, sessions, needs)
+                self._tell_volume(volume, sessions, needs, known)
+        self._tell_plan(planner.plan)
+        if not self._is_too_much(planner.plan) and not rules.dry_run:
+            self._require_young()
+            self._delete(known, planner.plan, judged, stale)
+            self._remove_tombs(known)
+
+    def _tell_volume(self, volume: Volume, sessions: set[BackupId], needs: Needs, known: Inventory) -> None:
+        report = self.report
+        report.live_backups += sum(backup.is_sealed for backup in needs.live.values())
+        if needs.kept == ROLL_NOT_DUE:
+            log.info("volume %s of site %s: %s", volume[1], volume[0], needs.kept)
+        elif needs.kept and self._is_changing(volume, sessions, known):
+            log.info("volume %s of site %s is left for the next collection: %s", volume[1], volume[0], needs.kept)
+            report.complete = False
+        elif needs.kept:
+            report.kept.append(KeptVolume(*volume, needs.kept))
+
+    def _is_changing(self, volume: Volume, sessions: set[BackupId], known: Inventory) -> bool:
+        """Return True when a backup of this volume is being deleted, or was since the bank was listed. The listings
+        then contradict each other, which looks like a loss. It decides only what is reported, not what is deleted."""
+        site, volume_id = volume
+        rolls = known.rolls.get(volume, {})
+        members = sessions.union(*(roll.live for roll in rolls.values()))
+        for backup_id, put_at in state.tombs(self._store, site):
+            if backup_id not in members:
+                continue
+            if SessionRef(site, backup_id) not in known.tombs:
+                return True
+            if put_at is not None and not is_older(put_at, DELETION_TAKES, self._now):
+                with suppress(DataCorrupt):
+                    tomb = state.read_tomb(self._store, site, backup_id)
+                    if tomb is not None and tomb.cause is Cause.DELETING:
+                        return True
+                # A deletion that has freed everything deletes its roll again.
+                if is_empty(self._store, layout.session_chunks_prefix(site, backup_id)):
+                    return True
+        # Last: a deletion writes its roll before it marks its tombstone as Deleted.
+        return dict(inventory.read_rolls(self._store, site, volume_id)) != rolls
+
+    def _ask_clock(self) -> None:
+        try:
+            self._now, self._conditional_put = ask_clock(self._store, self._site)
+        except StoreFull:
+            # A full store needs a collection most. Without its clock nothing counts as old.
+            self._now, self._conditional_put = datetime.min.replace(tzinfo=UTC), False
+
+    def _require_young(self) -> None:
+        """Raise Unavailable when the plan is weeks old: since then a deleted session may have lost its tombstone, been
+        opened again by a suspended writer, and lent chunks that are in the plan."""
+        began = self._now
+        self._ask_clock()
+        if is_older(began, self._rules.tombs_kept / 2, self._now):
+            raise Unavailable("this collection was suspended for weeks; collect again", reason="BankUnavailable")
+
+    def _is_dead(self, moment: datetime | None) -> bool:
+        """Return True for a heartbeat that is too old."""
+        return is_older(moment, self._rules.dead_after, self._now)
+
+    def _end_dead_sessions(self) -> tuple[set[SessionRef], list[str]]:
+        """End every session whose last heartbeat is too old. Returns the writers' sessions that have ended (or would,
+        in a dry run), and old heartbeats without a session."""
+        ended: set[SessionRef] = set()
+        stale: list[str] = []
+        for site in state.sites(self._store):
+            beats = {
+                session: row
+                for row in self._store.list_keys(layout.folder(site, "beats"))
+                if (session := layout.parse_intent(row.key)) is not None
+            }
+            for row in self._store.list_keys(layout.folder(site, "intents")):
+                session = layout.parse_intent(row.key)
+                if session is None:
+                    continue
+                last = beats.pop(session, row).last_modified
+                if not (self._is_dead(row.last_modified) and self._is_dead(last)):
+                    continue
+                try:
+                    if self._end_session(site, session):
+                        ended.add(SessionRef(site, BackupId(session)))
+                except (Forbidden, StoreFull, DataCorrupt) as error:
+                    # Another site must end it, or somebody must grant a right: continue with the others.
+                    log.info("session %s of site %s stays: %s", session, site, error.message)
+                    self.report.kept_dead_sessions += 1
+            stale += [row.key for row in beats.values() if self._is_dead(row.last_modified)]
+        return ended, stale
+
+    def _end_session(self, site: str, session: str) -> bool:
+        """End one session. Returns True when it was a writer's."""
+        is_ended = False
+        if not layout.is_backup_id(session):
+            self.report.broken_readers += 1
+        else:
+            intent = state.read_intent(self._store, site, session)
+            if intent is None:
+                return False
+            if intent.volume_id is not None:
+                key = SealKey(site, BackupId(session), intent.volume_id)
+                # A deleted backup has a tombstone: its writer was suspended, and then wrote intent and manifest again.
+                if not state.is_sealed_ok(self._store, key) and not state.has_tomb(self._store, *key.session):
+                    is_ended = self._end_writer(key)
+                    # Without its intent the session could be opened again, unless it was sealed in the meantime.
+                    if not is_ended and not state.is_sealed_ok(self._store, key):
+                        return False
+        if not self._rules.dry_run:
+            state.delete_intent(self._store, site, session)
+        self.report.broken_sessions += is_ended
+        return is_ended
+
+    def _end_writer(self, key: SealKey) -> bool:
+        """Write the VOID seal. Returns True when the session has ended; False when it was sealed first, or must be
+        kept."""
+        if self._store.head(layout.manifest(*key)) is not None:
+            self.report.unsealed_backups += 1
+            return False
+        if not self._conditional_put:
+            self.report.kept_dead_sessions += 1
+            return False
+        if self._rules.dry_run:
+            return True
+        self._store.put(layout.seal(*key), VOID.dump(), if_absent=True)
+        # Whatever `put` returned: the VOID seal of another collection, or of our own first attempt, serves as well.
+        found = state.read_seal(self._store, *key)
+        return found is not None and not found.is_ok
+
+    def _tell_plan(self, plan: Plan) -> None:
+        report = self.report
+        report.delete_percent = round(plan.share_percent, 1)
+        report.chunks_seen = plan.chunks_seen
+        for session, deletable in sorted(plan.deletable.items()):
+            report.complete = report.complete and not deletable.postponed
+            report.freed_objects += deletable.objects
+            report.freed_bytes += deletable.bytes
+            report.sessions.append(FreedSession(*session, deletable.why, deletable.objects, deletable.bytes))
+
+    def _is_too_much(self, plan: Plan) -> bool:
+        most = self._rules.max_delete_percent
+        if plan.share_percent <= most:
+            return False
+        self.report.refusal = JobFailed(
+            "DeleteShareExceeded",
+            f"{plan.chunks_to_delete} of {plan.chunks_seen} chunks ({plan.share_percent:.1f} %) would be"
+            f" deleted, more than {most} %. If that is intended (most backups were deleted), raise"
+            " spec.maintenance.maxDeletePercent, or run `cinderbank bank gc --run --max-delete-percent 100` once",
+            retryable=False,
+        )
+        return True
+
+    def _delete(self, known: Inventory, plan: Plan, judged: dict[Volume, Needs], stale: list[str]) -> None:
+        self._progress(f"deleting {self.report.freed_objects} objects")
+        sweeper = Sweeper(self._store)
+        for session, deletable in plan.deletable.items():
+            log.info(
+                "collecting %d objects of session %s of site %s: %s",
+                deletable.objects,
+                session.backup_id,
+                session.site,
+                deletable.why,
+            )
+        unclean = sweeper.delete_planned(plan.deletable.values())
+        unclean |= {session for session, deletable in plan.deletable.items() if deletable.postponed}
+        freed_bytes = sum(deletable.bytes for session, deletable in plan.deletable.items() if session not in unclean)
+        sweeper.delete(stale)
+        sweeper.delete(self._stale_probes())
+        sweeper.delete(bank_compat.take_over_proofs(self._store, known, self._now))
+        sweeper.delete(bank_compat.second_copies(self._store, known))
+        freed = {volume: needs for volume, needs in judged.items() if not needs.kept}
+        unclean |= self._delete_metadata(known, plan, freed, unclean, sweeper)
+        stay = plan.borrowed | unclean
+        for_each(lambda volume: self._update_rolls(known, volume, freed[volume], stay), freed)
+        # Nothing at all is left of these volumes.
+        gone = sorted(known.rolls.keys() - judged.keys())
+        for_each(lambda volume: redundancy.delete(self._store, known.rolls[volume]), gone)
+        report = self.report
+        report.freed_objects, report.freed_bytes = sweeper.deleted, freed_bytes
+        report.refused_deletes = dict(sweeper.refused)
+        report.refused_example = sweeper.example
+
+    def _delete_metadata(
+        self, known: Inventory, plan: Plan, freed: dict[Volume, Needs], unclean: set[SessionRef], sweeper: Sweeper
+    ) -> set[SessionRef]:
+        """Delete seal, manifest and index of deleted backups whose chunks were deleted and which nobody pins. Returns
+        the others: the roll that covers them is kept."""
+
+        def is_cleared(key: SealKey) -> bool:
+            if key.backup_id in known.pinned((key.site, key.volume_id)) or known.is_open(key.session):
+                return False
+            return sweeper.delete_metadata(key) if key in known.parts or key in known.seals else sweeper.renew_tomb(key)
+
+        over = (SealKey(site, each, volume) for (site, volume), needs in freed.items() for each in sorted(needs.over))
+        keys = [
+            key for key in over if (key in known.parts or key.session in plan.deletable) and key.session not in unclean
+        ]
+        return {key.session for key, cleared in zip(keys, for_each(is_cleared, keys), strict=True) if not cleared}
+
+    def _update_rolls(self, known: Inventory, volume: Volume, needs: Needs, stay: set[SessionRef]) -> None:
+        """Remove from the rolls the backups whose chunks are all deleted, and add to `live` those that were brought
+        back: earlier versions, and a bank that loses their seals, then keep them too. Deletes a roll that covers none
+        any more."""
+        for name, roll in known.rolls.get(volume, {}).items():
+            live = roll.live | needs.undeleted
+            left = {each for each in roll.over if SessionRef(volume[0], each) in stay}
+            updated = Roll(live, roll.over & (left | (live - needs.over)))
+            if not updated.over:
+                redundancy.delete(self._store, [name])
+            elif updated != roll and redundancy.is_there(self._store, name):  # else a newer one has replaced it
+                try:
+                    redundancy.put(self._store, name, updated.dump())
+                except (StoreFull, Forbidden):
+                    return  # a longer roll is harmless; the S3 keys of a site may be limited to its own objects
+
+    def _stale_probes(self) -> Iterator[str]:
+        for site in state.sites(self._store):
+            prefix = layout.folder(site, "probes")
+            for row in self._store.list_keys(prefix):
+                if layout.is_uuid(row.key[len(prefix) :]) and self._is_dead(row.last_modified):
+                    yield row.key
+
+    def _remove_tombs(self, known: Inventory) -> None:
+        """Delete old tombstones without data. A VOID seal of the same session is kept."""
+        # A roll that lists a backup as `live` needs its tombstone once it is deleted: without it that roll would never
+        # be used.
+        waited_for = {
+            SessionRef(site, backup_id)
+            for (site, _), of_volume in known.rolls.items()
+            for roll in of_volume.values()
+            for backup_id in roll.live
+        }
+        old = {
+            session
+            for session, put_at in known.tombs.items()
+            if is_older(put_at, self._rules.tombs_kept, self._now)
+            and not (session in known.sessions or session in waited_for or known.is_open(session))
+        }
+        for key in known.seals:
+            if key.session in old and state.is_sealed_ok(self._store, key):
+                # This seal arrived late, after all other objects were deleted: the tombstone is kept for another
+                # period.
+                Sweeper(self._store).delete_metadata(key)
+                old.remove(key.session)
+        sweeper = Sweeper(self._store)
+        # By site: a store may refuse a whole request for one key of another site.
+        for _, sessions in groupby(sorted(old), key=lambda session: session.site):
+            sweeper.delete(layout.tomb(*session) for session in sessions)
+        self.report.removed_tombs = sweeper.deleted

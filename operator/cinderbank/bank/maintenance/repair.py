@@ -1,0 +1,677 @@
+"""Finds lost or damaged objects other than chunks, and repairs them from what is left.
+
+    one copy of an object with two copies  restored from the other one
+    the seal of a complete backup          written again
+    the roll of a deleted backup           written again: the caller asserts that the bank is complete
+    a tombstone that cannot be read       written again
+    anything else that is unknown          reported, with the command that deletes it
+
+It deletes no backup and no chunk.
+
+Idempotent, and safe while backups, restores, deletions and collections run at any site.
+"""
+
+from __future__ import annotations
+
+import heapq
+import logging
+from collections.abc import Callable, Iterator, Mapping, Set
+from contextlib import closing, suppress
+from dataclasses import KW_ONLY, dataclass, field, replace
+from datetime import datetime
+from enum import StrEnum
+from functools import cached_property, partial
+from itertools import groupby
+
+import numpy as np
+
+from cinderbank.bank import layout
+from cinderbank.bank.compat import SingleCopies
+from cinderbank.bank.data.commit import claim_of, seal_of
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.chunk import max_object_bytes, may_be_chunk
+from cinderbank.bank.format.index import ENTRY_BYTES, MAX_PART_ENTRIES, Entry
+from cinderbank.bank.format.index_parts import decode_part
+from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
+from cinderbank.bank.format.records import MAX_ROLL_BYTES, SEAL_OK, SEAL_VOID, VOID, Cause, Fields, Roll, Seal, Tomb
+from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.maintenance.references import DEAD_AFTER, ENDED_KEPT, WINDOW_PLACES, Judge, LiveChunks, Needs, mark
+from cinderbank.bank.metadata import inventory, state
+from cinderbank.bank.metadata.chunk_presence import INSTANT_CLASSES, ChunkListing
+from cinderbank.bank.metadata.damage_reports import MAX_REPORT_BYTES, Report
+from cinderbank.bank.metadata.inventory import Inventory, Volume, make_roll, write_roll
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.metadata.state import REPAIR, Sealed
+from cinderbank.bank.object_lock.locks import Lock, under
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import (
+    ARCHIVED_REASON,
+    MAX_CONTROL_BYTES,
+    DataWithheld,
+    ObjectStore,
+    for_each,
+    is_older,
+    side_by_side,
+)
+from cinderbank.errors import Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
+from cinderbank.facts import BackupId
+
+log = logging.getLogger(__name__)
+
+
+class Kind(StrEnum):
+    COPY = "CopyLost"
+    """One of the two copies of a small object is lost or damaged; the other one is whole."""
+    SEAL = "NotSealed"
+    """A backup is complete, but its seal is lost."""
+    ROLL = "RollLost"
+    """The roll of a deleted backup is lost, so it is not known who may need its chunks: none of them is deleted."""
+    MARK = "MarkDamaged"
+    """An intent or a tombstone cannot be read."""
+    MANIFEST = "ManifestLost"
+    """Both copies of a backup's manifest are lost or damaged."""
+    UNKNOWN = "NotKnown"
+    """A session has stored objects or a line in a roll, but nothing that says whether it is a backup."""
+    LOCK = "LockMissing"
+    """An object of a backup lacks the lock that the seal claims. Only a check finds that."""
+    UNCHECKED = "NotChecked"
+    """It can be checked only with a key that is missing here, or by a newer version."""
+
+
+@dataclass(frozen=True, slots=True)
+class Flaw:
+    kind: Kind
+    key: str
+    """The affected object, or its prefix."""
+    problem: str
+    """The message, with the way out."""
+    backup: SealKey | None = None
+    """The affected backup, if its volume is known."""
+    mendable: bool = True
+    """True when `cinderbank bank repair --run` repairs it."""
+    is_loss: bool = True
+    """False for a second copy that version 0.1.0 did not write. A check does not count it."""
+
+
+VOID_BYTES = len(VOID.dump())
+MAX_PART_BYTES = max_object_bytes(MAX_PART_ENTRIES * ENTRY_BYTES)
+Sizes = tuple[int | None, int | None]
+"""Sizes of the first and the second copy; None for a missing one."""
+
+
+@dataclass(eq=False, repr=False)
+class CopiesCompared:
+    """Compares the two copies of every small object; with `mends` it restores one that is lost or damaged.
+
+    Listings alone show a lost copy, and one of another size; with `reads_all` both copies are also read and compared.
+    The backup may be deleted at the same time: so its tombstone is checked before and after, and a copy that was
+    restored too late is deleted again.
+    """
+
+    _store: ObjectStore
+    _keys: Keyring | None = None
+    _: KW_ONLY
+    mends: bool = False
+    reads_all: bool = False
+    sealed: dict[SealKey, Sealed] = field(default_factory=dict, init=False)
+    """The valid seals that were read."""
+    described: set[SealKey] = field(default_factory=set, init=False)
+    """With `reads_all`: the backups of which a copy of the sealed manifest is whole."""
+    _read: tuple[SealKey, Manifest] | None = field(default=None, init=False)
+    """The manifest that was read last: the objects of one backup are listed together."""
+
+    def __post_init__(self) -> None:
+        self._single = SingleCopies(self._store)
+
+    def of_header(self) -> Iterator[Flaw]:
+        return self._each(layout.BANK, self._of_bank)
+
+    def of_bank(self) -> Iterator[Flaw]:
+        """Compare bank.json and the objects below `keys/`. The wrapped keys of a removed key-encryption key are never
+        restored."""
+        yield from self.of_header()
+        yield from self._each(layout.KEYS, self._of_bank)
+
+    def of_site(self, site: str) -> Iterator[Flaw]:
+        """Compare seals, manifests, index parts, rolls and damage reports."""
+        yield from self._each(layout.folder(site, "seals"), self._seal)
+        yield from self._each(layout.backups_prefix(site), self._of_backup)
+        yield from self._each(layout.rolls_prefix(site), self._roll)
+        yield from self._each(layout.scrubs_prefix(site), self._report)
+
+    def of_backup(self, key: SealKey) -> Iterator[Flaw]:
+        yield from self._each(layout.seal_prefix(*key.session), self._seal)
+        yield from self._each(layout.backup_prefix(*key), self._of_backup)
+
+    def _each(self, prefix: str, compare: Callable[[str, Sizes], Iterator[Flaw]]) -> Iterator[Flaw]:
+        """Compare the copies of the objects below a prefix: many at once when all of them are read."""
+        if self.reads_all:
+            calls = (partial(lambda *each: list(compare(*each)), *odd) for odd in self._odd(prefix))
+            with closing(side_by_side(calls)) as found:
+                for flaws in found:
+                    yield from flaws.result()
+        else:
+            for name, sizes in self._odd(prefix):
+                yield from compare(name, sizes)
+
+    def _odd(self, prefix: str) -> Iterator[tuple[str, Sizes]]:
+        """Yield the objects below a prefix whose copies must be compared, in order, with the sizes of both. Memory: a
+        page of each listing."""
+        listings = (self._store.list_keys(place) for place in redundancy.both(prefix))
+        merged = heapq.merge(*listings, key=lambda row: layout.first(row.key))
+        for name, rows in groupby(merged, key=lambda row: layout.first(row.key)):
+            copies = list(rows)
+            found = {row.key == name: row.size_bytes for row in copies}
+            sizes = found.get(True), found.get(False)
+            one_may_be_archived = len({row.storage_class in INSTANT_CLASSES for row in copies}) > 1
+            if self.reads_all or sizes[0] != sizes[1] or one_may_be_archived:
+                yield name, sizes
+
+    def _is_removed(self, name: str) -> bool:
+        pair = layout.parse_wrapped_key(name)
+        return pair is not None and redundancy.is_there(self._store, layout.retired_key(pair[1]))
+
+    def _sealed(self, key: SealKey) -> Sealed | None:
+        """Return the seal of a backup; None when it has none, or one that cannot be read."""
+        if key not in self.sealed:
+            with suppress(DataCorrupt, Unsupported):
+                found = state.read_seal(self._store, *key)
+                if found is not None and found.is_ok:
+                    self.sealed[key] = found
+        return self.sealed.get(key)
+
+    def is_described(self, key: SealKey) -> bool:
+        """Return True when a copy of the manifest is the one that the seal names."""
+        name = layout.manifest(*key)
+        parse = partial(_require_digest, name, {self.sealed[key].seal.manifest_digest})
+        try:
+            return redundancy.read(self._store, name, MAX_MANIFEST_BYTES, parse) is not None
+        except DataCorrupt as error:
+            return isinstance(error, DataWithheld)  # a check reports it
+
+    def _of_bank(self, name: str, _: Sizes) -> Iterator[Flaw]:
+        if self._is_removed(name) or not (name == layout.BANK or name.startswith(layout.KEYS)):
+            return
+        flaws = list(self._compare(name, MAX_CONTROL_BYTES, partial(Fields.parse, where=name)))
+        if flaws and self.mends and self._is_removed(name):
+            redundancy.delete(self._store, [name])
+        else:
+            yield from flaws
+
+    def _roll(self, name: str, _: Sizes) -> Iterator[Flaw]:
+        if layout.parse_roll(name) is not None:
+            yield from self._compare(name, MAX_ROLL_BYTES, partial(Roll.parse, where=name))
+
+    def _report(self, name: str, _: Sizes) -> Iterator[Flaw]:
+        if layout.parse_scrub(name) is not None:
+            # A report that a check is deleting may be restored: its damage is then shown until the next check.
+            yield from self._compare(name, MAX_REPORT_BYTES, partial(Report.parse, where=name))
+
+    def _of_backup(self, name: str, sizes: Sizes) -> Iterator[Flaw]:
+        found = layout.parse_backup_object(name)
+        sealed = None if found is None else self._sealed(found.backup)
+        if found is None or sealed is None:
+            return  # it is being written, was never sealed, or was deleted
+        if found.part is not None:
+            yield from self._part(name, sizes, sealed, *found.part)
+            return
+
+        def parse(body: bytes) -> None:
+            _require_digest(name, {sealed.seal.manifest_digest}, body)
+            self.described.add(sealed.key)
+
+        yield from self._compare(name, MAX_MANIFEST_BYTES, parse, sealed.key)
+
+    def _seal(self, name: str, sizes: Sizes) -> Iterator[Flaw]:
+        key = layout.parse_seal(name)
+        # A VOID seal has no second copy; no other seal is as short.
+        if key is None or sizes == (VOID_BYTES, None):
+            return
+        if self.mends and sizes[1] is None and self._single.of_backup(key):
+            # One backup after the other: to a check, one with only some of its second copies has lost the others.
+            yield from self._each(layout.backup_prefix(*key), self._of_backup)
+        digests: set[str] = set()
+        of_manifest: set[str] = set()
+
+        def parse(body: bytes) -> None:
+            seal = Seal.parse(body, name)
+            if seal.state != SEAL_OK:
+                raise DataCorrupt(f"{name}: is VOID, but its other copy is not")
+            if of_manifest and seal.manifest_digest not in of_manifest:
+                raise DataCorrupt(f"{name}: contains the seal of another backup")
+            digests.add(seal.manifest_digest)
+            self.sealed[key] = Sealed(key, seal)
+
+        yield from self._compare(name, MAX_CONTROL_BYTES, parse, key)
+        if len(digests) > 1:
+            # A seal does not name its backup; its manifest does.
+            copies = self._copies(layout.manifest(*key), MAX_MANIFEST_BYTES)
+            of_manifest |= {object_digest(body) for body in copies if body is not None} or {""}
+            yield from self._compare(name, MAX_CONTROL_BYTES, parse, key)
+
+    def _copies(self, name: str, max_bytes: int) -> Iterator[bytes | None]:
+        """Yield the bytes of both copies; None for one that is lost, or that the store does not return."""
+        for place in redundancy.both(name):
+            body = None
+            with suppress(DataCorrupt):
+                body = self._store.get(place, max_bytes)
+            yield body
+
+    def _part(self, name: str, sizes: Sizes, sealed: Sealed, attempt: int, number: int) -> Iterator[Flaw]:
+        first, second = self._copies(name, MAX_PART_BYTES)
+        if first == second:
+            return  # if both are damaged, reading the index reports it
+        key = sealed.key
+        read = self._read
+        try:
+            if read is None or read[0] != key:
+                self._read = read = key, state.sealed_manifest(self._store, sealed, self._any_backup)
+            manifest, opened = read[1], None
+            if self._keys is not None and manifest.hash_key is not None:
+                opened = self._keys.reading(manifest.hash_key)
+        except (DataCorrupt, Unsupported, InvalidSpec) as error:
+            if None in sizes and isinstance(error, InvalidSpec):
+                # Without its key the copy that is left cannot be judged. To write it twice overwrites nothing.
+                yield from self._compare(name, MAX_PART_BYTES, bytes, key)
+            elif not state.has_tomb(self._store, *key.session):
+                problem = (
+                    f"the two copies of {name} differ, and the manifest that shows which one is right cannot be"
+                    f" read: {error.message}"
+                )
+                yield Flaw(Kind.UNCHECKED, name, problem, key, mendable=False)
+            return
+        if number >= len(manifest.parts) or manifest.parts[number].attempt != attempt:
+            return  # of an attempt that was given up
+
+        def parse(body: bytes) -> None:
+            try:
+                sizes, part = manifest.geometry, manifest.parts[number]
+                decode_part(body, name, sizes.part_length(number), part, opened, sizes.entry_bytes)
+            except (Unsupported, InvalidSpec) as error:  # see twice.DAMAGE; the hash shows which copy is right
+                raise DataCorrupt(error.message) from error
+
+        yield from self._compare(name, MAX_PART_BYTES, parse, key)
+
+    @cached_property
+    def _any_backup(self) -> Keyring | None:
+        """Our keys, also for the backups from before the bank got a key: their copies are kept whole too."""
+        return self._keys and replace(self._keys, accepts_plain=True)
+
+    def _compare(
+        self, name: str, max_bytes: int, parse: Callable[[bytes], object], backup: SealKey | None = None
+    ) -> Iterator[Flaw]:
+        """Compare the copies of one object. When both are damaged, only a key is reported: those who read the other
+        objects report them, but nobody reads the wrapped keys of a KEK that is kept in a safe."""
+        try:
+            whole, bad = redundancy.compare(self._store, name, max_bytes, parse)
+        except Unsupported as error:
+            if len(set(self._copies(name, max_bytes))) > 1:  # else a newer version wrote both
+                problem = f"the two copies of {name} differ, and one cannot be read here: {error.message}"
+                yield Flaw(Kind.UNCHECKED, name, problem, backup, mendable=False)
+            return
+        if whole is None and layout.parse_wrapped_key(name) and (damage := next(filter(None, bad.values()), None)):
+            problem = f"no copy of {name} can be read; bring one back from a copy of the bank: {damage.message}"
+            yield Flaw(Kind.UNCHECKED, name, problem, mendable=False)
+        if whole is None or not bad:
+            return
+        ((place, damage),) = bad.items()
+        if backup is not None and state.has_tomb(self._store, *backup.session):
+            return
+        is_single = (place != name and damage is None) and (
+            self._single.of_object(whole) if backup is None else self._single.of_backup(backup)
+        )
+        if self.mends:
+            self._store.put(place, whole)
+            if backup is not None and state.has_tomb(self._store, *backup.session):
+                self._store.delete_many([place])
+                return
+        if is_single:
+            problem = f"{name} has no second copy yet; maintenance or {REPAIR} writes it"
+            yield Flaw(Kind.COPY, place, problem, backup, is_loss=False)
+            return
+        how = "lost" if damage is None else "archived" if damage.reason == ARCHIVED_REASON else "damaged"
+        problem = f"{place} is {how}; its other copy is intact, and {REPAIR} restores it"
+        yield Flaw(Kind.COPY, place, problem, backup)
+
+
+def _require_digest(name: str, digests: set[str], body: bytes) -> bytes:
+    if object_digest(body) not in digests:
+        raise DataCorrupt(f"{name}: is not the sealed one")
+    return body
+
+
+def _voided(key: SealKey) -> Flaw:
+    """It is not sealed again: a collection of version 0.1.0 may be deleting it, whatever is written now."""
+    which = f"{key.backup_id} FILE --site {key.site}"
+    problem = (
+        f"{key.backup_id} of site {key.site} has a manifest, but cinderbank 0.1.0 found no seal and ended"
+        f" it; it may be a backup whose seal was lost. `cinderbank bank export {which} --salvage` writes what is left of"
+        f" it. Its chunks are kept until `cinderbank bank delete {key.backup_id} --site {key.site} --yes` deletes it"
+    )
+    return Flaw(Kind.SEAL, layout.manifest(*key), problem, key, mendable=False)
+
+
+def mend_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
+    """Restore every copy that is lost, is archived, or has another size than the other one. Returns their number.
+
+    Sends two LISTs for 1000 small objects, and some requests for each restored copy. Needs no key unless the size of an
+    index part differs. Copies that may not be written (of another site, on a full store) are skipped. Idempotent.
+    Raises outages.
+    """
+    compared, count = CopiesCompared(store, keys, mends=True), 0
+    for found in (compared.of_bank(), *map(compared.of_site, state.sites(store))):
+        try:
+            for flaw in found:
+                count += flaw.mendable
+        except (Forbidden, StoreFull) as error:
+            log.info("lost copies are not restored: %s", error.message)
+    return count
+
+
+@dataclass(eq=False, repr=False)
+class Repair:
+    """Runs one repair. Without `mends` it writes nothing, and reports what it would repair. `now` is the time by the
+    store's clock. Memory: as for a collection, some hundred bytes for each backup, and the chunk bitmaps of one
+    volume."""
+
+    _store: ObjectStore
+    _keys: Keyring | None
+    _now: datetime
+    _: KW_ONLY
+    mends: bool
+    lock: Lock | None = None
+    """For the backups that it seals."""
+    _known: Inventory = field(default_factory=Inventory, init=False)
+    _tombs: dict[SessionRef, Tomb] = field(default_factory=dict, init=False)
+
+    def run(self) -> Iterator[Flaw]:
+        """Yield each flaw, after it was repaired if that is possible. Raises what the store raises."""
+        try:
+            yield from self._run()
+        except Unsupported as error:
+            yield Flaw(Kind.UNCHECKED, "", f"not everything could be checked: {error.message}", mendable=False)
+
+    def _run(self) -> Iterator[Flaw]:
+        compared = CopiesCompared(self._store, self._keys, mends=self.mends, reads_all=True)
+        yield from compared.of_bank()
+        for site in state.sites(self._store):
+            yield from compared.of_site(site)
+        for key in sorted(compared.sealed.keys() - compared.described):
+            # Read again, as the backup may have been completed after its objects were listed.
+            if not compared.is_described(key) and not state.has_tomb(self._store, *key.session):
+                yield self._undescribed(key)
+        yield from self._unexplained(compared.sealed.keys())
+
+    def _unexplained(self, sealed: Set[SealKey]) -> Iterator[Flaw]:
+        """Find all flaws other than lost copies. The backups in `sealed` have valid seals."""
+        self._known = known = inventory.of_bank(self._store)
+        volumes, unknown = inventory.by_volume(self._store, known)
+        yield from self._read_tombs(volumes)
+        judge = Judge(self._store, known, self._keys, lambda at: is_older(at, ENDED_KEPT, self._now))
+        alive = set(self._alive())
+        for volume, sessions in sorted(volumes.items()):
+            silent = [
+                each
+                for each in sorted(sessions)
+                if (volume[0], each) not in alive and SealKey(volume[0], each, volume[1]) not in sealed
+            ]
+            yield from self._of_volume(volume, sessions, silent, judge)
+        yield from map(_voided, sorted(known.voided))
+        yield from self._vanished()
+        yield from self._readers(alive)
+        for ref in sorted(unknown):
+            if ref not in alive:
+                yield self._unknown(*ref)
+
+    def _vanished(self) -> Iterator[Flaw]:
+        """Find backups of which only a line in a roll is left. Collections wait for them."""
+        known = self._known
+        for (site, volume_id), rolls in sorted(known.rolls.items()):
+            for session in sorted({each for roll in rolls.values() for each in roll.live}):
+                key = SealKey(site, session, volume_id)
+                if key in known.seals or any(
+                    key.session in each for each in (known.sessions, known.tombs, known.intents)
+                ):
+                    continue
+                # It may have ended between two listings.
+                if not state.seal_state(self._store, key) and not state.has_tomb(self._store, site, session):
+                    problem = (
+                        f"backup {session} of volume {volume_id} at site {site} was not deleted, but nothing is left of"
+                        " it. If the bank is being copied, wait until the copy is complete. Else bring its objects"
+                        f" back, or give it up with `cinderbank bank delete {session} --site {site} --yes`"
+                    )
+                    yield Flaw(Kind.UNKNOWN, layout.seal(*key), problem, key, mendable=False)
+
+    def _alive(self) -> Iterator[tuple[str, str]]:
+        """Yield sessions and readers with a recent heartbeat, or with one of unknown age."""
+        for site in state.sites(self._store):
+            for prefix in (layout.folder(site, "intents"), layout.folder(site, "beats")):
+                for row in self._store.list_keys(prefix):
+                    session, at = layout.parse_intent(row.key), row.last_modified
+                    if session is not None and (not is_older(at, DEAD_AFTER, self._now)):
+                        yield site, session
+
+    def _read_tombs(self, volumes: Mapping[Volume, set[BackupId]]) -> Iterator[Flaw]:
+        """Read the tombstones of backups that still have stored objects; the others are deleted by collections."""
+        volume_of = {(site, each): volume_id for (site, volume_id), sessions in volumes.items() for each in sessions}
+
+        def read(ref: SessionRef) -> Tomb | DataCorrupt | None:
+            try:
+                return state.read_tomb(self._store, *ref)
+            except DataCorrupt as error:
+                return error
+
+        refs = sorted(self._known.tombs.keys() & self._known.sessions)
+        for ref, found in zip(refs, for_each(read, refs), strict=True):
+            if isinstance(found, DataCorrupt):
+                # Treated as the tombstone of a backup: when its roll is missing, it is written again below.
+                tomb = self._tombs[ref] = Tomb(volume_of.get(ref), Cause.DELETED)
+                if self.mends:
+                    self._store.put(layout.tomb(*ref), tomb.dump())
+                yield Flaw(Kind.MARK, layout.tomb(*ref), f"{found.message}; {REPAIR} writes it again")
+            elif found is not None:
+                self._tombs[ref] = found
+
+    def _of_volume(
+        self, volume: Volume, sessions: set[BackupId], silent: list[BackupId], judge: Judge
+    ) -> Iterator[Flaw]:
+        site, volume_id = volume
+        needs: Needs | None = None
+        # First: backups without a seal are judged by the rolls.
+        yield from self._roll(volume, sessions - self._over(volume), silent)
+        over = self._over(volume)
+        for session in silent:
+            key = SealKey(site, session, volume_id)
+            if session in over or SessionRef(site, session) in self._known.tombs:
+                continue
+            seal = state.seal_state(self._store, key)
+            if seal == SEAL_OK:
+                continue
+            if not state.has_manifest(self._store, key):
+                if seal != SEAL_VOID:
+                    yield self._unknown(site, session, key)
+                continue
+            try:
+                needs = needs or judge.needs(volume, sessions)
+            except (InvalidSpec, Unsupported) as error:
+                problem = f"backup {session} of site {site} has no seal, and cannot be checked: {error.message}"
+                name = layout.manifest(site, session, volume_id)
+                yield Flaw(Kind.UNCHECKED, name, problem, key, mendable=False)
+                continue
+            flaw = self._unsealed(key, needs)
+            if flaw is not None:
+                yield flaw
+
+    def _over(self, volume: Volume) -> set[BackupId]:
+        return {each for roll in self._known.rolls.get(volume, {}).values() for each in roll.deleted}
+
+    def _unsealed(self, key: SealKey, needs: Needs) -> Flaw | None:
+        """Check a session that has a manifest but no seal: the seal was lost, a collection ended the session in an
+        incomplete copy of the bank, or its operator died before it wrote the seal.
+
+        It is sealed only when it can be restored now, and when no collection, even a running one, may delete what it
+        has borrowed (docs/adr/0015). Returns None when it was deleted in the meantime.
+        """
+        name = layout.manifest(*key)
+        try:
+            read = state.read_manifest(self._store, *key, self._keys)
+            if read is None:
+                return None
+            manifest, digest = read
+            encrypted = manifest.hash_key is not None
+            why = (
+                state.why_not_ours(name, self._keys, encrypted=encrypted)
+                or self._missing(key, manifest)
+                or self._not_kept(key, manifest, needs)
+            )
+        except (InvalidSpec, Unsupported) as error:
+            problem = f"{name} has no seal, and cannot be checked: {error.message}"
+            return Flaw(Kind.UNCHECKED, name, problem, key, mendable=False)
+        except DataCorrupt as error:
+            why = error.message
+        where = f"{key.backup_id} of site {key.site}"
+        if why:
+            problem = (
+                f"{where} has a manifest but no seal, and cannot be restored as a backup: {why}. `cinderbank bank"
+                f" export {key.backup_id} FILE --site {key.site} --salvage` writes what is left of it; make a new"
+                f" backup, and delete this one with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
+            )
+            return Flaw(Kind.SEAL, name, problem, key, mendable=False)
+        if self.mends and not self._seal(key, manifest, digest):
+            return None
+        problem = f"backup {where} is complete, but has no seal; {REPAIR} writes it again"
+        return Flaw(Kind.SEAL, name, problem, key)
+
+    def _missing(self, key: SealKey, manifest: Manifest) -> str:
+        listing, missing = ChunkListing(self._store), 0
+        listing.prefetch(manifest.sessions)
+        for entry in self._chunks(key, manifest):
+            most = partial(manifest.geometry.most_plain_bytes, entry.index)
+            sizes = (listing.size_of(each.ref, each.number) for each in manifest.objects(entry))
+            missing += not all(may_be_chunk(size, most(is_pack=at > 0)) for at, size in enumerate(sizes))
+        return f"{missing} of its chunks are lost" if missing else ""
+
+    def _chunks(self, key: SealKey, manifest: Manifest) -> Iterator[Entry]:
+        for entry in BackupReader(self._store, key.site, manifest, self._keys).entries():
+            if not entry.is_hole:
+                yield entry
+
+    def _not_kept(self, key: SealKey, manifest: Manifest, needs: Needs) -> str:
+        """Return why a collection may delete what the backup has borrowed; empty when none may."""
+        volume = (key.site, key.volume_id)
+        lenders = {session.backup_id for session in manifest.sessions[1:]}
+        of_volume = self._known.rolls.get(volume, {}).values()
+        over: set[BackupId] = set().union(*(roll.over for roll in of_volume))
+        for lender in sorted(lenders - over):
+            lending = SealKey(key.site, lender, key.volume_id)
+            if lending.session in self._known.tombs and lending not in self._known.voided:
+                return f"backup {lender}, which it borrows from, was just deleted; run the repair again"
+        if not lenders & over:
+            return ""
+        if needs.kept:
+            return needs.kept
+        for roll in of_volume:
+            if not lenders & roll.over:
+                continue
+            members = [needs.live[each] for each in sorted(roll.live) if each in needs.live]
+            live: LiveChunks | None = None
+            for ref, number, _ in (each for entry in self._chunks(key, manifest) for each in manifest.objects(entry)):
+                if ref.backup_id not in roll.over:
+                    continue
+                if live is None or number not in live.window:
+                    first = number - number % WINDOW_PLACES
+                    window = range(first, first + WINDOW_PLACES)
+                    live = mark(self._store, self._keys, members, window)
+                place = np.array([number], np.uint32)
+                if not live.holds(ref.session, ref.attempt, place).all():
+                    return f"it borrows from backup {ref.backup_id}, whose deletion did not know of this one"
+        return ""
+
+    def _seal(self, key: SealKey, manifest: Manifest, digest: str) -> bool:
+        """Write the seal again. Returns False when the backup was deleted in the meantime."""
+        name, seal = layout.manifest(*key), layout.seal(*key)
+        parse = partial(_require_digest, name, {digest})
+        body = redundancy.read(self._store, name, MAX_MANIFEST_BYTES, parse)
+        if body is None:
+            return False
+        # What its manifest claims may not hold any more.
+        claim = claim_of(self._store, replace(manifest, lock=None), self._keys, self.lock, lambda: self._now)
+        store = under(self._store, claim, self._now)
+        redundancy.put(store, name, body)
+        # The second copy first: it takes precedence over a VOID seal.
+        redundancy.put(store, seal, seal_of(manifest, digest, claim).dump())
+        if state.has_tomb(self._store, *key.session):
+            redundancy.delete(self._store, [seal])
+            return False
+        state.delete_intent(self._store, *key.session)
+        return True
+
+    def _roll(self, volume: Volume, uncovered: set[BackupId], silent: list[BackupId]) -> Iterator[Flaw]:
+        """Find deleted backups whose roll is lost. A roll that was never written is left to a collection, unless
+        version 0.1.0 owes it and one of the `silent` sessions cannot be sealed without it."""
+        site, volume_id = volume
+        tombs = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
+        lost = {each for each, tomb in tombs.items() if tomb and tomb.cause is Cause.DELETED}
+        owed = {each for each, tomb in tombs.items() if tomb and tomb.cause is None}
+        owed -= {key.backup_id for key in self._known.voided if key.site == site}
+        keys = (SealKey(site, each, volume_id) for each in silent if (site, each) not in self._known.tombs)
+        if owed and any(state.has_manifest(self._store, key) for key in keys):
+            lost |= owed
+        if not lost:
+            return
+        session = min(lost)
+        name = layout.roll(site, session, volume_id)
+        try:
+            if self.mends:
+                roll = write_roll(self._store, site, volume_id, session, lost)
+            else:
+                roll = make_roll(self._store, site, volume_id, lost)[0]
+        except Conflict as error:
+            yield Flaw(Kind.ROLL, name, f"{error.message}; run {REPAIR} again", mendable=False)
+            return
+        self._known.rolls.setdefault(volume, {})[name] = roll
+        yield Flaw(
+            Kind.ROLL,
+            name,
+            f"backup {session} of volume {volume_id} at site {site} was deleted, and its roll, the list of backups that"
+            f" may need its chunks, is missing, so none of them is deleted; if the bank is complete (it is not being"
+            f" copied), {REPAIR} writes it again",
+        )
+
+    def _readers(self, alive: set[tuple[str, str]]) -> Iterator[Flaw]:
+        """Find pins of readers that cannot be read: it is not known which backup they protect."""
+        for (site, reader), intent in sorted(self._known.intents.items(), key=lambda row: row[0]):
+            if intent is not None or layout.is_backup_id(reader) or (site, reader) in alive:
+                continue
+            name = layout.intent(site, reader)
+            if self.mends:
+                state.delete_intent(self._store, site, reader)
+            yield Flaw(
+                Kind.MARK,
+                name,
+                f"{name} cannot be read, and its reader gave no heartbeat for a day; {REPAIR} deletes it",
+            )
+
+    @staticmethod
+    def _undescribed(key: SealKey) -> Flaw:
+        name, options = layout.manifest(*key), f"--site {key.site}"
+        problem = (
+            f"both copies of {name} are lost or damaged. `cinderbank bank export {key.backup_id} FILE {options}"
+            f" --salvage` writes what is left of the backup; `cinderbank bank delete {key.backup_id} {options} --yes`"
+            " deletes it"
+        )
+        return Flaw(Kind.MANIFEST, name, problem, key, mendable=False)
+
+    @staticmethod
+    def _unknown(site: str, backup_id: BackupId, key: SealKey | None = None) -> Flaw:
+        options = f"--site {site}"
+        return Flaw(
+            Kind.UNKNOWN,
+            layout.session_chunks_prefix(site, backup_id),
+            f"session {backup_id} of site {site} has stored objects, but neither seal nor manifest. If the bank is"
+            f" being copied, wait until the copy is complete. `cinderbank bank export {backup_id} FILE"
+            f" {options} --salvage` writes what is left of it; `cinderbank bank delete {backup_id} {options} --yes`"
+            " deletes it",
+            key,
+            mendable=False,
+        )

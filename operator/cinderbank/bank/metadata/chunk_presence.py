@@ -1,0 +1,193 @@
+"""Finds out whether stored chunks exist and can be read, without reading their content.
+
+| question | answer |
+|---|---|
+| does it exist, and how large is it? | a listing |
+| does the store return it? | yes in one of INSTANT_CLASSES. In any other class its header is read |
+| do we have its data key? | the header of one chunk of each attempt is read: an attempt encrypts with one key |
+
+The name of a class never counts against a chunk: MinIO and Ceph let their administrators choose the names, and an object
+in an archive can be read while it is restored.
+"""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_left
+from collections.abc import Iterable
+from contextlib import closing
+from dataclasses import dataclass
+from functools import partial
+from itertools import groupby, islice
+
+from cinderbank.bank import layout
+from cinderbank.bank.format.chunk import ENCRYPTION_NONE, HEADER_BYTES, EnvelopeKeys, Header
+from cinderbank.bank.format.index import GROUP_CHUNKS, Entry
+from cinderbank.bank.layout import AttemptRef, SessionRef
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import Listed, ObjectStore, Peeked, for_each, peek, side_by_side
+from cinderbank.errors import CinderbankError, DataCorrupt
+
+INSTANT_CLASSES = frozenset(
+    {"", "STANDARD", "STANDARD_IA", "ONEZONE_IA", "REDUCED_REDUNDANCY", "GLACIER_IR", "EXPRESS_ONEZONE"}
+)
+"""Storage classes that S3 defines as readable at once. INTELLIGENT_TIERING is none: it has archive tiers."""
+OPEN_LISTINGS = 32
+"""The maximum number of listings that are open at the same time. Each holds a page as the store returns it."""
+PAGE_ROWS = 1000
+_MAX_SIZE_BYTES = (1 << 32) - 1
+"""Far more than any chunk has."""
+PEEKS_AT_ONCE = 8
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    """Whether a chunk can be read."""
+
+    refusal: CinderbankError | None = None
+    expires: bool = False
+    """True when it can be read only until the store drops the copy that was restored from an archive."""
+
+
+class ChunkListing:
+    """Looks up the objects that attempts stored, in listings. NOT thread-safe.
+
+    Go through a volume in ascending order of groups. Within a group ask in any order, and as often as needed. Then each
+    attempt is listed once, however many there are. A lower group is answered too: at no cost for an attempt that has
+    less than a page of objects, else from a new listing.
+
+    Memory: at most a page of rows for each attempt, at 9 bytes a row.
+    """
+
+    def __init__(self, store: ObjectStore) -> None:
+        self._store = store
+        self._pages: dict[AttemptRef, _Page] = {}
+        self._prefetched: set[SessionRef] = set()
+        self._has_key: set[AttemptRef] = set()
+        self._group_start = 0
+        self._peeked: dict[tuple[AttemptRef, int], Peeked | CinderbankError | None] = {}
+        """Headers of this group, and those that were read ahead."""
+
+    def prefetch(self, sessions: Iterable[SessionRef]) -> None:
+        """Fetch the first page of each of these sessions, side by side and once. It answers for all attempts on it.
+        Raises outages."""
+        new = [session for session in dict.fromkeys(sessions) if session not in self._prefetched]
+        for pages in for_each(partial(_first_pages, self._store), new, OPEN_LISTINGS):
+            for ref, page in pages.items():
+                self._pages.setdefault(ref, page)
+        self._prefetched.update(new)
+
+    def size_of(self, ref: AttemptRef, index: int) -> int | None:
+        """Return the size of the stored object in bytes; None when it does not exist."""
+        page, at = self._find(ref, index)
+        return None if at is None else page.sizes_bytes[at]
+
+    def access(self, ref: AttemptRef, index: int, keys: EnvelopeKeys | None) -> Access:
+        """Return whether the store returns this object, and `keys` have its data key. Raises outages."""
+        page, at = self._find(ref, index)
+        if at is not None and page.is_instant[at] and (keys is None or ref in self._has_key):
+            return Access()
+        name = layout.chunk(*ref, index)
+        found = None if at is None else self._header(ref, page, at)
+        if not isinstance(found, Peeked):
+            return Access(found or DataCorrupt(f"{name} is missing"))
+        try:
+            header = Header.parse(found.first_bytes, name)
+            if keys is not None and header.encryption != ENCRYPTION_NONE:
+                keys.data_key(header.data_key_id)
+                self._has_key.add(ref)
+        except redundancy.DAMAGE as error:
+            return Access(error)
+        return Access(expires=found.expires)
+
+    def may_lend(self, ref: AttemptRef, entry: Entry, keys: EnvelopeKeys | None) -> bool:
+        """As `may_lend_object`, for the chunk object that `entry` names."""
+        return self.may_lend_object(ref, entry.index, entry.stored_bytes, keys)
+
+    def may_lend_object(self, ref: AttemptRef, number: int, stored_bytes: int, keys: EnvelopeKeys | None) -> bool:
+        """Return True when a new backup may rely on this object: it has this size, and stays readable."""
+        return self.size_of(ref, number) == stored_bytes and self.access(ref, number, keys) == Access()
+
+    def _find(self, ref: AttemptRef, number: int) -> tuple[_Page, int | None]:
+        """Return the page that holds the whole group of this number, and the place of its row there."""
+        start = number - number % GROUP_CHUNKS
+        if start != self._group_start:
+            ahead = self._peeked.items() if start > self._group_start else ()
+            self._peeked = {place: found for place, found in ahead if place[1] >= start}
+            self._group_start = start
+        if ref not in self._pages:
+            # From the beginning, wherever the question is: most attempts have one page, which then answers all.
+            self._pages[ref] = _Page(0).turned_to(self._store, ref, 0)
+        page = self._pages[ref]
+        if not page.has_group(start):
+            page = self._pages[ref] = page.turned_to(self._store, ref, start)
+        at = bisect_left(page.numbers, number)
+        return page, at if at < len(page.numbers) and page.numbers[at] == number else None
+
+    def _header(self, ref: AttemptRef, page: _Page, at: int) -> Peeked | CinderbankError | None:
+        """Return the header of the object in this row, or the damage that was met. Those of the next objects that will
+        need it are read at the same time."""
+        place = ref, page.numbers[at]
+        if place not in self._peeked and page.is_instant[at]:
+            self._peeked[place] = self._peek(ref, page, at)
+        elif place not in self._peeked:
+            near = range(at, min(at + PEEKS_AT_ONCE, len(page.numbers)))
+            rows = [row for row in near if not page.is_instant[row] and (ref, page.numbers[row]) not in self._peeked]
+            with closing(side_by_side((partial(self._peek, ref, page, row) for row in rows), PEEKS_AT_ONCE)) as reads:
+                for row, read in zip(rows, reads, strict=True):
+                    self._peeked[ref, page.numbers[row]] = read.result()
+        return self._peeked[place]
+
+    def _peek(self, ref: AttemptRef, page: _Page, at: int) -> Peeked | CinderbankError | None:
+        try:
+            return peek(self._store, Listed(layout.chunk(*ref, page.numbers[at]), page.sizes_bytes[at]), HEADER_BYTES)
+        except redundancy.DAMAGE as error:
+            return error
+
+
+def _first_pages(store: ObjectStore, session: SessionRef) -> dict[AttemptRef, _Page]:
+    rows, pages = list(islice(state.session_chunks(store, session), PAGE_ROWS)), {}
+    for attempt, of_attempt in groupby(rows, key=lambda row: row[0]):
+        page = pages[AttemptRef(*session, attempt)] = _Page(0)
+        page.extend((row[1:] for row in of_attempt), 0, has_more=len(rows) == PAGE_ROWS and attempt == rows[-1][0])
+    return pages
+
+
+class _Page:
+    """Every object of one attempt whose number is at least `start` and below `end`."""
+
+    __slots__ = ("end", "is_instant", "numbers", "sizes_bytes", "start")
+
+    def __init__(self, start: int) -> None:
+        self.start = start
+        self.end: int | None = start
+        """None when the attempt has no more."""
+        self.numbers = array("I")
+        self.sizes_bytes = array("I")
+        self.is_instant = bytearray()
+
+    def has_group(self, start: int) -> bool:
+        return self.start <= start and (self.end is None or start + GROUP_CHUNKS <= self.end)
+
+    def turned_to(self, store: ObjectStore, ref: AttemptRef, start: int) -> _Page:
+        """Return the page that begins with this group. Rows that this one has of it are not listed again."""
+        page, first = _Page(start), start
+        if self.end is not None and self.start <= start < self.end:
+            at, first = bisect_left(self.numbers, start), self.end
+            page.numbers, page.sizes_bytes = self.numbers[at:], self.sizes_bytes[at:]
+            page.is_instant = self.is_instant[at:]
+        # The listing is left after one page: while it is open, it holds that page at some 300 bytes a row.
+        rows = list(islice(state.listed_chunks(store, ref, first), PAGE_ROWS))
+        page.extend(rows, first, has_more=len(rows) == PAGE_ROWS)
+        return page
+
+    def extend(self, rows: Iterable[tuple[int, Listed]], first: int, *, has_more: bool) -> None:
+        """Add the rows of a listing that began at number `first`."""
+        for number, row in rows:
+            if number >= first:  # bisection needs the order, whatever the store returns
+                first = number + 1
+                self.numbers.append(number)
+                self.sizes_bytes.append(min(max(row.size_bytes, 0), _MAX_SIZE_BYTES))
+                self.is_instant.append(row.storage_class in INSTANT_CLASSES)
+        self.end = first if has_more and first <= layout.MAX_CHUNK_INDEX else None

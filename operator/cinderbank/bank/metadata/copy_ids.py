@@ -1,0 +1,31 @@
+"""The ids under which another bank holds the copies of a backup."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from hashlib import sha256
+
+from cinderbank.bank.layout import CROCKFORD
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.facts import BackupId
+
+MOST_IDS = 8
+"""Number of ids that copies of one backup can use, one after the other."""
+
+
+def copy_ids(backup_id: BackupId) -> Iterator[BackupId]:
+    """Yields the ids that a copy can have, in the order of their use. The first one is the id of the backup itself.
+
+    A bank never accepts an id twice. So if a copy was deleted there, or its session was ended, the new copy gets the
+    next id. All ids start with the time of the backup, and every operator computes the same ones.
+    """
+    yield backup_id
+    for number in range(1, MOST_IDS):
+        digest = sha256(f"{backup_id}/{number}".encode()).digest()
+        yield BackupId(backup_id[:10] + "".join(CROCKFORD[byte & 31] for byte in digest[:16]))
+
+
+def newest_copy(store: ObjectStore, site: str, backup_id: BackupId) -> BackupId:
+    """Return the id of the copy that was made last, as the others were lost or damaged; without any, `backup_id`."""
+    return next((each for each in reversed([*copy_ids(backup_id)]) if state.existing(store, site, each)), backup_id)

@@ -1,0 +1,414 @@
+"""Reads and writes the damage reports of a bank: what checks and restore drills found damaged.
+
+A report lists lost chunks, and the backups that need them. The damage of a bank is the union of all reports, so their
+order, the clocks of the sites and an interrupted check do not matter. A later check removes what it has read and found
+intact, and what was deleted: it first writes the remaining damage into as few reports as possible, then deletes the old
+ones.
+
+A restore drill whose volume differs from the backup writes a report too, at level `drill` and without chunks: the bank
+may have every byte, and the cloud may have changed them. So only a full check of that backup removes the report. A
+faulty cloud can return any bytes: the report counts at the site that wrote it, and at every site only when that site
+also wrote the backup.
+
+Memory holds one report, and the requested part of the damage, however much is damaged.
+"""
+
+from __future__ import annotations
+
+import logging
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Container, Iterable, Iterator
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from functools import partial
+from uuid import UUID
+
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import Fields, to_json
+from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import ObjectStore, is_empty
+from cinderbank.errors import CinderbankError, DataCorrupt
+from cinderbank.facts import BackupId, VolumeId
+
+log = logging.getLogger(__name__)
+
+Pair = tuple[int, int]
+"""First and last, both included."""
+
+
+class Ranges:
+    """A growing set of non-negative integers; NOT thread-safe. Memory follows the number of gaps."""
+
+    __slots__ = ("_firsts", "_lasts")
+
+    def __init__(self, pairs: Iterable[Pair] = ()) -> None:
+        self._firsts: list[int] = []
+        self._lasts: list[int] = []
+        for first, last in pairs:
+            self.add(first, last)
+
+    def add(self, first: int, last: int | None = None) -> None:
+        """Add the numbers from `first` to `last` (only `first` when it is None)."""
+        last = first if last is None else last
+        # Ranges that overlap or touch are merged.
+        left = bisect_left(self._lasts, first - 1)
+        right = bisect_right(self._firsts, last + 1)
+        if left < right:
+            first = min(first, self._firsts[left])
+            last = max(last, self._lasts[right - 1])
+        self._firsts[left:right] = [first]
+        self._lasts[left:right] = [last]
+
+    def __contains__(self, number: int) -> bool:
+        at = bisect_right(self._firsts, number) - 1
+        return at >= 0 and number <= self._lasts[at]
+
+    def __iter__(self) -> Iterator[Pair]:
+        return zip(self._firsts, self._lasts, strict=True)
+
+    def __bool__(self) -> bool:
+        return bool(self._firsts)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Ranges) and list(self) == list(other)
+
+    __hash__ = None  # type: ignore[assignment]
+
+    def __repr__(self) -> str:
+        return f"Ranges({list(self)})"
+
+    def count(self) -> int:
+        """Return the number of integers in the set."""
+        return sum(last - first + 1 for first, last in self)
+
+    def gaps(self) -> int:
+        """Return the number of ranges."""
+        return len(self._firsts)
+
+    def minus(self, other: Ranges) -> Ranges:
+        """Return the numbers that are in this set and not in `other`."""
+        left = Ranges()
+        for first, last in self:
+            at = first
+            for number in range(bisect_left(other._lasts, first), len(other._firsts)):
+                cut_first, cut_last = other._firsts[number], other._lasts[number]
+                if cut_first > last:
+                    break
+                if cut_first > at:
+                    left.add(at, cut_first - 1)
+                at = cut_last + 1
+            if at <= last:
+                left.add(at, last)
+        return left
+
+
+NAME = "cinderbank-scrub"
+DRILL = "drill"
+"""The level in the report of a restore drill."""
+MAX_REPORT_BYTES = 1024 * 1024
+MAX_SESSIONS = 1000
+MAX_BACKUPS = 2000
+MAX_RANGES = 10_000
+"""The maximum number of ranges in one report; with the ids of MAX_SESSIONS and MAX_BACKUPS it stays below
+MAX_REPORT_BYTES."""
+
+
+@dataclass(slots=True)
+class Damage:
+    """Lost chunks, by the attempt that stored them, and damaged backups."""
+
+    chunks: dict[AttemptRef, Ranges] = field(default_factory=dict)
+    backups: dict[SessionRef, VolumeId] = field(default_factory=dict)
+
+    def __bool__(self) -> bool:
+        return any(self.chunks.values()) or bool(self.backups)
+
+    def add_chunk(self, ref: AttemptRef, first: int, last: int | None = None) -> None:
+        """Add lost chunks of an attempt. Beyond MAX_RANGES ranges everything from the first to the last chunk counts as
+        lost. That is safe: good chunks are then not reused until a check has read them."""
+        ranges = self.chunks.setdefault(ref, Ranges())
+        ranges.add(first, last)
+        if ranges.gaps() > MAX_RANGES:
+            self.chunks[ref] = _few(ranges)
+
+    def has_chunk(self, ref: AttemptRef, index: int) -> bool:
+        """Return True when this chunk is known to be lost: no other backup may reuse it."""
+        found = self.chunks.get(ref)
+        return found is not None and index in found
+
+    def has_backup(self, site: str, backup_id: BackupId) -> bool:
+        return SessionRef(site, backup_id) in self.backups
+
+    def add_all(self, other: Damage) -> None:
+        for ref, ranges in other.chunks.items():
+            for first, last in ranges:
+                self.add_chunk(ref, first, last)
+        self.backups.update(other.backups)
+
+    def of(self, is_meant: Callable[[SessionRef], bool]) -> Damage:
+        """Return the damage of the selected sessions."""
+        return Damage(
+            {ref: ranges for ref, ranges in self.chunks.items() if is_meant(ref.session)},
+            {ref: volume for ref, volume in self.backups.items() if is_meant(ref)},
+        )
+
+    def minus(self, other: Damage) -> Damage:
+        chunks = {ref: ranges.minus(other.chunks.get(ref, Ranges())) for ref, ranges in self.chunks.items()}
+        backups = {ref: volume for ref, volume in self.backups.items() if ref not in other.backups}
+        return Damage({ref: ranges for ref, ranges in chunks.items() if ranges}, backups)
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """One damage report: the object `scrub/<site>/<run>`. A check writes one or more."""
+
+    checked: datetime
+    level: str
+    damage: Damage
+
+    def dump(self) -> bytes:
+        chunks = [
+            {
+                "site": ref.site,
+                "id": ref.backup_id,
+                "attempt": ref.attempt,
+                "ranges": [{"first": first, "last": last} for first, last in ranges],
+            }
+            for ref, ranges in self.damage.chunks.items()
+        ]
+        backups = [
+            {"site": ref.site, "id": ref.backup_id, "volume_id": volume} for ref, volume in self.damage.backups.items()
+        ]
+        checked = self.checked.astimezone(UTC).isoformat(timespec="seconds")
+        return to_json({"checked": checked, "level": self.level, "chunks": chunks, "backups": backups}, NAME)
+
+    @classmethod
+    def parse(cls, body: bytes, where: str) -> Report:
+        document = Fields.parse(body, where, NAME)
+        damage = Damage()
+        ranges_left = MAX_RANGES
+        for row in document.objects("chunks", MAX_SESSIONS):
+            ref = AttemptRef(row.site("site"), row.backup_id("id"), row.integer("attempt", 1, layout.MAX_ATTEMPT))
+            pairs = row.objects("ranges", ranges_left)
+            ranges_left -= len(pairs)
+            for pair in pairs:
+                first = pair.integer("first", 0, layout.MAX_CHUNK_INDEX)
+                damage.add_chunk(ref, first, pair.integer("last", first, layout.MAX_CHUNK_INDEX))
+        for row in document.objects("backups", MAX_BACKUPS):
+            damage.backups[SessionRef(row.site("site"), row.backup_id("id"))] = row.volume_id("volume_id")
+        return cls(document.moment("checked"), document.text("level", 16), damage)
+
+
+def read_reports(store: ObjectStore, here: str | None = None) -> Iterator[tuple[str, Report | CinderbankError]]:
+    """Yield key and content of the damage reports of all sites; for one that cannot be read in either copy, its error.
+    With `here` only what counts at that site.
+
+    Memory: one report. To limit the time, pass a TimedStore.
+    """
+    for name in sorted({layout.first(row.key) for row in store.list_keys(layout.SCRUBS)}):
+        if (parsed := layout.parse_scrub(name)) is None:
+            continue
+        try:
+            report = redundancy.read(store, name, MAX_REPORT_BYTES, partial(Report.parse, where=name))
+            if report is None:
+                continue  # deleted since the LIST
+            if report.level == DRILL and here not in (None, parsed[0]):
+                report = replace(report, damage=report.damage.of(lambda each: each.site == parsed[0]))
+            yield name, report
+        except DataCorrupt as error:
+            yield name, error
+        except CinderbankError as error:
+            if error.reason != "BankFormatUnknown":
+                raise
+            yield name, error
+
+
+def known_damage(
+    store: ObjectStore,
+    among: Container[SessionRef] | None = None,
+    here: str | None = None,
+    *,
+    skips_unreadable: bool = False,
+) -> Damage:
+    """Return the known damage of these sessions, or of all: lost chunks that must not be reused (`has_chunk`), and
+    damaged backups. With `here` as it counts at that site.
+
+    Raises the error of a report that cannot be read, because nothing may be reused when the damage is not fully known.
+    `skips_unreadable` ignores such reports, which is good enough to select a backup.
+    """
+    damage = Damage()
+    for _, report in read_reports(store, here):
+        if not isinstance(report, CinderbankError):
+            damage.add_all(report.damage if among is None else report.damage.of(among.__contains__))
+        elif not skips_unreadable:
+            raise report
+        else:
+            log.warning("a damage report cannot be read: %s", report.message)
+    return damage
+
+
+def report_drill(store: ObjectStore, here: str, drill: str, backup: layout.SealKey, now: datetime) -> None:
+    """Report that the restore drill `drill` (a UUID) got other bytes than this backup has. Idempotent."""
+    key = layout.scrub(here, layout.ulid(UUID(drill).int))
+    damage = Damage(backups={backup.session: backup.volume_id})
+    redundancy.put(store, key, Report(now, DRILL, damage).dump())
+
+
+def split(damage: Damage) -> Iterator[Damage]:
+    """Split the damage into pieces that fit into one report each.
+
+    A session with more ranges than a report can hold is reported as a single range. That is safe: good chunks are then
+    not reused until a check has read them.
+    """
+    chunks = [(ref, _few(ranges)) for ref, ranges in damage.chunks.items() if ranges]
+    backups = list(damage.backups.items())
+    while chunks or backups:
+        piece, room = Damage(), MAX_RANGES
+        while chunks and len(piece.chunks) < MAX_SESSIONS and chunks[-1][1].gaps() <= room:
+            ref, ranges = chunks.pop()
+            room -= ranges.gaps()
+            piece.chunks[ref] = ranges
+        piece.backups.update(backups[:MAX_BACKUPS])
+        backups = backups[MAX_BACKUPS:]
+        yield piece
+
+
+def _few(ranges: Ranges) -> Ranges:
+    pairs = list(ranges)
+    return ranges if len(pairs) <= MAX_RANGES else Ranges([(pairs[0][0], pairs[-1][1])])
+
+
+FEW_REPORTS = 10
+"""When there are more reports than this, they are merged into as few as possible."""
+
+
+@dataclass(slots=True)
+class Ledger:
+    """Collects the old and new damage during a check, and updates the reports at its end. NOT thread-safe. Memory: some
+    400 bytes for each damaged backup, and 100 for each range of chunks."""
+
+    keys: list[str] = field(default_factory=list)
+    """Keys of the reports that could be read, and of those that this check has written."""
+    unreadable: dict[str, str] = field(default_factory=dict)
+    """Error messages of the other reports, by key."""
+    damaged: list[str] = field(default_factory=list)
+    """Keys of the reports in `unreadable` that are damaged, and not of a newer version."""
+    drills: dict[str, Damage] = field(default_factory=dict)
+    """The damage that restore drills reported, by key of the report. These reports are never merged."""
+    known: Damage = field(default_factory=Damage)
+    """The union of all other readable reports."""
+    fresh: Damage = field(default_factory=Damage)
+    """New damage that no report contains yet."""
+    is_blind: bool = False
+    """True when an object could not be read: then it is not known which chunks are needed."""
+    _found: Damage = field(default_factory=Damage)
+    _mended: Damage = field(default_factory=Damage)
+
+    @classmethod
+    def read(cls, store: ObjectStore) -> Ledger:
+        """Raises what `read_reports` raises."""
+        ledger = cls()
+        for key, report in read_reports(store):
+            if isinstance(report, DataCorrupt):
+                ledger.unreadable[key] = (
+                    f"{report.message}. Until it is deleted, new backups reuse no chunks; `cinderbank bank check --level"
+                    " full` finds the damage that it listed again, and deletes it"
+                )
+                ledger.damaged.append(key)
+            elif isinstance(report, CinderbankError):
+                ledger.unreadable[key] = report.message
+            elif report.level == DRILL:
+                ledger.drills[key] = report.damage
+            else:
+                ledger.keys.append(key)
+                ledger.known.add_all(report.damage)
+        return ledger
+
+    def found(self, damage: Damage) -> None:
+        """Add damage that this check has found."""
+        self._found.add_all(damage)
+        self.fresh.add_all(damage.minus(self.known))
+
+    @property
+    def is_full(self) -> bool:
+        """True when the new damage fills a report."""
+        return len(self.fresh.backups) >= MAX_BACKUPS or len(self.fresh.chunks) >= MAX_SESSIONS
+
+    def is_good(self, ref: AttemptRef, index: int) -> None:
+        """Record that this chunk was read and is intact."""
+        if self.known.has_chunk(ref, index):
+            self._mended.add_chunk(ref, index)
+
+    def is_whole(self, key: SealKey, *, was_read: bool) -> None:
+        """Record that this backup is intact. `was_read`: every chunk of it was read."""
+        session = key.session
+        if session in self.known.backups:
+            self._mended.backups[session] = key.volume_id
+        if was_read:
+            for damage in self.drills.values():
+                damage.backups.pop(session, None)
+
+    def is_doubted(self, key: SealKey, here: str) -> bool:
+        """Return True when the report of a restore drill names this backup, and counts at the site `here`."""
+        counting = layout.scrubs_prefix(here), layout.scrubs_prefix(key.site)
+        return any(key.session in each.backups and name.startswith(counting) for name, each in self.drills.items())
+
+    def write(self, put: Callable[[Damage], str]) -> None:
+        """Write the new damage; `put` writes one report and returns its key."""
+        for piece in split(self.fresh):
+            self.keys.append(put(piece))
+        self.known.add_all(self.fresh)
+        self.fresh = Damage()
+
+    def settle(
+        self, store: ObjectStore, *, covers_all: bool, reads_all: bool = False, put: Callable[[Damage], str]
+    ) -> list[str]:
+        """Remove damage that does not exist any more, and merge reports: first write what is left, then delete the old
+        reports.
+
+        `covers_all`: every backup of the bank was checked. `reads_all`: every chunk of them was read, so the damage
+        listed in an unreadable report is known again. Returns the keys of reports that the store refused to delete;
+        they remain in force.
+        """
+        self.write(put)
+        sees_all = covers_all and not self.is_blind
+        kept = redundancy.delete(store, self._taken_back(store, sees_all=sees_all))
+        if sees_all and reads_all:
+            for key in set(self.damaged) - set(redundancy.delete(store, self.damaged)):
+                del self.unreadable[key]
+        # Patches can hide the damage of a chunk from one backup, and not from another.
+        left = self.known.minus(self._mended.minus(self._found))
+        if sees_all:
+            left = left.minus(self._gone(store, left.minus(self._found)))
+        pieces = list(split(left))
+        is_less = bool(self.known.minus(left))
+        if not is_less and len(self.keys) <= max(FEW_REPORTS, 2 * len(pieces)):
+            return kept
+        for piece in pieces:
+            put(piece)
+        return kept + redundancy.delete(store, self.keys)
+
+    def _taken_back(self, store: ObjectStore, *, sees_all: bool) -> list[str]:
+        """Return the reports of drills whose backups were all read and found intact, or are deleted."""
+        if sees_all:
+            for damage in self.drills.values():
+                for session in self._gone(store, Damage(backups=damage.backups)).backups:
+                    del damage.backups[session]
+        return [key for key, damage in self.drills.items() if not damage.backups]
+
+    def _gone(self, store: ObjectStore, unseen: Damage) -> Damage:
+        """Return the part of `unseen`, which no backup needs any more, whose objects do not exist any more."""
+        gone = Damage()
+        for ref, ranges in unseen.chunks.items():
+            there = Ranges()
+            for place, _ in state.stored_chunks(store, ref):
+                there.add(place)
+            if left := ranges.minus(there):
+                gone.chunks[ref] = left
+        for session, volume_id in unseen.backups.items():
+            prefix = layout.backup_prefix(*session, volume_id)
+            if state.has_tomb(store, *session) or is_empty(store, prefix, layout.second(prefix)):
+                gone.backups[session] = volume_id
+        return gone

@@ -1,0 +1,553 @@
+"""Manages the encryption keys of a bank: data keys, and the key-encryption keys (KEKs) that unwrap them.
+
+    add      every data key is wrapped by one more KEK
+    remove   write the marker of the removal, mark its data keys as spent, create a new data key, delete what it wraps
+
+The cost of both follows the number of data keys, not of the stored data: chunks are never rewritten.
+
+A removed KEK decrypts nothing in the bank. Somebody who has it, and a copy of the bank's `keys/` from before, can still
+decrypt what was encrypted until then. Later backups are safe because of the new data key, even when that person deletes
+and replays objects in the bucket:
+
+    a new KEK can use the old data keys for reading only                    (bank.crypto)
+    the newest data key, and removed KEKs, are recorded outside             (BackupBank status.encryption)
+    the markers in the bucket protect operators that have neither record    (these can be deleted)
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import KW_ONLY, dataclass, field, replace
+from datetime import UTC, datetime
+from itertools import product
+from pathlib import Path
+from typing import Any
+
+from cinderbank.bank import layout
+from cinderbank.bank.format.crypto import (
+    KEY_BYTES,
+    MAX_KEY_FILE_BYTES,
+    RETIRED_NAME,
+    DataKey,
+    KeyEncryptionKey,
+    KeyListing,
+    encoded_kek,
+    kek_of_file,
+    key_missing,
+    list_keys,
+    made_seconds,
+    mark_spent,
+    named,
+    put_wrapped,
+    take_back_removed,
+    unwrap,
+)
+from cinderbank.bank.format.records import to_json
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import DataWithheld, ObjectStore, delete_or_raise, first_versions
+from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull
+
+EPOCH_SECONDS = 90 * 24 * 3600
+"""The age after which new backups use a new data key, so that one lost data key exposes less. This is done only where
+all KEKs that unwrap the current one are configured: otherwise a recovery key kept in a safe could not open new backups,
+and nobody would notice."""
+IF_IT_HAD_NO_KEY = (
+    "If the bank never had a key, a thief has added this one: `cinderbank restore` and `cinderbank bank copy` with a bank"
+    " file and --at read plain backups without it"
+)
+
+
+@dataclass(eq=False, repr=False)
+class Keyring:
+    """The data keys of one bank that our key-encryption keys (KEKs, at least one) unwrap. Thread-safe.
+
+    `accepts_plain` allows to read unencrypted backups from this bank. It is off by default, because somebody with write
+    access to the bucket could replace an encrypted backup by such a one. `newest_data_key` is the newest data key that
+    has encrypted, as recorded outside the bucket: an older one never encrypts again, whatever is missing in the bucket.
+    """
+
+    store: ObjectStore
+    bank_id: str
+    keks: Sequence[KeyEncryptionKey]
+    _: KW_ONLY
+    accepts_plain: bool = False
+    newest_data_key: str | None = None
+    now_seconds: Callable[[], float] = time.time
+
+    def __post_init__(self) -> None:
+        self.keks = tuple({kek.id: kek for kek in self.keks}.values())
+        self._lock = threading.Lock()
+        self._opened: dict[str, DataKey] = {}
+        self._unwrapped_by: dict[tuple[str, str], DataKey] = {}
+
+    def holding(self, keks: Sequence[KeyEncryptionKey]) -> Keyring:
+        """Return a keyring of the same bank with other KEKs."""
+        return replace(self, keks=keks)
+
+    def data_key(self, data_key_id: bytes) -> DataKey:
+        """Return a data key. Raises InvalidSpec (BankKeyWrong) when none of our KEKs unwraps it, DataCorrupt."""
+        name = data_key_id.hex()
+        with self._lock:
+            known = self._opened.get(name)
+        if known is not None:
+            return known
+        found = self._unwrap(name)
+        if found is None:
+            raise self._wrong(name)
+        with self._lock:
+            return self._opened.setdefault(name, found)
+
+    def _unwrap(self, name: str) -> DataKey | None:
+        damage: CinderbankError | None = None
+        places: list[tuple[ObjectStore, str | None]] = [(self.store, self.bank_id)]
+        if (originals := first_versions(self.store)) is not None:
+            places.append((originals, None))  # bank.json of that time may be a thief's
+        for (store, bank_id), kek in product(places, self.keks):
+            try:
+                found = unwrap(store, bank_id, name, kek)
+            except (DataCorrupt, InvalidSpec) as error:
+                damage = error  # another KEK may still unwrap it
+                continue
+            if found is not None:
+                return found
+        if isinstance(damage, DataCorrupt):
+            raise self._withheld(name, damage.message) from damage
+        if damage is not None:
+            raise damage
+        return None
+
+    def opens_stored(self, data_key_id: str) -> bool:
+        """Return True when one of our KEKs unwraps this data key as stored in the bank now, ignoring the cache. Raises
+        DataCorrupt."""
+        return self._unwrap(data_key_id) is not None
+
+    @staticmethod
+    def _withheld(name: str, why: str) -> DataWithheld:
+        return DataWithheld(
+            f"{why}. The data that it encrypts can be read again once keys/{name}/ is restored from a copy, or from"
+            " versions of the store: until then delete nothing"
+        )
+
+    def _wrong(self, name: str) -> InvalidSpec | DataCorrupt:
+        there = list_keys(self.store).wrapped.get(name)
+        if not there:
+            return self._withheld(name, f"data key {name} is not in the bank at {self.store.where()}")
+        return InvalidSpec(
+            f"data key {name} of the bank at {self.store.where()} is opened by key(s) {named(there)}, "
+            f"the configured one(s) are {named(kek.id for kek in self.keks)}: configure one of the "
+            "former, or let somebody who has one run `cinderbank bank key add`",
+            reason="BankKeyWrong",
+        )
+
+    def reading(self, hash_key_id: str | None = None) -> BackupKeys:
+        """Return the keys to read a backup; `hash_key_id` is the hash key that its manifest names (None: decrypt
+        only)."""
+        hash_key = None
+        if hash_key_id is not None:
+            hash_key = self.data_key(bytes.fromhex(hash_key_id)).hash_key()
+        return BackupKeys(self, None, hash_key_id, hash_key)
+
+    def writing(self) -> BackupKeys:
+        """Return the keys for a new backup. Creates a data key when there is none that may encrypt, or the current one
+        is too old.
+
+        Also wraps every data key that we can unwrap by each KEK of ours, so that a KEK which was added to a Secret
+        opens all backups. Idempotent. Raises InvalidSpec (BankKeyWrong, BankKeyRetired).
+        """
+        listing = list_keys(self.store)
+        opened = self.ensure_wrapped(listing)
+        if listing.wrapped and not opened:
+            if not self.trusted(listing):
+                raise self.all_removed()
+            newest = max(listing.wrapped)
+            self.data_key(bytes.fromhex(newest))  # raises DataCorrupt when ours is damaged
+            raise self._wrong(newest)
+        current = self.current(listing)
+        if current is None or self._is_due(current, listing):
+            current = self.new_data_key(listing)
+        with self._lock:
+            self.newest_data_key = max(self.newest_data_key or "", current.id.hex())
+        # The oldest data key that we can unwrap keys the hashes, so that equal chunks are found across changes of the
+        # data key.
+        first = opened[0] if opened else current
+        usable = frozenset(each.id.hex() for each in (*opened, current))
+        return BackupKeys(self, current, first.id.hex(), first.hash_key(), usable)
+
+    def current(self, listing: KeyListing) -> DataKey | None:
+        """Return the data key that encrypts new backups; None when a new one must be created.
+
+        It is the newest one that was created for a KEK of ours, that no removed KEK could ever unwrap, and that is not
+        older than one that has encrypted before. Reads only.
+        """
+        for name in sorted(listing.wrapped, reverse=True):
+            if name < (self.newest_data_key or ""):
+                return None
+            if not listing.may_encrypt(name):
+                continue
+            for found in self._unwrapped(name, listing):
+                if not found.reads_only:
+                    return found
+        return None
+
+    def _is_due(self, current: DataKey, listing: KeyListing) -> bool:
+        others = listing.wrapped[current.id.hex()] - {kek.id for kek in self.keks}
+        return not others and self.now_seconds() - current.made_seconds > EPOCH_SECONDS
+
+    def trusted(self, listing: KeyListing) -> list[KeyEncryptionKey]:
+        return [kek for kek in self.keks if kek.id not in listing.retired]
+
+    def _unwrapped(self, name: str, listing: KeyListing) -> Iterator[DataKey]:
+        """Yield this data key as unwrapped by each KEK of ours that was not removed; damaged ones are skipped."""
+        for kek in self.trusted(listing):
+            if kek.id not in listing.wrapped[name]:
+                continue
+            with self._lock:
+                found = self._unwrapped_by.get((name, kek.id))
+            if found is None:
+                with suppress(DataCorrupt, InvalidSpec):
+                    found = unwrap(self.store, self.bank_id, name, kek)
+            if found is not None:
+                with self._lock:
+                    self._unwrapped_by[name, kek.id] = found
+                yield found
+
+    def ensure_wrapped(self, listing: KeyListing) -> list[DataKey]:
+        """Wrap every data key that we can unwrap by each KEK of ours, for reading. Returns these data keys, oldest
+        first. Removed KEKs are ignored: somebody who has one could have added a data key of his own."""
+        opened = []
+        for name in listing.wrapped:
+            found = next(self._unwrapped(name, listing), None)
+            if found is None:
+                continue
+            opened.append(found)
+            self.wrap_to_read(found, listing)
+        return opened
+
+    def wrap_to_read(self, data_key: DataKey, listing: KeyListing) -> None:
+        """Wrap this data key, for reading, by each KEK of ours that was not removed. Idempotent."""
+        name, trusted = data_key.id.hex(), self.trusted(listing)
+        missing = [kek for kek in trusted if kek.id not in listing.wrapped[name]]
+        self._wrap(data_key, missing, reads_only=True)
+        once = [kek for kek in trusted if (name, kek.id) in listing.once]
+        with suppress(Forbidden, StoreFull):  # one copy is enough to continue
+            self._wrap(data_key, once, reads_only=True)
+
+    def new_data_key(self, listing: KeyListing) -> DataKey:
+        """Create a new data key, wrapped by all our KEKs that were not removed."""
+        keks = self.trusted(listing)
+        if not keks:
+            raise self.all_removed()
+        # Its id must be greater than those of all data keys that encrypted before, whatever the clock says: the
+        # greatest id is the current one. Data keys that we cannot unwrap do not count: anybody with write access to
+        # the bucket may have added them.
+        ours = (name for name in listing.wrapped if next(self._unwrapped(name, listing), None))
+        newest = max([self.newest_data_key or "", *ours]) or "0" * 32
+        after = int(newest[:12], 16) + 1
+        data_key = DataKey.new(self.bank_id, max(int(self.now_seconds() * 1000), after))
+        self._wrap(data_key, keks, reads_only=False)
+        with self._lock:
+            self._opened[data_key.id.hex()] = data_key
+        return data_key
+
+    def _wrap(self, data_key: DataKey, keks: Sequence[KeyEncryptionKey], *, reads_only: bool) -> None:
+        put: list[str] = []
+        for kek in keks:
+            put += put_wrapped(self.store, data_key, kek, reads_only=reads_only)
+        if take_back_removed(self.store, put):
+            raise self.all_removed()
+
+    def all_removed(self) -> InvalidSpec:
+        """Return the error for a keyring whose KEKs were all removed."""
+        listing = list_keys(self.store)
+        return InvalidSpec(
+            f"key(s) {named(kek.id for kek in self.keks)} were removed from the bank at "
+            f"{self.store.where()}, and a removed key cannot be added again; configure one that opens the bank "
+            f"({named(listing.kek_ids - listing.retired)}), or make one with `cinderbank bank key generate FILE`"
+            " and let somebody who has a key that opens it run `cinderbank bank key add FILE`",
+            reason="BankKeyRetired",
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class BackupKeys:
+    """The keys of one backup; implements `chunk.EnvelopeKeys`."""
+
+    ring: Keyring
+    _current: DataKey | None
+    hash_key_id: str | None
+    """The id of the data key that the chunk hashes are keyed by. Only backups with the same id share chunks."""
+    _hash_key: bytes | None = field(repr=False)
+    usable_ids: frozenset[str] = frozenset()
+    """Of the data keys that opened when a new backup began: it may borrow chunks under each."""
+
+    @property
+    def current(self) -> DataKey:
+        if self._current is None:
+            raise BrokenInvariant("keys that were opened for reading are used to encrypt")
+        return self._current
+
+    @property
+    def hash_key(self) -> bytes:
+        if self._hash_key is None:
+            raise BrokenInvariant("keys that were opened for decryption are used to hash")
+        return self._hash_key
+
+    def data_key(self, data_key_id: bytes) -> DataKey:
+        return self.ring.data_key(data_key_id)
+
+
+@dataclass(frozen=True, slots=True)
+class Opening:
+    """How the keys open a bank, for the status of a BackupBank: ids only. The bank works in spite of `problems`."""
+
+    encrypted: bool
+    kek_ids: tuple[str, ...]
+    problems: tuple[str, ...] = ()
+    data_key_id: str | None = None
+    """The newest data key that has encrypted, to be recorded outside the bucket: no older one encrypts again."""
+    removed_kek_ids: tuple[str, ...] = ()
+    """Our KEKs that were removed from the bank."""
+    lost_data_key_id: str | None = None
+    """The recorded data key, when it is missing in the bucket."""
+
+
+def opening(store: ObjectStore, keys: Keyring | None, remembered: str | None = None) -> Opening:
+    """Check that our keys open the bank. Reads only. `remembered` is the `data_key_id` that the last call returned.
+
+    Raises InvalidSpec: BankKeyMissing when the bank is encrypted and `keys` is None; BankKeyWrong when they
+    do not open its newest data key, BankKeyRetired when all of them were removed. Nothing is written to the past, so
+    there any of its data keys is enough: a thief may have added one, or have marked our keys as removed.
+    """
+    try:
+        return _opening(store, keys, remembered)
+    except (InvalidSpec, DataCorrupt) as error:
+        if (originals := first_versions(store)) is not None:
+            if keys is None:
+                raise InvalidSpec(f"{error.message}. {IF_IT_HAD_NO_KEY}", reason=error.reason) from error
+            listing = list_keys(store)
+            removed = tuple(sorted(listing.retired & {kek.id for kek in keys.keks}))
+            for name in listing.wrapped or list_keys(originals).wrapped:
+                with suppress(InvalidSpec, DataCorrupt):
+                    keys.data_key(bytes.fromhex(name))
+                    return Opening(
+                        True, tuple(sorted(listing.kek_ids - listing.retired)), (error.message,), None, removed
+                    )
+        raise
+
+
+def _opening(store: ObjectStore, keys: Keyring | None, remembered: str | None) -> Opening:
+    listing = list_keys(store)
+    if keys is None:
+        if listing.wrapped:
+            raise key_missing(store, "this bank")
+        return Opening(False, ())
+    ours = frozenset(kek.id for kek in keys.keks)
+    removed = ours & listing.retired
+    if removed == ours:
+        raise keys.all_removed()
+    problems = []
+    if removed:
+        problems.append(f"key(s) {named(removed)} were removed from the bank; remove them here, too")
+    if returned := listing.returned():
+        problems.append(
+            f"removed key(s) {named(returned)} open data keys again: run `cinderbank bank key remove` for"
+            " each; somebody with write access to the bucket has put them back"
+        )
+    current = keys.current(listing)
+    there = [name for name in listing.wrapped if not listing.is_of_nobody(name)]
+    try:
+        if there:
+            keys.data_key(bytes.fromhex(there[-1]))
+    except (InvalidSpec, DataCorrupt) as error:
+        # Anybody with write access to the bucket can add a data key: that must not lock us out of the bank.
+        if current is None:
+            raise
+        problems.append(error.message)
+    newest = remembered or ""
+    if current is not None:
+        newest = max(newest, current.id.hex())
+        behind = listing.kek_ids - listing.retired - listing.wrapped[current.id.hex()]
+        if behind:
+            problems.append(
+                f"key(s) {named(behind)} do not open the newest backups: run `cinderbank bank key add` with"
+                " the file of each, or remove them"
+            )
+    return Opening(
+        True,
+        tuple(sorted((listing.kek_ids if listing.wrapped else ours) - listing.retired)),
+        tuple(problems),
+        newest or None,
+        tuple(sorted(removed)),
+        remembered if remembered and remembered not in listing.wrapped else None,
+    )
+
+
+def data_key_rows(store: ObjectStore, keys: Keyring | None = None) -> list[dict[str, Any]]:
+    """Return all data keys as `key ls` shows them, oldest first: ids only. `opened` is true when the configured keys
+    unwrap it, and None when no key is configured. Reads only; works without a key."""
+    listing = list_keys(store)
+    newest = max(filter(listing.may_encrypt, listing.wrapped), default="")
+    found: list[dict[str, Any]] = []
+    for name, kek_ids in listing.wrapped.items():
+        opened = None if keys is None else False
+        if keys is not None:
+            with suppress(CinderbankError):
+                keys.data_key(bytes.fromhex(name))
+                opened = True
+        made_at = datetime.fromtimestamp(made_seconds(name), UTC)
+        row = {"id": name, "madeAt": made_at, "keys": sorted(kek_ids), "current": name == newest, "opened": opened}
+        found.append(row)
+    return found
+
+
+def add_kek(keys: Keyring, kek: KeyEncryptionKey) -> int:
+    """Wrap all data keys by one more KEK and return their number. Creates the first data key in a bank without any.
+
+    Idempotent. `keys` and `kek` together must unwrap all data keys: else it raises InvalidSpec (BankKeyWrong). Raises
+    BankKeyRetired when this KEK was removed before.
+    """
+    listing = list_keys(keys.store)
+    if kek.id in listing.retired:
+        raise InvalidSpec(
+            f"key {kek.id} was removed from the bank at {keys.store.where()}, and a removed key cannot "
+            "be added again; make a new one with `cinderbank bank key generate FILE`",
+            reason="BankKeyRetired",
+        )
+    wider = keys.holding([*keys.keks, kek])
+    if not listing.wrapped:
+        wider.new_data_key(listing)
+        return 1
+    # All are unwrapped first: a key that opens only a part of the bank would look as if it opened everything.
+    opened = [
+        wider.data_key(bytes.fromhex(data_key_id))
+        for data_key_id in listing.wrapped
+        if not listing.is_of_nobody(data_key_id) or wider.opens_stored(data_key_id)
+    ]
+    for data_key in opened:
+        wider.wrap_to_read(data_key, listing)
+    return len(opened)
+
+
+def remove_kek(keys: Keyring, kek_id: str) -> int:
+    """Remove a KEK: delete what it wraps, and return the number of wrapped keys deleted. Idempotent.
+
+    `keys` must contain another KEK that unwraps each of those data keys. This is tested first: InvalidSpec
+    (BankKeyInUse) if not, and nothing is deleted. New backups are then encrypted under a new data key. Raises Conflict
+    while another process still wraps by this KEK; call again.
+    """
+    others = keys.holding([kek for kek in keys.keks if kek.id != kek_id])
+    before = _known(keys.store, kek_id)
+    again = kek_id in before.retired
+    held = _held(before, kek_id, again)
+    for data_key_id in held:
+        _prove_openable(others, kek_id, data_key_id)
+    if held and not others.trusted(before):
+        raise others.all_removed()
+    mark = to_json({"key_encryption_key": kek_id}, RETIRED_NAME)
+    redundancy.put(keys.store, layout.retired_key(kek_id), mark)
+    # Listed after the marker was written: a process that wraps by this KEK from now on sees the marker, and deletes its
+    # wrapped key.
+    listing = list_keys(keys.store)
+    held = _held(listing, kek_id, again)
+    for data_key_id in held:
+        mark_spent(keys.store, data_key_id)
+    if held and others.current(list_keys(keys.store)) is None:
+        others.new_data_key(listing)
+    for data_key_id in held:
+        _prove_openable(others, kek_id, data_key_id)
+        # Both copies in one request: a copy that is left could be used to restore the other one.
+        places = redundancy.both(layout.wrapped_key(data_key_id, kek_id))
+        delete_or_raise(keys.store, list(places))
+    if _held(list_keys(keys.store), kek_id, again):
+        raise Conflict(f"key {kek_id} wraps a data key again: another operator or command uses it; remove it once more")
+    return len(held)
+
+
+def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
+    """Add a KEK, then remove another one, and return the number of data keys that the new one opens. Idempotent.
+
+    Raises as `add_kek` and `remove_kek`. Nothing is changed if the old KEK is unknown, or is the new one.
+    """
+    _known(keys.store, old_id)
+    if new.id == old_id:
+        raise InvalidSpec(
+            f"key {old_id} cannot replace itself; make a new one with `cinderbank bank key generate FILE`",
+            reason="BankKeyInUse",
+        )
+    count = add_kek(keys, new)
+    remove_kek(keys.holding([*keys.keks, new]), old_id)
+    return count
+
+
+def _held(listing: KeyListing, kek_id: str, again: bool) -> list[str]:
+    """Return the data keys that this KEK unwraps. When it is removed `again`, those that only removed KEKs unwrap are
+    left out: somebody who has the KEK can add such keys at will, and must not block the removal of the others."""
+    return [
+        name
+        for name, kek_ids in listing.wrapped.items()
+        if kek_id in kek_ids and not (again and listing.is_of_nobody(name))
+    ]
+
+
+def _prove_openable(others: Keyring, kek_id: str, data_key_id: str) -> None:
+    damage: DataCorrupt | None = None
+    try:
+        # Not from the cache: the stored object must unwrap.
+        if others.opens_stored(data_key_id):
+            return
+    except DataCorrupt as error:
+        damage = error
+    raise InvalidSpec(
+        f"key {kek_id} was not removed from the bank at {others.store.where()}: no other "
+        f"configured key ({named(kek.id for kek in others.keks)}) opens data key {data_key_id}, and the data that it "
+        "encrypts would be lost; give the file of another key, or add one first",
+        reason="BankKeyInUse",
+    ) from damage
+
+
+def _known(store: ObjectStore, kek_id: str) -> KeyListing:
+    listing = list_keys(store)
+    if kek_id not in listing.kek_ids | listing.retired:
+        raise InvalidSpec(
+            f"no key {kek_id} is in the bank at {store.where()}; there are {named(listing.kek_ids)}",
+            reason="BankKeyUnknown",
+        )
+    return listing
+
+
+def generate_kek(path: Path) -> KeyEncryptionKey:
+    """Create a random key and write it as base64 to a new file that only its owner can read (0600).
+
+    Raises InvalidSpec (BankKeyFile) when the file exists, or cannot be written.
+    """
+    kek = KeyEncryptionKey(os.urandom(KEY_BYTES))
+    try:
+        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        with os.fdopen(descriptor, "wb") as file:
+            file.write(encoded_kek(kek))
+            file.flush()
+            os.fsync(file.fileno())
+    except OSError as error:
+        raise _file_error(path, "written", error) from error
+    return kek
+
+
+def read_key_file(path: Path) -> KeyEncryptionKey:
+    """Read a key from a file. Raises InvalidSpec: BankKeyFile when it cannot be read, BankKeyInvalid when it is not a
+    valid key."""
+    try:
+        with path.open("rb") as file:
+            content = file.read(MAX_KEY_FILE_BYTES)
+    except OSError as error:
+        raise _file_error(path, "read", error) from error
+    return kek_of_file(content, f"key file {path}")
+
+
+def _file_error(path: Path, verb: str, error: OSError) -> InvalidSpec:
+    return InvalidSpec(
+        f"key file {path} cannot be {verb}: {error.strerror or type(error).__name__}", reason="BankKeyFile"
+    )

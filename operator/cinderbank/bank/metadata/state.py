@@ -1,0 +1,517 @@
+"""Reads whether a session is a backup: one that has a seal and no tombstone (`exists`).
+
+When the first copy of an object is lost or damaged, the second one is read (`bank.store.redundancy`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from cinderbank.bank import layout
+from cinderbank.bank.format import manifest as manifests
+from cinderbank.bank.format.chunk import is_envelope
+from cinderbank.bank.format.crypto import key_missing
+from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
+from cinderbank.bank.format.records import SEAL_OK, SEAL_VOID, Intent, Seal, Tomb
+from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import (
+    MAX_CONTROL_BYTES,
+    DataWithheld,
+    Listed,
+    ObjectStore,
+    delete_or_raise,
+    is_empty,
+)
+from cinderbank.bank.store.versions import SEE_THE_PAST
+from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, SourceGone, Unavailable, Unsupported
+from cinderbank.facts import BackupId, BankFacts, PointKey, VolumeId
+
+SEAL_DAMAGED = "damaged"
+MAX_SITES = 4096
+MAX_SEAL_KEYS = 1000
+"""The maximum number of keys to list for one seal: only one is ours, foreign ones are skipped."""
+MAX_CATALOG_MANIFEST_BYTES = 4 << 20
+"""The maximum size of a manifest that is read for a catalogue: it is parsed within some 60 MiB of memory, and the
+maximum of 65,535 sessions fits."""
+MAX_TOLD = 5
+"""The maximum number of sites that a message names."""
+REPAIR = "`cinderbank bank repair --run`"
+IN_A_RESTORE = "Name the site in spec.source.bank.site of a new VolumeRestore"
+
+
+def ways_out(site: str, backup_id: str) -> str:
+    """Return the commands that help with a backup that cannot be read, for messages."""
+    return (
+        f"{REPAIR} repairs it when enough of it is left; `cinderbank bank export {backup_id} FILE --site {site}"
+        f" --salvage` writes what is left, and `cinderbank bank delete {backup_id} --site {site} --yes` deletes it."
+        f" {SEE_THE_PAST}"
+    )
+
+
+def with_ways_out(error: DataCorrupt, site: str, backup_id: str) -> str:
+    """Return the message of an error about this backup, with the commands that help. For withheld data these are left
+    out: its own message says what to bring back."""
+    if isinstance(error, DataWithheld):
+        return error.message
+    return f"{error.message}. {ways_out(site, backup_id)}"
+
+
+def is_of_store(error: CinderbankError) -> bool:
+    """Return True when the store is unavailable or denies access: such an error says nothing about the object that was
+    read."""
+    return isinstance(error, Retryable) or error.reason.startswith("BankAccess")
+
+
+@dataclass(frozen=True, slots=True)
+class Sealed:
+    """A seal and its key."""
+
+    key: SealKey
+    seal: Seal
+
+    @property
+    def is_ok(self) -> bool:
+        return self.seal.state == SEAL_OK
+
+
+def read_intent(store: ObjectStore, site: str, backup_id: str) -> Intent | None:
+    key = layout.intent(site, backup_id)
+    body = store.get(key, MAX_CONTROL_BYTES)
+    return None if body is None else Intent.parse(body, key)
+
+
+def has_tomb(store: ObjectStore, site: str, backup_id: str) -> bool:
+    """Return True when this session was deleted or discarded, also when its tombstone cannot be read."""
+    try:
+        # Not HEAD: only the body of a response proves that an object is absent.
+        return store.get(layout.tomb(site, backup_id), MAX_CONTROL_BYTES) is not None
+    except DataCorrupt:
+        return True
+
+
+def delete_intent(store: ObjectStore, site: str, session: str) -> None:
+    """Delete the intent and the heartbeat of a session, or of a reader, that has ended. Raises Forbidden."""
+    delete_or_raise(store, [layout.intent(site, session), layout.heartbeat(site, session)])
+
+
+def read_tomb(store: ObjectStore, site: str, backup_id: str) -> Tomb | None:
+    key = layout.tomb(site, backup_id)
+    body = store.get(key, MAX_CONTROL_BYTES)
+    return None if body is None else Tomb.parse(body, key)
+
+
+def read_seal(store: ObjectStore, site: str, backup_id: str, volume_id: VolumeId | None = None) -> Sealed | None:
+    """Return the seal of a backup, or None. Sends one GET when the volume is known; else one more LIST, and two when
+    there is no seal."""
+    if volume_id is None:
+        found = seal_key(store, site, backup_id)
+        if found is None:
+            return None
+        volume_id = found.volume_id
+    name = layout.seal(site, backup_id, volume_id)
+    seal = redundancy.read(store, name, MAX_CONTROL_BYTES, lambda body: Seal.parse(body, name))
+    if seal is None:
+        return None  # maybe deleted between LIST and GET
+    if seal.state == SEAL_VOID:
+        seal = _second_seal(store, name) or seal
+    return Sealed(SealKey(site, BackupId(backup_id), volume_id), seal)
+
+
+def seal_key(store: ObjectStore, site: str, backup_id: str) -> SealKey | None:
+    """Return the key of the only seal of this backup, damaged or not; None when it has none."""
+    for place in redundancy.both(layout.seal_prefix(site, backup_id)):
+        keys = (layout.parse_seal(layout.first(row.key)) for row in bounded(store, place, MAX_SEAL_KEYS))
+        found = set(filter(None, keys))
+        if len(found) > 1:
+            raise DataCorrupt(f"backup {backup_id} of site {site} has {len(found)} seals")
+        if found:
+            return found.pop()
+    return None
+
+
+def _second_seal(store: ObjectStore, name: str) -> Seal | None:
+    """Return the second copy of a seal whose first copy is VOID. It is OK in a copied bank, when a collection ended the
+    session before the first copy of its seal arrived."""
+    try:
+        body = store.get(layout.second(name), MAX_CONTROL_BYTES)
+        return None if body is None else Seal.parse(body, name)
+    except DataCorrupt:
+        return None
+
+
+def is_sealed_ok(store: ObjectStore, key: SealKey) -> bool:
+    """Return True when the seal exists and is not VOID. Sends one GET. Raises DataCorrupt."""
+    found = read_seal(store, *key)
+    return found is not None and found.is_ok
+
+
+def committed(store: ObjectStore, site: str, backup_id: BackupId, volume_id: VolumeId | None = None) -> Sealed | None:
+    """Return the seal of a backup that is neither VOID nor deleted; None when there is none."""
+    sealed = read_seal(store, site, backup_id, volume_id)
+    if sealed is None or not sealed.is_ok or has_tomb(store, site, backup_id):
+        return None
+    return sealed
+
+
+def seal_state(store: ObjectStore, key: SealKey) -> str:
+    """Return SEAL_OK, SEAL_VOID, or SEAL_DAMAGED when the seal cannot be read; an empty string when there is none."""
+    try:
+        found = read_seal(store, *key)
+    except DataCorrupt:
+        return SEAL_DAMAGED
+    return "" if found is None else found.seal.state
+
+
+def was_voided(store: ObjectStore, key: SealKey) -> bool:
+    """Return True when the first copy of the seal is VOID, whatever the second one says: a collection has ended this
+    session because it found no seal. Raises DataCorrupt."""
+    name = layout.seal(*key)
+    body = store.get(name, MAX_CONTROL_BYTES)
+    return body is not None and Seal.parse(body, name).state == SEAL_VOID
+
+
+def may_be_sealed(store: ObjectStore, key: SealKey) -> bool:
+    """True when the seal is OK or cannot be read."""
+    return seal_state(store, key) in (SEAL_OK, SEAL_DAMAGED)
+
+
+def exists(store: ObjectStore, key: SealKey) -> bool:
+    """Return True when this is a backup, whole or not: a copy of its seal is there and is not VOID, and it has no
+    tombstone. Nothing else decides that, not a roll either. `catalog.sealed_keys` lists by the same rule."""
+    return may_be_sealed(store, key) and not has_tomb(store, *key.session)
+
+
+def existing(store: ObjectStore, site: str, backup_id: BackupId) -> SealKey | None:
+    """Return the key of a backup that `exists`, by its id."""
+    key = seal_key(store, site, backup_id)
+    return key if key is not None and exists(store, key) else None
+
+
+def has_manifest(store: ObjectStore, key: SealKey) -> bool:
+    """Return True when a copy of the manifest exists, damaged or not."""
+    return redundancy.is_there(store, layout.manifest(*key))
+
+
+def read_manifest(
+    store: ObjectStore,
+    site: str,
+    backup_id: BackupId,
+    volume_id: VolumeId,
+    keys: Keyring | None = None,
+    max_bytes: int = MAX_MANIFEST_BYTES,
+    sealed_digest: str | None = None,
+) -> tuple[Manifest, str] | None:
+    """Return the manifest and its digest; None when it does not exist. Raises DataCorrupt when it belongs to another
+    backup than its key says, is larger than `max_bytes`, or does not match `sealed_digest`.
+
+    `keys` decrypt an encrypted one. Raises InvalidSpec (BankKeyMissing, BankKeyWrong).
+    """
+
+    def parse(body: bytes) -> tuple[Manifest, str]:
+        digest = object_digest(body)
+        if sealed_digest not in (None, digest):
+            raise DataCorrupt(f"backup {backup_id} of site {site}: the manifest is not the one that its seal names")
+        return _own_manifest(store, body, SealKey(site, backup_id, volume_id), keys), digest
+
+    return redundancy.read(store, layout.manifest(site, backup_id, volume_id), max_bytes, parse)
+
+
+def _own_manifest(store: ObjectStore, body: bytes, key: SealKey, keys: Keyring | None) -> Manifest:
+    """Parse the manifest of this backup. Raises DataCorrupt when it belongs to another one."""
+    name = layout.manifest(*key)
+    manifest = _parse_manifest(store, body, name, keys)
+    about = manifest.description
+    if (about.site, about.backup_id, about.volume_id) != key:
+        raise DataCorrupt(f"{name}: contains the manifest of backup {about.backup_id} of volume {about.volume_id}")
+    return manifest
+
+
+def _parse_manifest(store: ObjectStore, body: bytes, name: str, keys: Keyring | None) -> Manifest:
+    if keys is None and is_envelope(body):
+        raise key_missing(store, name)
+    return manifests.parse(body, name, None if keys is None else keys.reading())
+
+
+def sealed_manifest(
+    store: ObjectStore, sealed: Sealed, keys: Keyring | None, max_bytes: int = MAX_MANIFEST_BYTES
+) -> Manifest:
+    """Return the manifest that a seal names. Raises DataCorrupt when it is missing or another one, InvalidSpec:
+    BankKeyMissing, BankKeyWrong, BankPlainBackup when `keys` accept encrypted backups only."""
+    key, digest = sealed.key, sealed.seal.manifest_digest
+    try:
+        read = read_manifest(store, *key, keys, max_bytes, digest)
+    except DataCorrupt:
+        # A seal does not name its backup: the first copy may belong to another one.
+        other = _second_seal(store, layout.seal(*key))
+        if other is None or other.manifest_digest == digest:
+            raise
+        read = read_manifest(store, *key, keys, max_bytes, other.manifest_digest)
+    if read is None:
+        raise DataCorrupt(f"backup {key.backup_id} of site {key.site} is sealed, but has no manifest")
+    refuse_plain(read[0], keys)
+    return read[0]
+
+
+def open_manifest(
+    store: ObjectStore, key: PointKey, keys: Keyring | None, max_bytes: int = MAX_MANIFEST_BYTES
+) -> Manifest | None:
+    """Return the manifest of a sealed backup; None when its seal is VOID or missing. Raises what `sealed_manifest`
+    does. Does not check for a tombstone."""
+    sealed = read_seal(store, *key)
+    if sealed is None or not sealed.is_ok:
+        return None
+    return sealed_manifest(store, sealed, keys, max_bytes)
+
+
+def refuse_plain(manifest: Manifest, keys: Keyring | None) -> None:
+    """Raise InvalidSpec (BankPlainBackup) for an unencrypted backup when `keys` accept encrypted backups only."""
+    if keys is None or manifest.hash_key is not None or keys.accepts_plain:
+        return
+    about = manifest.description
+    raise InvalidSpec(
+        f"backup {about.backup_id} of site {about.site} is not encrypted, but this bank has a key. If it"
+        " was made before the bank got its key, set spec.encryption.plainBackups: Readable of the"
+        " BackupBank (plainBackups: true in a bank file); otherwise somebody with write access to the bucket"
+        " has put it there",
+        reason="BankPlainBackup",
+    )
+
+
+def why_not_ours(key: str, keys: object | None, *, encrypted: bool) -> str:
+    """Return why we cannot have written the manifest at `key`, of a session of ours; an empty string when we may have.
+
+    With a key we never write plain objects; somebody who can write to the bucket, but has no key, can write nothing
+    else. `accepts_plain` does not matter here: it is about what may be read.
+    """
+    if encrypted or keys is None:
+        return ""
+    return (
+        f"{key} is not encrypted, but this bank has a key: it is not accepted as part of this backup. If the bank"
+        " got its key while this backup ran, make a new backup; otherwise somebody with write access to the"
+        " bucket has put it there"
+    )
+
+
+def bounded(store: ObjectStore, prefix: str, most: int, delimiter: str = "") -> Iterator[Listed]:
+    """List a prefix that holds few objects. Raises Unavailable after `most` rows: the listing of a hostile store may
+    never end."""
+    for number, row in enumerate(store.list_keys(prefix, delimiter=delimiter)):
+        if number >= most:
+            raise Unavailable(
+                f"the bank at {store.where()} lists more than {most} objects below {prefix}; remove those"
+                " that do not belong to the bank",
+                reason="BankUnavailable",
+            )
+        yield row
+
+
+def sites(store: ObjectStore) -> Iterator[str]:
+    """Yield every site that ever wrote to the bank; foreign names are skipped."""
+    for row in bounded(store, layout.SITES, MAX_SITES, delimiter="/"):
+        site = layout.parse_site_prefix(row.key) if row.is_prefix else None
+        if site is not None:
+            yield site
+
+
+def site_of(store: ObjectStore, backup_id: BackupId, *, way_out: str = IN_A_RESTORE) -> str | None:
+    """Return the only site that has this backup; None when no site has it. Sends at least two requests for each site.
+
+    Ids are random, so two sites have the same one only when somebody copied or forged it. Whether a backup can be read
+    does not decide which one is right, because a forger controls that. Raises SourceGone (BackupAmbiguous, with the way
+    out).
+    """
+    found = [site for site in sites(store) if _may_have(store, site, backup_id)]
+    if len(found) > 1:
+        more = f" and {len(found) - MAX_TOLD} more" if len(found) > MAX_TOLD else ""
+        raise SourceGone(
+            f"{len(found)} sites have a backup {backup_id} in the bank at {store.where()}:"
+            f" {', '.join(found[:MAX_TOLD])}{more}. {way_out}",
+            reason="BackupAmbiguous",
+        )
+    return found[0] if found else None
+
+
+def _may_have(store: ObjectStore, site: str, backup_id: BackupId) -> bool:
+    """Return True also when the backup cannot be read: the caller learns why when it opens the backup."""
+    try:
+        return committed(store, site, backup_id) is not None
+    except CinderbankError as error:
+        if is_of_store(error):
+            raise
+        return True
+
+
+def tombs(store: ObjectStore, site: str) -> Iterator[tuple[BackupId, datetime | None]]:
+    """Yield the deleted and discarded sessions of a site, with the time when the store received each tombstone."""
+    for row in store.list_keys(layout.folder(site, "tombs")):
+        if (session := layout.parse_tomb(row.key)) is not None:
+            yield session, row.last_modified
+
+
+def attempts(store: ObjectStore, prefix: str) -> set[int]:
+    """Return the attempts that have objects below this prefix of a session. Raises Unavailable for an endless
+    listing."""
+    rows = bounded(store, prefix, layout.MAX_ATTEMPT, delimiter="/")
+    return {number for row in rows if row.is_prefix and (number := layout.parse_attempt_prefix(row.key)) is not None}
+
+
+def stored_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterator[tuple[int, int]]:
+    """Yield number and stored size of the chunks of an attempt, in order, from chunk `first` on."""
+    return ((number, row.size_bytes) for number, row in listed_chunks(store, ref, first))
+
+
+def listed_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterator[tuple[int, Listed]]:
+    """As `stored_chunks`, with the whole row of the listing."""
+    prefix = layout.session_chunks_prefix(*ref.session)
+    after = layout.chunk(*ref, first - 1) if first else ""
+    for row in store.list_keys(f"{prefix}{ref.attempt:04x}/", start_after=after):
+        found = layout.parse_session_object(prefix, row.key)
+        if found is not None:
+            yield found[1], row
+
+
+def session_chunks(
+    store: ObjectStore, session: SessionRef, first: int = 0, end: int | None = None
+) -> Iterator[tuple[int, int, Listed]]:
+    """Yield attempt, number and row of the chunks of all attempts of a session, in order; of each attempt those from
+    `first` on and below `end`. Sends one LIST for 1000 of them, and one for each run of others that it skips."""
+    prefix, after = layout.session_chunks_prefix(*session), ""
+    while True:
+        for row in store.list_keys(prefix, start_after=after):
+            if (found := layout.parse_session_object(prefix, row.key)) is None:
+                continue
+            attempt, number = found
+            if number < first or (end is not None and number >= end):
+                after = layout.chunk(*session, attempt, first - 1 if number < first else layout.MAX_CHUNK_INDEX)
+                break
+            yield attempt, number, row
+        else:
+            return
+
+
+def sessions_of_volume(store: ObjectStore, site: str, volume_id: VolumeId) -> set[BackupId]:
+    """Return the sessions of a volume that have a manifest or an index part, in either copy. Sends two LISTs for 1000
+    sessions."""
+    found = set()
+    for place in redundancy.both(layout.backups_prefix(site, volume_id)):
+        for row in store.list_keys(place, delimiter="/"):
+            name = row.key.removeprefix(place).removesuffix("/")
+            if row.is_prefix and layout.is_backup_id(name):
+                found.add(BackupId(name))
+    return found
+
+
+def find_volume(store: ObjectStore, site: str, backup_id: str) -> VolumeId | None:
+    """Return the volume of a session that has chunks, from the keys of its manifest or index parts; None when it has
+    none."""
+    if is_empty(store, layout.session_chunks_prefix(site, backup_id)):
+        return None
+    return next((volume_id for _, volume_id in backup_objects(store, site, backup_id)), None)
+
+
+def backup_objects(store: ObjectStore, site: str, backup_id: str) -> Iterator[tuple[str, VolumeId]]:
+    """Yield key and volume of each manifest and index part of a backup whose volume is not known. Slow: it sends two
+    LISTs for each volume of the site."""
+    for place in redundancy.both(layout.backups_prefix(site)):
+        for volume in store.list_keys(place, delimiter="/"):
+            volume_id = volume.key.removeprefix(place).removesuffix("/")
+            if volume.is_prefix and layout.is_uuid(volume_id):
+                for row in store.list_keys(f"{volume.key}{backup_id}/"):
+                    yield row.key, VolumeId(volume_id)
+
+
+def observe(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None) -> BankFacts:
+    """Return what the bank holds of one session (`ports.Bank.observe`). Raises what the store raises, and DataCorrupt
+    for an intent or a seal that cannot be read."""
+    intent = read_intent(store, site, backup_id)
+    volume_id = None if intent is None else intent.volume_id
+    sealed = read_seal(store, site, backup_id, volume_id)
+    facts = BankFacts(intent=intent is not None, has_tombstone=has_tomb(store, site, backup_id))
+    if sealed is not None and sealed.is_ok:
+        return _observe_sealed(store, sealed, keys, facts)
+    if volume_id is None:
+        return facts
+    return _observe_unsealed(store, layout.manifest(site, backup_id, volume_id), keys, facts)
+
+
+def _observe_sealed(store: ObjectStore, sealed: Sealed, keys: Keyring | None, facts: BankFacts) -> BankFacts:
+    """Seals are not encrypted, so somebody who can write a manifest can write its seal as well: the manifest is
+    checked."""
+    key, seal = sealed.key, sealed.seal
+    name = layout.manifest(*key)
+    body = _sealed_body(store, name, seal.manifest_digest)
+    is_sealed_one = body is not None and object_digest(body) == seal.manifest_digest
+    facts = replace(facts, manifest=is_sealed_one, sealed=True)
+    if body is not None and (why := why_not_ours(name, keys, encrypted=is_envelope(body))):
+        return replace(facts, not_ours=why)
+    try:
+        if keys is not None:
+            if body is None or not is_sealed_one:
+                there = "no manifest" if body is None else "another manifest"
+                raise DataCorrupt(
+                    f"backup {key.backup_id} of site {key.site} is sealed, but {there} is stored at its key"
+                )
+            _own_manifest(store, body, key, keys)
+    except DataCorrupt as error:
+        return replace(facts, not_ours=error.message, not_ours_reason=error.reason)
+    except (InvalidSpec, Unsupported) as error:
+        # A key is missing here, or the format is newer: that proves nothing about the manifest.
+        facts = replace(facts, unreadable=error)
+    return replace(
+        facts,
+        manifest_digest=seal.manifest_digest,
+        size_bytes=seal.size_bytes,
+        stored_bytes=seal.stored_bytes,
+        zero_bytes=seal.zero_bytes,
+        reused_bytes=seal.reused_bytes,
+        base_id=seal.base_id,
+        locked_until=seal.locked_until,
+    )
+
+
+def _sealed_body(store: ObjectStore, name: str, sealed_digest: str) -> bytes | None:
+    """Return the manifest object: of its two copies the one that the seal names, else the first. Returns empty bytes,
+    which are no valid manifest, when it is larger than allowed: a session that somebody has damaged must still end."""
+    found: list[bytes] = []
+
+    def take(body: bytes) -> bytes:
+        found.append(body)
+        if object_digest(body) != sealed_digest:
+            raise DataCorrupt(f"{name}: is not the one that the seal names")
+        return body
+
+    try:
+        return redundancy.read(store, name, MAX_MANIFEST_BYTES, take)
+    except DataCorrupt:
+        return found[0] if found else b""
+
+
+def _observe_unsealed(store: ObjectStore, name: str, keys: Keyring | None, facts: BankFacts) -> BankFacts:
+    try:
+        # Only sealed backups have a second copy.
+        body = store.get(name, MAX_MANIFEST_BYTES)
+    except DataCorrupt:
+        body = b""  # as above
+    if body is None:
+        return facts
+    facts = replace(facts, manifest=True)
+    if why := why_not_ours(name, keys, encrypted=is_envelope(body)):
+        return replace(facts, not_ours=why)
+    facts = replace(facts, manifest_digest=object_digest(body))
+    try:
+        about = _parse_manifest(store, body, name, keys).description
+    except CinderbankError:
+        # `seal` refuses it with a message. Observing must not fail, or the session could never be discarded.
+        return facts
+    return replace(
+        facts,
+        size_bytes=about.size_bytes,
+        stored_bytes=about.stored_bytes,
+        reused_bytes=about.reused_bytes,
+        base_id=about.base_id,
+        content_format=about.content_format,
+    )

@@ -1,0 +1,496 @@
+"""Locks every object that a backup needs, so that nobody can take it away for a number of days.
+
+    new chunks, index, manifest, seal   are written with their lock
+    borrowed objects                    are locked by version id when their index part is complete, unless the base's
+                                        lock is long enough
+    bank.json, keys/                    the same, before the manifest
+
+A claim is written only after what it claims: that of the manifest after all of these, that of the seal after the
+manifest. So a writer may be killed at any moment. Locks are set in the order chunks, index, bank.json and keys/, manifest:
+whoever continues takes the lock of an index part or a manifest for a proof of those before it.
+
+All backups of a volume within one generation get the same end of their lock, so a borrowed object needs one request in a
+generation and not one each night. Volumes begin their generations at different times. docs/adr/0038-locks.md.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+import uuid
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from itertools import chain, islice, takewhile
+
+from cinderbank.bank import layout
+from cinderbank.bank.format.crypto import WrappedKey, take_back_removed
+from cinderbank.bank.format.index import Entry
+from cinderbank.bank.format.index_parts import read_part_body
+from cinderbank.bank.format.manifest import Manifest
+from cinderbank.bank.format.records import LockClaim
+from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
+from cinderbank.bank.object_lock.key_versions import Ends, Needs, data_key_of
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import Body, Listed, ObjectStore, deleted_at_the_end, joined, side_by_side
+from cinderbank.bank.store.versions import (
+    NO_IDS,
+    SEE_THE_PAST,
+    SKEW,
+    Forwarding,
+    LockMode,
+    Retention,
+    Version,
+    VersionedStore,
+    by_key,
+    folder_of,
+    has_same_bytes,
+    keeps_versions,
+    locks_of,
+    of_key,
+    oldest,
+    versioned,
+    versions_of,
+)
+from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
+from cinderbank.facts import VolumeId
+
+log = logging.getLogger(__name__)
+
+DAY = timedelta(days=1)
+MOST_DAYS = 3650
+GENERATION_DAYS = 10
+MARGIN = DAY
+"""From the beginning of a transfer to its seal. If that takes longer, the seal may have to extend all locks."""
+AT_ONCE = 16
+"""The number of locks that are extended at the same time."""
+ENTRIES_AT_ONCE = 32_768
+
+
+@dataclass(frozen=True, slots=True)
+class Lock:
+    """The setting of a bank: each backup is locked for at least `days` after its seal."""
+
+    mode: LockMode
+    days: int
+
+    @property
+    def generation_days(self) -> int:
+        return min(self.days, GENERATION_DAYS)
+
+    @property
+    def most_days(self) -> int:
+        """No lock that we set lasts longer."""
+        return self.days + self.generation_days + MARGIN.days
+
+    def least(self, now: datetime) -> Retention:
+        """What a backup needs that is sealed now."""
+        return Retention(self.mode, now + self.days * DAY)
+
+    def of_backup(self, volume_id: VolumeId, now: datetime) -> Retention:
+        """What a backup gets whose transfer begins now: the end of the generation in which its days are over."""
+        length = int((self.generation_days * DAY).total_seconds())
+        needed = int((now + self.days * DAY + MARGIN).timestamp())
+        return Retention(self.mode, datetime.fromtimestamp(needed + (uuid.UUID(volume_id).int - needed) % length, UTC))
+
+    def of_shared(self, now: datetime) -> Retention:
+        """What bank.json and keys/ get: no less than any backup has got until now, so that it never shortens a lock."""
+        return Retention(self.mode, now.astimezone(UTC).replace(microsecond=0) + self.most_days * DAY)
+
+
+class Locking(Forwarding):
+    """Writes each object with a lock."""
+
+    def __init__(self, store: VersionedStore, retention: Retention) -> None:
+        super().__init__(store)
+        self._retention = retention
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        return self.inner.put_locked(key, body, self._retention, if_absent)
+
+
+class LockingKeys(Forwarding):
+    """The store through which keys/ is written. A KEK that is added must open every backup as long as that is locked, as
+    the other KEKs may be removed afterwards. The versions of bank.json tell how long that is in each mode, also if the
+    setting was changed, or this writer has none."""
+
+    def __init__(self, store: VersionedStore, lock: Lock | None, now: Callable[[], datetime]) -> None:
+        super().__init__(store)
+        self._lock, self._now = lock, now
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        name = layout.first(key)
+        is_added = layout.parse_wrapped_key(name) is not None and WrappedKey.parse(joined(body), name).reads_only
+        if self._lock is None and not keeps_versions(self.inner):
+            # All that was read may be older than the versioning of the bucket: then only the response to a PUT tells.
+            is_stored = self.inner.put(key, body, if_absent)
+            if not (is_stored and is_added and keeps_versions(self.inner)):
+                return is_stored
+            if_absent = False
+        own = [self._lock.of_shared(self._now())] if self._lock else []
+        earlier = self._of_backups() if is_added else []
+        longest = {each.mode: each for each in sorted([*own, *earlier], key=lambda each: each.until)}
+        wanted = longest.pop(self._lock.mode) if self._lock else None
+        for other in longest.values():  # a version has one mode
+            if other.until > self._now() + SKEW and not (wanted and wanted.covers(other)):
+                try:
+                    if not self.inner.put_locked(key, body, other, if_absent):
+                        return False
+                    if_absent = False
+                except Forbidden:
+                    if self._lock:
+                        raise
+                    log.warning("these S3 keys may not lock %s; run `cinderbank bank lock --run` with others", key)
+        # Without the setting, the last version gets the default retention of the bucket, which may be longer.
+        return self.inner.put_locked(key, body, wanted, if_absent) if wanted else self.inner.put(key, body, if_absent)
+
+    def _of_backups(self) -> list[Retention]:
+        try:
+            return [lock for _, lock in locks_of(self.inner, layout.BANK)]
+        except CinderbankError as error:
+            if self._lock or not _is_refusal(error):
+                raise
+            return []  # a bank without the setting needs neither these requests nor the rights for them
+
+
+class Unchanged(Forwarding):
+    """Does not list an object that was overwritten by other bytes, so that no backup borrows it: its lock would keep
+    what a thief has written, and that of the good version would end."""
+
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+        if delimiter or layout.parse_chunk_session(prefix) is None:
+            yield from self.inner.list_keys(prefix, delimiter, start_after)
+            return
+        for _, versions in by_key(self.inner, prefix, start_after):
+            current = next(versions)
+            if not current.is_marker and all(each.is_marker or each.looks_like(current) for each in versions):
+                yield current.row
+
+
+def under(store: ObjectStore, claim: LockClaim | None, now: datetime) -> ObjectStore:
+    """Return the store through which the objects of a backup with this claim are written."""
+    if claim is None or claim.retention.until <= now + timedelta(hours=1):  # S3 refuses a lock that has ended
+        return store
+    return Locking(versioned(store), claim.retention)
+
+
+def named_objects(
+    entries: Iterable[Entry], sessions: Sequence[SessionRef], skips: Callable[[AttemptRef], bool] = lambda ref: False
+) -> dict[str, bool]:
+    """Return the keys of the objects that these entries name, sorted. The value is False for block hashes, without
+    which a backup is whole."""
+    found: dict[tuple[int, int, int], bool] = {}
+    for entry in entries:
+        if not entry.is_hole:
+            found[entry.session, entry.attempt, entry.index] = True
+            found |= {each[:3]: True for each in entry.packs}
+            if entry.hashes:
+                found.setdefault(entry.hashes[:3], False)
+    refs = {(session, attempt): AttemptRef(*sessions[session], attempt) for session, attempt, _ in found}
+    wanted = {place: ref for place, ref in refs.items() if not skips(ref)}
+    keys = ((layout.chunk(*wanted[it[:2]], it[2]), is_needed) for it, is_needed in found.items() if it[:2] in wanted)
+    return dict(sorted(keys))
+
+
+def objects_in_parts(entries: Iterable[Entry], sessions: Sequence[SessionRef]) -> Iterator[dict[str, bool]]:
+    """As `named_objects`, a part of the volume at a time."""
+    rest = iter(entries)
+    while some := list(islice(rest, ENTRIES_AT_ONCE)):
+        yield named_objects(some, sessions)
+
+
+def index_parts(manifest: Manifest, but_attempt: int = 0) -> list[str]:
+    """Return the keys of the first copies."""
+    about = manifest.description
+    place = about.site, about.backup_id, about.volume_id
+    return [
+        layout.index_part(*place, it.attempt, n) for n, it in enumerate(manifest.parts) if it.attempt != but_attempt
+    ]
+
+
+def _shared(store: VersionedStore) -> Iterator[Ends]:
+    """Yield the newest entry and the first version of bank.json and of all that is below keys/. Sends four LISTs."""
+    for prefix in redundancy.both(layout.BANK, layout.KEYS):
+        for key, versions in by_key(store, prefix):
+            if layout.is_shared(layout.first(key)):
+                newest = next(versions)
+                yield newest, oldest(chain([newest], versions))
+
+
+def shared_versions(store: VersionedStore) -> list[Version]:
+    """Return the current versions of bank.json and of all that is below keys/."""
+    return [newest for newest, _ in _shared(store) if not newest.is_marker]
+
+
+def _lock_shared(
+    store: VersionedStore, needs: Needs, wanted: Retention, began: datetime, of_base: LockClaim | None = None
+) -> str:
+    """Lock bank.json and keys/, except what `of_base` has locked. Returns `LockClaim.shared`. Raises DataCorrupt.
+
+    The writer has had them in memory since it `began`, and cannot judge the keys of others. So where one was deleted since,
+    or was ever overwritten, its first version is locked too.
+    """
+    found = [(new, first) for new, first in _shared(store) if not new.is_marker or new.last_modified >= began - SKEW]
+    digest = _digest(newest for newest, _ in found if not newest.is_marker)
+    if of_base is not None and of_base.shared == digest:
+        return digest
+    locked = _locked_by(of_base, (newest for newest, _ in found)) if of_base else set()
+    due = [ends for ends in found if ends[0] not in locked]
+    extend_versions(store, (newest for newest, _ in due if not newest.is_marker), wanted)
+    for newest, first in due:
+        if first is not None and not _keeps_first(store, first, newest, wanted):
+            _keep_in_governance(store, first, wanted.until)
+    if unmet := needs.first_unmet(store, found):
+        raise DataCorrupt(
+            f"{unmet} was overwritten or deleted before it could be locked. If a key was removed from the bank"
+            f" meanwhile, make a new backup. {SEE_THE_PAST}"
+        )
+    return digest
+
+
+def _locked_by(claim: LockClaim, shared: Iterable[Version]) -> set[Version]:
+    """Return the versions that this claim has locked, if objects were only added since; otherwise none. Age alone proves
+    nothing: an old version comes back when its delete marker is removed."""
+    old = [each for each in shared if not each.is_marker and each.last_modified <= claim.since + SKEW]
+    return set(old) if _digest(old) == claim.shared else set()
+
+
+def _keep_in_governance(store: VersionedStore, first: Version, until: datetime) -> None:
+    """For a wrapped key that was hit before it got the new mode: it may be that of the KEK in the safe. But it may also be a
+    removed key, so it is not written again, and gets no lock in Compliance mode that the setting does not ask for."""
+    if layout.parse_wrapped_key(layout.first(first.key)) is None:
+        return
+    wanted, held = Retention(LockMode.GOVERNANCE, until), store.retention(first.key, first.id)
+    if not (held and (held.covers(wanted) or (held.mode is wanted.mode and store.retain(first, wanted)))):
+        log.warning("%s was deleted or replaced, and the lock of its first version cannot be extended", first.key)
+
+
+def _keeps_first(store: VersionedStore, first: Version, newest: Version, wanted: Retention) -> bool:
+    """Lock the bytes that an object had first, unless `newest` has them. Returns False if no version of them can get this
+    lock. After a change of the mode only the one can that was written again."""
+    if first.looks_like(newest) or store.retain(first, wanted) or has_same_bytes(store, first, newest):
+        return True
+    return _keeps_twin(store, first, wanted)
+
+
+def _keeps_twin(store: VersionedStore, refused: Version, wanted: Retention) -> bool:
+    """True if any version with the same bytes has this lock, or gets it."""
+    twins = ((each, lock) for each, lock in locks_of(store, refused.key) if has_same_bytes(store, each, refused))
+    return any(lock.covers(wanted) or (each.id != refused.id and store.retain(each, wanted)) for each, lock in twins)
+
+
+def _deleted(key: str) -> DataCorrupt:
+    return DataCorrupt(f"{key} was deleted before it could be locked; make a new backup")
+
+
+def _digest(versions: Iterable[Version]) -> str:
+    return hashlib.sha256("\n".join(f"{each.key} {each.id}" for each in versions).encode()).hexdigest()
+
+
+def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
+    """Make sure that the bytes of this version are locked. Sends one request, unless the store refuses it. Raises
+    DataCorrupt when the object is gone, Unsupported (BankCannotLock) when we may not extend its lock."""
+    if store.retain(version, wanted):
+        return
+    if (found := store.retention(version.key, version.id)) is not None and found.covers(wanted):
+        return
+    if _keeps_twin(store, version, wanted):
+        return
+    if found is not None and found.mode is wanted.mode:
+        # Writing it again would store the whole volume once more in each generation, where nobody can delete it.
+        why = f"the lock of {version.key} may not be extended to {wanted.until:%Y-%m-%d}, as under a policy for fewer days"
+        raise _cannot_lock(store, why)
+    # A lock cannot change its mode, but a new version with the same bytes can have any.
+    body = store.get_version(version, version.size_bytes)
+    if body is None:
+        raise _deleted(version.key)
+    store.put_locked(version.key, body, wanted)
+    if layout.parse_wrapped_key(layout.first(version.key)):
+        since = takewhile(lambda each: each.id != version.id, of_key(store, version.key))
+        if any(each.is_marker for each in since):  # we have undone a deletion, perhaps that of `remove_kek`
+            take_back_removed(store, [version.key])
+
+
+def extend_versions(store: VersionedStore, versions: Iterable[Version], wanted: Retention) -> int:
+    """As `extend`, side by side. Returns their number."""
+    with closing(side_by_side((partial(extend, store, each, wanted) for each in versions), AT_ONCE)) as extended:
+        return sum(each.result() is None for each in extended)
+
+
+def extend_objects(store: VersionedStore, keys: dict[str, bool], wanted: Retention) -> int:
+    """Lock the current versions of these objects (see `named_objects`), and return their number. Raises DataCorrupt
+    when one that is needed is gone."""
+
+    def current() -> Iterator[Version]:
+        for key, versions in versions_of(store, keys):
+            newest = next(versions, None)
+            if newest is None or newest.is_marker:
+                if keys[key]:
+                    raise _deleted(key)
+                continue
+            yield newest
+            # It may have been overwritten since it was borrowed: then the first version is the one that is needed.
+            if (first := oldest(versions)) and not _keeps_first(store, first, newest, wanted) and keys[key]:
+                raise DataCorrupt(f"{key} was overwritten before it could be locked; make a new backup")
+
+    return extend_versions(store, current(), wanted)
+
+
+def both_copies(*keys: str) -> dict[str, bool]:
+    """As `named_objects`. One copy is enough for a backup to be whole."""
+    return dict.fromkeys(sorted(redundancy.both(*keys)), False)
+
+
+def _lock_index(
+    store: VersionedStore, manifest: Manifest, wanted: Retention, keys: BackupKeys | None, but_attempt: int = 0
+) -> None:
+    """Lock both copies of each index part, and then read it, which proves what was locked; an encrypted one only with
+    `keys`. Raises DataCorrupt. The objects that the parts name MUST be locked before (`has_locked_part`)."""
+    geometry = manifest.geometry
+    for number, (part, ref) in enumerate(zip(index_parts(manifest), manifest.parts, strict=True)):
+        if ref.attempt == but_attempt:
+            continue
+        try:
+            extend_objects(store, both_copies(part) | {part: True}, wanted)
+        except DataCorrupt:
+            extend_objects(store, {layout.second(part): True}, wanted)
+        if keys is not None or manifest.hash_key is None:
+            read_part_body(store, part, geometry.part_length(number), ref, keys, geometry.entry_bytes)
+
+
+def lock_whole(
+    store: VersionedStore, manifest: Manifest, entries: Iterable[Entry], wanted: Retention, keys: Keyring | None = None
+) -> str:
+    """Lock all that a backup needs and that exists, whatever was locked before. With `keys` it proves that the locked data
+    keys open. Idempotent. Returns `LockClaim.shared`."""
+    about = manifest.description
+    key = SealKey(about.site, about.backup_id, about.volume_id)
+    samples: dict[str, str] = {}  # an attempt has one folder, and encrypts with one data key
+    for objects in objects_in_parts(entries, manifest.sessions):
+        extend_objects(store, objects, wanted)
+        samples |= {folder_of(each): each for each, is_needed in objects.items() if is_needed}
+    _lock_index(store, manifest, wanted, keys.reading(manifest.hash_key) if keys and manifest.hash_key else None)
+    needs = Needs(wanted)
+    if keys is not None and manifest.hash_key is not None:
+        used = (data_key_of(store, each) for each in (layout.manifest(*key), *index_parts(manifest), *samples.values()))
+        needs = Needs(wanted, keys, {manifest.hash_key, *filter(None, used)})
+    shared = _lock_shared(store, needs, wanted, about.snapshot_at)
+    extend_objects(store, both_copies(layout.manifest(*key), layout.seal(*key)), wanted)
+    return shared
+
+
+def reliable_claim(
+    store: VersionedStore, manifest: Manifest, wanted: Retention, *, locks_new_keys: bool = False
+) -> LockClaim | None:
+    """Return the claim of this manifest, if it is long enough and was made in this bucket. It covers keys that were added
+    since only with `locks_new_keys`."""
+    claim, about = manifest.lock, manifest.description
+    if claim is None or not claim.retention.covers(wanted):
+        return None
+    shared = shared_versions(store)
+    if claim.shared == _digest(shared) and any(each.id not in NO_IDS for each in shared):
+        return claim
+    # The keys have changed; or the bank was copied into this bucket, with its claims and without its locks. A default
+    # retention of the bucket would have another date.
+    if store.retention(layout.manifest(about.site, about.backup_id, about.volume_id)) != claim.retention:
+        return None
+    if locks_new_keys:
+        _lock_shared(store, Needs(claim.retention), claim.retention, claim.since, claim)
+    return claim
+
+
+class AttemptLocks:
+    """Locks what one attempt at a backup writes and borrows. Thread-safe."""
+
+    def __init__(
+        self,
+        store: ObjectStore,
+        lock: Lock,
+        ref: AttemptRef,
+        volume_id: VolumeId,
+        now: Callable[[], datetime],
+        keys: BackupKeys | None = None,
+    ) -> None:
+        self._store, self._lock, self._ref, self._now = versioned(store), lock, ref, now
+        self._keys, self._began = keys, now()
+        self._retention = lock.of_backup(volume_id, self._began)
+        self._needs = Needs(self._retention, keys.ring, keys.usable_ids) if keys else Needs(self._retention)
+        self._of_base: LockClaim | None = None
+        self.writing = Locking(self._store, self._retention)
+        """For chunks, index and manifest."""
+        self.lending = Unchanged(self._store)
+        """For finding the objects that need not be stored again."""
+
+    def borrow_from(self, base: Manifest) -> None:
+        """Rely on the locks of this backup, if they are long enough."""
+        self._of_base = reliable_claim(self._store, base, self._retention)
+
+    def _is_locked(self, ref: AttemptRef) -> bool:
+        return ref == self._ref or (self._of_base is not None and ref.session != self._ref.session)
+
+    def has_locked_part(self, key: str) -> bool:
+        """True if the earlier attempt that stored this index part had our lock: it locked the part's objects before."""
+        return self._store.retention(key) == self._retention
+
+    def lock_part(self, entries: Iterable[Entry], sessions: Sequence[SessionRef]) -> None:
+        """Lock the objects that a part of the index names."""
+        if self._ref.attempt > 1 or (len(sessions) > 1 and self._of_base is None):
+            extend_objects(self._store, named_objects(entries, sessions, self._is_locked), self._retention)
+
+    def claim(self, manifest: Manifest) -> LockClaim:
+        """Lock the rest, after `lock_part` of each part. The manifest must then be written through `writing`."""
+        _lock_index(self._store, manifest, self._retention, self._keys, self._ref.attempt)
+        wanted = self._lock.of_shared(self._now())
+        wanted = wanted if wanted.covers(self._retention) else self._retention
+        digest = _lock_shared(self._store, self._needs, wanted, self._began, self._of_base)
+        return LockClaim(self._retention, self._now(), digest)
+
+
+def require_enabled(store: ObjectStore) -> None:
+    """Raise Unsupported (BankCannotLock) unless the bucket has object lock; Forbidden if we may not ask."""
+    if not (isinstance(store, VersionedStore) and store.bucket_lock().is_enabled):
+        raise _cannot_lock(store, "object lock is not enabled for the bucket, or the store does not have it")
+
+
+def require_locking(store: ObjectStore, site: str, lock: Lock, now: datetime, *, tries: bool = False) -> None:
+    """As `require_enabled`. With `tries`, or if we may not ask, it also tries each request that locks need: some stores
+    accept a lock and forget it."""
+    try:
+        require_enabled(store)
+    except Forbidden:
+        tries = True
+    if tries:
+        _try_lock(versioned(store), site, lock, now)
+
+
+def _try_lock(store: VersionedStore, site: str, lock: Lock, now: datetime) -> None:
+    """Leaves a version of a few bytes, which is locked for two hours."""
+    key, hour = layout.probe(site, str(uuid.uuid4())), timedelta(hours=1)
+    short, longer = (Retention(lock.mode, now.astimezone(UTC).replace(microsecond=0) + n * hour) for n in (1, 2))
+    try:
+        with deleted_at_the_end(store, key):
+            store.put_locked(key, key.encode(), short)
+            version, found = next(store.list_versions(key), None), store.retention(key)
+            if version is None or found is None or not found.covers(short):
+                raise Unsupported("an object that was written with a lock has none")
+            if not store.retain(version, longer) or store.retention(key, version.id) != longer:
+                raise Unsupported("the lock of an object could not be extended, which needs s3:PutObjectRetention")
+    except CinderbankError as error:
+        if _is_refusal(error):
+            raise _cannot_lock(store, error.message) from error
+        raise
+
+
+def _is_refusal(error: CinderbankError) -> bool:
+    return isinstance(error, Forbidden | Unsupported) or error.reason == "BankRefused"
+
+
+def _cannot_lock(store: ObjectStore, why: str) -> Unsupported:
+    return Unsupported(
+        f"the bank at {store.where()} cannot lock: {why}. Use a bucket that was created with object"
+        " lock, and keys with the rights that `cinderbank bank policy` prints; or remove `lock`",
+        reason="BankCannotLock",
+    )

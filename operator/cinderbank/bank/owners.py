@@ -1,0 +1,183 @@
+"""Finds out which VolumeBackups have made the backups of our site, for a cluster that has lost these objects.
+
+Only a manifest tells, so a `Survey` reads each one once, in slices, and none of a backup that still has its object.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from functools import partial
+from itertools import islice
+
+from cinderbank import lineage
+from cinderbank.bank import layout
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.format.records import to_json
+from cinderbank.bank.layout import SealKey
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, OutOfTime, side_by_side
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import BackupId, VolumeId
+from cinderbank.ports.bank import Made
+
+SLICE_LISTED = 20_000
+SLICE_READ = 500
+SLICE_SECONDS = 20.0
+MOST_FOLLOWING = 50
+"""So many backups of a volume are read to find the one of a run."""
+TAKEN_NAME = "cinderbank-name"
+
+
+@dataclass(slots=True)
+class _Round:
+    begun_at: datetime
+    cursor: str = ""
+    """All backups up to this id are in `found`."""
+    found: dict[BackupId, Made] = field(default_factory=dict)
+    tried_again: int = 0
+    """Number of backups that could not be read before. Limited: without their key, that is all of them."""
+
+
+class Survey:
+    """The backups of one site that have no object; some 500 bytes for each. `advance` is for one thread at a time, the
+    rest for any."""
+
+    def __init__(self, group_of: Callable[[str], str]) -> None:
+        self._group_of = group_of
+        self._round: _Round | None = None
+        self._found: dict[BackupId, Made] = {}
+        self._groups: Mapping[str, list[Made]] = {}
+        self.as_of: datetime | None = None
+        """When the last complete round began."""
+
+    @property
+    def is_reading(self) -> bool:
+        return self._round is not None
+
+    def group(self, name: str) -> list[Made]:
+        """Those whose names `group_of` maps to this one; for "" those that cannot be read."""
+        return [each for each in self._groups.get(name, ()) if each.backup_id in self._found]
+
+    def forget(self, backup_ids: Iterable[BackupId]) -> None:
+        """Drops backups that were deleted or have an object now. A later round finds them if that was wrong."""
+        under_way = self._round
+        for each in backup_ids:
+            self._found.pop(each, None)
+            if under_way is not None:
+                under_way.found.pop(each, None)
+
+    def advance(self, bank: StoredBank, has_object: Callable[[BackupId], bool], now: datetime) -> None:
+        """Reads one slice, and begins a round if none is under way. Raises what the store raises; the next call
+        continues."""
+        bank.open()
+        at = self._round = self._round or _Round(now)
+        unread, cursor, is_last = self._list(bank.within(SLICE_SECONDS), bank.site, at, has_object)
+        store = bank.within(SLICE_SECONDS)
+        with closing(side_by_side(partial(_read, bank, store, key) for key in unread)) as reading, suppress(OutOfTime):
+            for future in reading:
+                if (made := future.result()) is not None:
+                    at.found[made.backup_id] = made
+            at.cursor = cursor
+            if is_last:
+                self._end(at)
+
+    def _list(
+        self, store: ObjectStore, site: str, at: _Round, has_object: Callable[[BackupId], bool]
+    ) -> tuple[list[SealKey], str, bool]:
+        """Returns the backups of the next slice that must be read, its last id, and whether it is the last slice."""
+        unread, cursor = list[SealKey](), at.cursor
+        since = listing.Filter(since=listing.begun_at(cursor) if cursor else None)
+        keys = (key for key in listing.of_site(store, site, since) if key.backup_id > at.cursor)
+        try:
+            for number, key in enumerate(keys, 1):
+                cursor = key.backup_id
+                if not has_object(key.backup_id) and key.backup_id not in at.found:
+                    known = self._found.get(key.backup_id)
+                    if known is not None and (known.name or at.tried_again == SLICE_READ):
+                        at.found[key.backup_id] = known
+                    else:
+                        at.tried_again += known is not None
+                        unread.append(key)
+                if number == SLICE_LISTED or len(unread) == SLICE_READ:
+                    return unread, cursor, False
+        except OutOfTime:
+            if cursor == at.cursor:
+                raise
+            return unread, cursor, False  # a slow store gets smaller slices
+        return unread, cursor, True
+
+    def _end(self, at: _Round) -> None:
+        groups: dict[str, list[Made]] = {}
+        for made in list(at.found.values()):
+            groups.setdefault(self._group_of(made.name), []).append(made)
+        self._found, self._groups, self.as_of, self._round = at.found, groups, at.begun_at, None
+
+
+def _read(bank: StoredBank, store: ObjectStore, key: SealKey) -> Made | None:
+    """None if it is no backup."""
+    begun_at, volume_id = listing.begun_at(key.backup_id), VolumeId(sys.intern(key.volume_id))
+    try:
+        manifest = state.open_manifest(store, key, bank.keys, state.MAX_CATALOG_MANIFEST_BYTES)
+    except CinderbankError as error:
+        if state.is_of_store(error):
+            raise
+        return Made(key.backup_id, volume_id, begun_at, begun_at)
+    if manifest is None:
+        return None
+    about, tags = manifest.description, manifest.description.tags
+    namespace, _, name = tags.get(lineage.OBJECT_TAG, "").partition("/")
+    # Labels are read only of the claims in a backup's own namespace.
+    if not name and any(each.startswith(lineage.CLAIM_METADATA_TAG) for each in tags):
+        namespace = tags.get(lineage.CLAIM_NAMESPACE_TAG, "")
+
+    def short(text: str) -> str:
+        return sys.intern(text[:320])
+
+    return Made(
+        key.backup_id,
+        volume_id,
+        begun_at,
+        about.snapshot_at,
+        name=(name or about.backup_name)[:255],
+        is_tagged=bool(name),
+        namespace=short(namespace),
+        namespace_uid=short(tags.get(lineage.NAMESPACE_UID_TAG, "")),
+        run=short(tags.get(lineage.RUN_TAG, "")),
+        volume_name=short(about.volume_name),
+        claim=short("/".join(lineage.claim_of(tags, about.volume_metadata) or ())),
+    )
+
+
+def has_any_before(bank: StoredBank, moment: datetime) -> bool:
+    """True if our site has a backup that was begun before `moment`. Sends LISTs only."""
+    bank.open()
+    return any(listing.of_site(bank.within(SLICE_SECONDS), bank.site, listing.Filter(until=moment)))
+
+
+def made_since(bank: StoredBank, volume_id: VolumeId, since: datetime) -> Iterable[Made]:
+    """Yields the first backups of a volume that our site began at `since` or later. One LIST if there is none."""
+    bank.open()
+    store, prefix = bank.within(SLICE_SECONDS), layout.backups_prefix(bank.site, volume_id)
+    first = layout.ulid(max(0, int((since - timedelta(minutes=1)).timestamp() * 1000)) << 80)
+    ids = (row.key.removeprefix(prefix).rstrip("/") for row in store.list_keys(prefix, "/", prefix + first))
+    for backup_id in islice(map(BackupId, filter(layout.is_backup_id, ids)), MOST_FOLLOWING):
+        made = _read(bank, store, SealKey(bank.site, backup_id, volume_id))
+        if made is not None and not state.has_tomb(store, bank.site, backup_id):
+            yield made
+
+
+def take_name(bank: StoredBank, namespace_uid: str, name: str, object_uid: str) -> bool:
+    """True if this object is the first of its name, in this very namespace, to ask. Idempotent. On a ReadOnly bank every
+    object is: none of them could make a backup."""
+    if bank.read_only:
+        return True
+    key, body = layout.taken_name(bank.site, namespace_uid, name), to_json({"uid": object_uid}, TAKEN_NAME)
+    there = bank.store.get(key, MAX_CONTROL_BYTES)
+    if there is None:
+        bank.store.put(key, body)  # a namespace has one object of a name at a time, so nobody races
+    return there in (None, body)

@@ -1,0 +1,1 @@
+"""Recovers the data of backups whose metadata is lost."""

@@ -1,0 +1,114 @@
+"""Opens the backups before and after a damaged one: they share most of its chunks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import Entry, Geometry
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.salvage.lookup import Traces
+from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
+from cinderbank.facts import BackupId
+
+
+@dataclass(slots=True)
+class Neighbour:
+    """A backup of the same volume. Ask for chunks in ascending order. Memory: one index part."""
+
+    reader: BackupReader
+    _entries: Iterator[Entry | None] = field(init=False)
+    _index: int = -1
+    _at: Entry | None = None
+
+    def __post_init__(self) -> None:
+        self._entries = self.reader.entries_left()
+
+    def fits(self, geometry: Geometry, index: int) -> bool:
+        """Return True when its chunk of this number covers the same bytes of the volume."""
+        return self.reader.geometry.byte_range(index) == geometry.byte_range(index)
+
+    def at(self, index: int) -> Entry | None:
+        """Return an entry of this backup; None beyond its end, and where its own index is lost."""
+        while self._index < index:
+            self._at = next(self._entries, None)
+            self._index += 1
+        return self._at
+
+
+class Neighbours:
+    """The backups of the same volume before and after this one, which show what it contained."""
+
+    def __init__(self, store: ObjectStore, left: Traces, keys: Keyring | None, base_id: BackupId | None) -> None:
+        """Open the neighbours. `base_id` is the backup that this one has borrowed from, if known."""
+        self._before: Neighbour | None = None
+        self._after: Neighbour | None = None
+        self.all: list[Neighbour] = []
+        self.stored: set[BackupId] = set()
+        """All sessions of the volume that have a manifest or an index, readable or not."""
+        if left.volume_id is None:
+            return
+        self.stored = state.sessions_of_volume(store, left.site, left.volume_id)
+        ids = sorted(self.stored - {left.backup_id})
+        older = [each for each in ids if each < left.backup_id]
+        wanted = [base_id] if base_id in ids else []
+        for backup_id in (*wanted, *reversed(older)):
+            self._before = _open(store, left, keys, backup_id)
+            if self._before is not None:
+                break
+        for backup_id in (each for each in ids if each > left.backup_id):
+            found = _open(store, left, keys, backup_id)
+            if found is not None and found.reader.manifest.description.base_id == left.backup_id:
+                self._after = found
+                break
+        self.all = [each for each in (self._after, self._before) if each is not None]
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of the volume in these backups; 0 when there are none."""
+        return max((each.reader.geometry.size_bytes for each in self.all), default=0)
+
+    @property
+    def chunk_bytes(self) -> int:
+        return max((each.reader.geometry.chunk_bytes for each in self.all), default=0)
+
+    @property
+    def sessions(self) -> list[BackupId]:
+        """The sessions whose chunks they use, newest first."""
+        named = (session for each in self.all for session in each.reader.manifest.sessions)
+        return sorted({session.backup_id for session in named}, reverse=True)
+
+    def lent_by_us(self, index: int) -> tuple[Neighbour, Entry] | None:
+        """Return the entry of the next backup, if it must have borrowed all of that chunk from this one."""
+        after = self._after
+        entry = None if after is None else after.at(index)
+        if after is None or entry is None or entry.is_hole:
+            return None
+        is_changed = entry.session == 0 or any(pack.session == 0 for pack in entry.packs)
+        return None if is_changed else (after, entry)
+
+    def before(self, index: int) -> tuple[Neighbour | None, Entry | None]:
+        return self._before, None if self._before is None else self._before.at(index)
+
+    def at(self, index: int) -> Iterator[tuple[Neighbour, Entry]]:
+        """Yield the entry of each neighbour; holes are skipped."""
+        for each in self.all:
+            entry = each.at(index)
+            if entry is not None and not entry.is_hole:
+                yield each, entry
+
+
+def _open(store: ObjectStore, left: Traces, keys: Keyring | None, backup_id: BackupId) -> Neighbour | None:
+    """Open a neighbour. Deleted ones serve as well: their content was the same."""
+    assert left.volume_id is not None
+    try:
+        read = state.read_manifest(store, left.site, backup_id, left.volume_id, keys)
+        if read is None:
+            return None
+        state.refuse_plain(read[0], keys)
+        return Neighbour(BackupReader(store, left.site, read[0], keys))
+    except (DataCorrupt, InvalidSpec, Unsupported):
+        return None

@@ -1,0 +1,232 @@
+"""Recovers what is left of a backup that has lost its seal, its manifest or its index.
+
+| lost | how its chunks are found |
+|---|---|
+| the seal | manifest and index list them |
+| the manifest | the index lists them, but not which session stored a borrowed object: that one is found by its hash |
+| the index | its own chunks and patches tell their place in the volume (`bank.salvage.orphan_chunks`); the others are guessed |
+
+Without an index, a place without a chunk or patch of this session was either borrowed or all zeros. A later backup that is
+based on this one shows which, unless it has changed that chunk. Otherwise the place is read as it was before this backup,
+and reported as not proven. A plain full chunk of the session itself is not proven either, when no index has its hash. If
+there is a manifest and its content hash matches in the end, everything is proven.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format import chunk
+from cinderbank.bank.format.chunk import Envelope
+from cinderbank.bank.format.index import Entry, Geometry
+from cinderbank.bank.format.manifest import Manifest
+from cinderbank.bank.format.records import Seal
+from cinderbank.bank.layout import AttemptRef, SealKey
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.inventory import read_rolls
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.salvage.adjacent_backups import Neighbour, Neighbours
+from cinderbank.bank.salvage.index import MAX_PART_BYTES, IndexRemains
+from cinderbank.bank.salvage.lookup import (
+    Traces,
+    begin_deletion,
+    find_traces,
+    find_traces_anywhere,
+    volume_by_borrowers,
+)
+from cinderbank.bank.salvage.orphan_chunks import LOOKED_AT_CHUNKS, UNREADABLE, Found, LooseObjects
+from cinderbank.bank.store.interface import Buffer, ObjectStore
+from cinderbank.errors import DataCorrupt, Unsupported
+from cinderbank.facts import BackupId
+
+__all__ = [
+    "LOOKED_AT_CHUNKS", "MAX_PART_BYTES", "IndexRemains", "Neighbour", "Neighbours", "Piece", "Remains", "Traces",
+    "begin_deletion", "find_traces", "find_traces_anywhere", "volume_by_borrowers",
+]  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True)
+class Piece:
+    """One chunk of the recovered volume."""
+
+    index: int
+    read: Callable[[], Buffer] | None = None
+    """Returns its bytes after comparing every known hash; raises DataCorrupt. None for zeros."""
+    is_unproven: bool = False
+    """True when the original content may have been different."""
+    is_lost: bool = False
+    """True when the content cannot be found."""
+
+
+class Remains:
+    """Recovers the content of one backup. Reads only. Memory: an index part, one of each neighbour, some packs, and
+    pages of listings. Its pieces may be read by many threads."""
+
+    def __init__(self, store: ObjectStore, left: Traces, keys: Keyring | None) -> None:
+        """Find what is left. Raises DataCorrupt when the chunk size cannot be found, InvalidSpec (BankKeyMissing,
+        BankKeyWrong), and what the store raises."""
+        self._store = store
+        self._left = left
+        self._keys = keys
+        self.problems: list[str] = []
+        """Messages about lost objects other than chunks."""
+        self.doubted: set[int] = set()
+        """Chunks that were read, but that no hash proves: there is none, or that of an index that may be damaged."""
+        self._seal, self.manifest = self._read_root()
+        self._loose = LooseObjects(store, left.site, keys)
+        root = self._seal if self.manifest is None else self.manifest.description
+        self._base_id = None if root is None else root.base_id
+        self._neighbours = Neighbours(store, left, keys, self._base_id)
+        self._index = IndexRemains(store, left, keys)
+        self.geometry = self._geometry()
+        self._lenders = sorted(self._possible_lenders() - {left.backup_id}, reverse=True)
+
+    def _read_root(self) -> tuple[Seal | None, Manifest | None]:
+        left, seal = self._left, None
+        if left.volume_id is None:
+            self.problems.append(f"backup {left.backup_id} has no manifest")
+            return None, None
+        key = SealKey(left.site, left.backup_id, left.volume_id)
+        try:
+            found = state.read_seal(self._store, *key)
+            if found is None or not found.is_ok:
+                raise DataCorrupt(f"backup {key.backup_id} has no seal")
+            seal = found.seal
+        except (DataCorrupt, Unsupported) as error:
+            self.problems.append(error.message)
+        digest = None if seal is None else seal.manifest_digest
+        try:
+            read = state.read_manifest(self._store, *key, self._keys, sealed_digest=digest)
+            if read is None:
+                raise DataCorrupt(f"backup {key.backup_id} has no manifest")
+        except (DataCorrupt, Unsupported) as error:
+            self.problems.append(error.message)
+            return seal, None
+        state.refuse_plain(read[0], self._keys)
+        return seal, read[0]
+
+    def _possible_lenders(self) -> set[BackupId]:
+        if self.manifest is not None:
+            return {each.backup_id for each in self.manifest.sessions}
+        site, volume_id = self._left.site, self._left.volume_id
+        rolls = () if volume_id is None else read_rolls(self._store, site, volume_id)
+        return self._neighbours.stored.union(self._neighbours.sessions, *(roll.over for _, roll in rolls))
+
+    def _geometry(self) -> Geometry:
+        if self.manifest is not None:
+            return self.manifest.geometry
+        backup_id = self._left.backup_id
+        chunk_bytes = self._loose.chunk_bytes(backup_id, self._neighbours.chunk_bytes)
+        if not chunk_bytes:
+            raise DataCorrupt(f"nothing is left of backup {backup_id} of site {self._left.site} that can be read")
+        entries, part_entries = self._index.shape()
+        if self._seal is not None:
+            return Geometry(self._seal.size_bytes, chunk_bytes, part_entries)
+        # Only a part that is not full shows that the index ends there.
+        of_neighbours = 0 if entries % part_entries else -(-self._neighbours.size_bytes // chunk_bytes)
+        count = max(entries, of_neighbours, self._loose.chunk_count(backup_id), 1)
+        before_last = (count - 1) * chunk_bytes
+        lengths = [each.reader.geometry.size_bytes - before_last for each in self._neighbours.all]
+        lengths.insert(0, self._loose.chunk_length(backup_id, count - 1) or 0)
+        size_bytes = before_last + next((each for each in lengths if 0 < each <= chunk_bytes), chunk_bytes)
+        if count != entries:
+            self.problems.append(f"its size is not known; {size_bytes} bytes are a guess")
+        return Geometry(size_bytes, chunk_bytes, part_entries)
+
+    def envelope_of_hashes(self) -> Envelope | None:
+        """Return an envelope that hashes chunks as the manifest's content hash requires; None without a manifest."""
+        if self.manifest is None:
+            return None
+        return BackupReader(self._store, self._left.site, self.manifest, self._keys).envelope()
+
+    def pieces(self) -> Iterator[Piece]:
+        """Yield all chunks of the volume, in order."""
+        if self.manifest is not None:
+            reader = BackupReader(self._store, self._left.site, self.manifest, self._keys)
+            for index, entry in enumerate(reader.entries_left()):
+                if entry is None:
+                    yield self._without_entry(index)
+                elif entry.is_hole:
+                    yield Piece(index)
+                else:
+                    yield Piece(index, partial(reader.read_chunk, entry))
+            return
+        for index, found in enumerate(self._index.entries(self.geometry)):
+            if found is None:
+                yield self._without_entry(index)
+            else:
+                yield Piece(index) if found.is_hole else self._without_sessions(found)
+
+    def _without_sessions(self, wanted: Entry) -> Piece:
+        """Find the chunk of an entry by its last object. The lost manifest said which session stored a borrowed one;
+        another backup that has the same bytes there says it, too."""
+        index, site, is_pack = wanted.index, self._left.site, bool(wanted.packs)
+        session, attempt, number, stored_bytes = (
+            wanted.packs[-1] if is_pack else (wanted.session, wanted.attempt, index, wanted.stored_bytes)
+        )
+        if session == 0:
+            own = [Found(ref, number, is_pack) for ref in self._loose.attempts(self._left.backup_id)]
+            own.sort(key=lambda each: each.ref.attempt != attempt)
+            # An own patch proves itself, whereas the entry may be damaged.
+            return Piece(index, partial(self._read, own, index, b"" if is_pack else wanted.hash))
+        for neighbour, entry in self._neighbours.at(index):
+            if entry.hash == wanted.hash and neighbour.fits(self.geometry, index):
+                return Piece(index, partial(neighbour.reader.read_chunk, entry))
+        places = (Found(AttemptRef(site, each, attempt), number, is_pack) for each in self._lenders)
+        found = [each for each in places if self._loose.size_of(each) == stored_bytes]
+        if not found:
+            return Piece(index, is_lost=True)
+        read = partial(self._read, found, index, wanted.hash)
+        return Piece(index, read, is_unproven=self._keys is not None and not is_pack)
+
+    def _without_entry(self, index: int) -> Piece:
+        lent = self._neighbours.lent_by_us(index)
+        if lent is not None and lent[0].fits(self.geometry, index):
+            return Piece(index, partial(lent[0].reader.read_chunk, lent[1]))
+        own = self._loose.at(self._left.backup_id, index)
+        if not own:
+            return Piece(index, self._as_before(index), is_unproven=True)
+        is_plain = self._keys is None or self._keys.accepts_plain
+        return Piece(index, partial(self._read, own, index), is_unproven=is_plain and not own[0].is_pack)
+
+    def _as_before(self, index: int) -> Callable[[], Buffer] | None:
+        """Return what reads the newest earlier state of a chunk; None for zeros. Backups after the neighbour are deleted or
+        damaged, but what is left of them is newer."""
+        neighbour, entry = self._neighbours.before(index)
+        since = "" if neighbour is None else neighbour.reader.manifest.description.backup_id
+        for session in () if since == self._base_id else self._lenders:
+            is_between = since < session < self._left.backup_id or session == self._base_id
+            if is_between and (found := self._loose.at(session, index)):
+                return partial(self._read, found, index)
+        if neighbour is None or entry is None or entry.is_hole or not neighbour.fits(self.geometry, index):
+            return None
+        needed = (each.ref.session for each in neighbour.reader.manifest.objects(entry))
+        if self.manifest is not None and not all(each in self.manifest.sessions for each in needed):
+            return None
+        return partial(neighbour.reader.read_chunk, entry)
+
+    def _read(self, places: Sequence[Found], index: int, wanted: bytes = b"") -> Buffer:
+        """Return the first of these that is intact, and matches the `wanted` hash if there is one: all attempts have read
+        the same snapshot. The hash of an encrypted full chunk cannot be compared: its key was named in the manifest."""
+        problem = ""
+        doubted: Buffer | None = None
+        for found in places:
+            try:
+                if found.is_pack:
+                    return self._loose.read_patched(found, index, self.geometry, wanted)
+                plain, is_authentic = self._loose.read_full(found, self.geometry.chunk_length(index))
+                if is_authentic or chunk.digest(plain) == wanted:
+                    return plain
+                doubted = doubted or plain
+            except UNREADABLE as error:
+                problem = problem or error.message
+        if doubted is not None:
+            self.doubted.add(index)
+            return doubted
+        raise DataCorrupt(
+            f"backup {self._left.backup_id}: chunk {index} (bytes {self.geometry.byte_range(index)}) cannot be"
+            f" restored: {problem or 'its objects are missing'}"
+        )

@@ -1,0 +1,153 @@
+"""Finds a session by its id and any object that is left of it, to salvage or delete it.
+
+That costs some LISTs for each volume of the site, and a GET for each of its rolls: this is for commands, not for the
+operator.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import Cause, Tomb
+from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.inventory import read_rolls
+from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.interface import ObjectStore, is_empty
+from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
+from cinderbank.facts import BackupId, VolumeId
+
+
+@dataclass(frozen=True, slots=True)
+class Traces:
+    site: str
+    backup_id: BackupId
+    volume_id: VolumeId | None
+    """None when only chunks are left, and no other backup names them."""
+    found: tuple[str, ...]
+    """The kinds of objects that were found, for messages."""
+
+
+def find_traces(store: ObjectStore, site: str, backup_id: BackupId) -> Traces | None:
+    """Return what one site has of a session; None when it has nothing. Damaged objects count too. Reads only."""
+    volumes: list[VolumeId] = []
+    found: list[str] = []
+    for word, volume_id in _told(store, site, backup_id):
+        found += [] if word in found else [word]
+        volumes += [] if volume_id is None else [volume_id]
+    if not found:
+        return None
+    return Traces(site, backup_id, volumes[0] if volumes else None, tuple(found))
+
+
+def _told(store: ObjectStore, site: str, backup_id: BackupId) -> Iterator[tuple[str, VolumeId | None]]:
+    for place in redundancy.both(layout.seal_prefix(site, backup_id)):
+        for row in store.list_keys(place):
+            if (key := layout.parse_seal(layout.first(row.key))) is not None:
+                yield "a seal", key.volume_id
+    for name, volume_id in state.backup_objects(store, site, backup_id):
+        yield "a manifest" if name.endswith("/manifest") else "an index", volume_id
+    for word, read in (("tomb", state.read_tomb), ("intent", state.read_intent)):
+        try:
+            mark = read(store, site, backup_id)
+            if mark is not None:
+                yield f"the {word}", mark.volume_id
+        except DataCorrupt:
+            yield f"a damaged {word}", None
+    for name, roll in read_rolls(store, site):
+        key = layout.parse_roll(name)
+        if key is not None and backup_id in roll.over | roll.live:
+            yield "a line in a roll", key.volume_id
+    for word, prefix in (
+        ("chunks", layout.session_chunks_prefix(site, backup_id)),
+        ("a journal", layout.journal_prefix(site, backup_id)),
+    ):
+        if not is_empty(store, prefix):
+            yield word, None
+
+
+def find_traces_anywhere(store: ObjectStore, backup_id: BackupId, site: str | None) -> Traces:
+    """As `find_traces`, for the only site that has something of the session. Raises SourceGone: BackupNotFound,
+    BackupAmbiguous."""
+    sites = [site] if site is not None else list(state.sites(store))
+    found = [each for of in sites if (each := find_traces(store, of, backup_id)) is not None]
+    if not found:
+        raise SourceGone(
+            f"the bank at {store.where()} holds nothing of a backup {backup_id}"
+            f"{'' if site is None else f' of site {site}'};"
+            " `cinderbank bank ls` lists its backups",
+            reason="BackupNotFound",
+        )
+    if len(found) > 1:
+        raise SourceGone(
+            f"{len(found)} sites have something of a backup {backup_id}: {', '.join(each.site for each in found)}."
+            " Select one with --site",
+            reason="BackupAmbiguous",
+        )
+    return found[0]
+
+
+def begin_deletion(store: ObjectStore, left: Traces, keys: Keyring | None) -> VolumeId | None:
+    """Write a tombstone that names the volume, so that the session can be deleted like any backup. Returns the volume.
+
+    Returns None when no backup of this site uses its chunks: then the session can be discarded. Idempotent. Raises
+    Conflict (NeededPerhaps), with the way out, while a backup that may need them cannot be read.
+    """
+    volume_id = left.volume_id or volume_by_borrowers(store, left, keys)
+    if volume_id is None:
+        return None
+    tomb = None
+    with suppress(DataCorrupt):
+        tomb = state.read_tomb(store, left.site, left.backup_id)
+    if tomb is None or tomb.volume_id is None:
+        store.put(layout.tomb(left.site, left.backup_id), Tomb(volume_id, Cause.DELETING).dump())
+    return volume_id
+
+
+def volume_by_borrowers(store: ObjectStore, left: Traces, keys: Keyring | None) -> VolumeId | None:
+    """Return the volume of a backup that names this session's chunks; None when there is no such backup. Raises
+    Conflict (NeededPerhaps) when there is none, but some backups cannot be read."""
+    wanted = SessionRef(left.site, left.backup_id)
+    seen: set[SealKey] = set()
+    unsure: tuple[BackupId, str] | None = None
+    for place in redundancy.both(layout.backups_prefix(left.site)):
+        for row in store.list_keys(place):
+            known = layout.parse_backup_object(layout.first(row.key))
+            if known is None or known.backup in seen:
+                continue
+            key = known.backup
+            seen.add(key)
+            if key.backup_id == left.backup_id:
+                continue
+            why = "its manifest is lost"
+            try:
+                read = state.read_manifest(store, *key, keys)
+                if read is not None and wanted in read[0].sessions:
+                    return key.volume_id
+            except (DataCorrupt, InvalidSpec, Unsupported) as error:
+                read, why = None, error.message
+            if read is None:
+                unsure = unsure or (key.backup_id, why)
+    for row in store.list_keys(layout.folder(left.site, "seals")) if unsure is None else ():
+        seal = layout.parse_seal(row.key)
+        if (
+            seal is not None
+            and seal not in seen
+            and not state.has_tomb(store, *seal.session)
+            and state.is_sealed_ok(store, seal)
+        ):
+            unsure = seal.backup_id, "its manifest is lost"
+            break
+    if unsure is None:
+        return None
+    backup_id, why = unsure
+    raise Conflict(
+        f"the volume of session {left.backup_id} is not known, so any backup of site {left.site} may need its"
+        f" chunks, and backup {backup_id} cannot be read: {why}. `cinderbank bank repair --run` repairs it, or"
+        f" `cinderbank bank delete {backup_id} --site {left.site} --yes` deletes it; then delete {left.backup_id} again",
+        reason="NeededPerhaps",
+    )

@@ -1,0 +1,1 @@
+"""The ObjectStore interface, and helpers for any store. The implementations are in `cinderbank.stores`."""

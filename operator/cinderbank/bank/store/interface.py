@@ -1,0 +1,283 @@
+"""The interface to the object store that holds a bank, and helpers for its clock, time limits and parallel requests.
+
+Keys are relative to the bank; the implementation adds bucket and prefix. The store MUST be linearizable per key, and a
+LIST MUST show every PUT that ended before the LIST began. Every method MAY raise what `ports.Bank` names. The
+implementation retries failed requests itself; the bank never does. Every method is idempotent.
+
+An object counts as absent, and a listing as complete, only when the store itself says so. For anything that only looks
+like it (an empty 404, the page of a proxy, half a listing) the implementation MUST raise Unavailable: deletions rely on
+it.
+
+The age of an object is measured by the clock of the store, so that a site whose clock is wrong ends no session too
+early.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections import deque
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from functools import partial
+from itertools import chain, islice
+from typing import Protocol, TypeVar, runtime_checkable
+
+from cinderbank.bank import layout
+from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unavailable
+
+T = TypeVar("T")
+Item = TypeVar("Item")
+Buffer = bytes | bytearray | memoryview
+Body = Buffer | tuple[Buffer, ...]
+"""The content of one object: its bytes, or pieces that follow one another."""
+MAX_CONTROL_BYTES = 64 * 1024
+"""The maximum size of an intent, a seal, a tombstone and bank.json; a larger object was not written by us."""
+BATCH_KEYS = 1000
+"""The maximum number of keys in one delete request."""
+
+
+@dataclass(frozen=True, slots=True)
+class Listed:
+    """One row of a listing: an object, or (with a delimiter) a common prefix."""
+
+    key: str
+    size_bytes: int = 0
+    is_prefix: bool = False
+    last_modified: datetime | None = field(default=None, compare=False)
+    """When the object was last written, by the store's own clock (timezone-aware). None for a prefix, or when the store
+    does not say. Use it for ages only, never for order."""
+    storage_class: str = field(default="", compare=False)
+    """As the store names it; empty when it does not."""
+
+
+@dataclass(frozen=True, slots=True)
+class Peeked:
+    """The beginning of an object."""
+
+    first_bytes: bytes
+    expires: bool = False
+    """True when it was restored from an archive for a limited time."""
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteFailure:
+    """One key that the store refused to delete, and would refuse again."""
+
+    key: str
+    code: str
+
+
+def joined(body: Body) -> bytes:
+    """Return all bytes of a body; they are copied unless the body is a `bytes` object."""
+    return b"".join(body) if isinstance(body, tuple) else bytes(body)
+
+
+def body_bytes(body: Body) -> int:
+    return sum(map(len, body)) if isinstance(body, tuple) else len(body)
+
+
+ARCHIVED_REASON = "BankObjectArchived"
+
+
+class DataWithheld(DataCorrupt):
+    """The data is not damaged, and can be read again once somebody has brought back its key, or the object from an archive.
+    Until then it is treated as damaged data, but no message suggests to delete it."""
+
+
+class ObjectStore(Protocol):
+    """One flat namespace of objects, such as a prefix of an S3 bucket."""
+
+    def where(self) -> str:
+        """Return endpoint, bucket and prefix, for messages; contains no secret."""
+
+    def get(self, key: str, max_bytes: int) -> bytes | None:
+        """Return the whole object, or None when the store says that it is absent. Raises DataCorrupt, before the body
+        is read, when it is larger than `max_bytes`; DataWithheld when it is in an archive."""
+
+    def head(self, key: str) -> int | None:
+        """Return the size of the object in bytes, or None when it is absent."""
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        """Store the object atomically. Raises StoreFull when there is no room. Returns False when `if_absent` is set
+        and the object exists: this very call may have written it, when a retry sent it twice, so the caller MUST read
+        and compare before it decides anything. A store that does not support the condition overwrites the object, and
+        True is returned."""
+
+    def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
+        """Delete up to 1000 keys and return those that the store refused to delete. Absent keys count as deleted. Works
+        on a full store."""
+
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+        """Yield every object under the prefix; memory does not grow with their number. Objects come in the order of
+        their keys; common prefixes may come after the objects of their page."""
+
+
+@runtime_checkable
+class PeekingStore(Protocol):
+    """A store that can return the beginning of an object alone."""
+
+    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+        """See the function `peek`."""
+
+
+def peek(store: ObjectStore, row: Listed, count_bytes: int) -> Peeked | None:
+    """Return the first bytes of a listed object; None when it is absent. Raises what `get` raises."""
+    if isinstance(store, PeekingStore):
+        return store.peek(row, count_bytes)
+    body = store.get(row.key, row.size_bytes)
+    return None if body is None else Peeked(body[:count_bytes])
+
+
+def first_versions(store: ObjectStore) -> ObjectStore | None:
+    """For a view of the past (`bank.history.point_in_time`): each object as it was first written. Chunks, index, keys and bank.json
+    may be taken from there, so a backup can be read even if a thief had hit them before it was sealed."""
+    found: ObjectStore | None = getattr(store, "originals", None)
+    return found
+
+
+def is_empty(store: ObjectStore, *prefixes: str) -> bool:
+    """Return True when no object exists under any of these prefixes. Sends one LIST for each."""
+    return all(next(iter(store.list_keys(prefix)), None) is None for prefix in prefixes)
+
+
+def delete_or_raise(store: ObjectStore, keys: Sequence[str]) -> None:
+    """Delete up to 1000 keys. Raises Forbidden when the store refused one of them (an object lock, a policy)."""
+    failures = store.delete_many(keys) if keys else []
+    if failures:
+        raise Forbidden(
+            f"the bank at {store.where()} refused to delete {len(failures)} of {len(keys)} objects "
+            f"({failures[0].code}: {failures[0].key}); look for an object lock or a bucket policy, or check the permissions"
+            " of a directory",
+            reason="BankAccessDenied",
+        )
+
+
+@contextmanager
+def deleted_at_the_end(store: ObjectStore, *keys: str) -> Iterator[None]:
+    """Delete these temporary objects. If the block fails, its error counts: that of the deletion would say less."""
+    try:
+        yield
+    except BaseException:
+        with suppress(CinderbankError):
+            delete_or_raise(store, keys)
+        raise
+    delete_or_raise(store, keys)
+
+
+def _threads(at_once: int) -> Executor:
+    return ThreadPoolExecutor(at_once, thread_name_prefix="bank")
+
+
+THREADS: ContextVar[Callable[[int], Executor]] = ContextVar("THREADS", default=_threads)
+"""Makes what runs the calls of `side_by_side`. A simulation sets its own, to choose their order or to count them."""
+
+
+def side_by_side(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generator[Future[T]]:
+    """Run these calls in `at_once` threads, and yield their futures in the same order. `calls` is read while the results
+    are taken, so memory holds `at_once` results. Close the generator to leave out what has not begun."""
+    pool, running = THREADS.get()(at_once), deque[Future[T]]()
+    try:
+        for call in calls:
+            running.append(pool.submit(call))
+            if len(running) >= at_once:
+                yield running.popleft()
+        while running:
+            yield running.popleft()
+    finally:
+        pool.shutdown(cancel_futures=True)
+
+
+def for_each(call: Callable[[Item], T], items: Iterable[Item], at_once: int = 8) -> list[T]:
+    """Return the result of `call` for each item, in their order. The calls run side by side, so their order MUST NOT
+    matter. Raises the error of the first item that has one. No call is running any more when it returns or raises."""
+    rest = iter(items)
+    first = list(islice(rest, 2))
+    if len(first) < 2:
+        return [call(item) for item in first]
+    with closing(side_by_side((partial(call, item) for item in chain(first, rest)), at_once)) as results:
+        return [result.result() for result in results]
+
+
+class OutOfTime(Unavailable):
+    """Reading the bank took too long; a later attempt may be faster."""
+
+    default_reason = "BankTooSlow"
+
+
+class TimedStore:
+    """Wraps a store: reads and listings raise OutOfTime once `seconds` have passed since this object was created."""
+
+    def __init__(self, store: ObjectStore, now: Callable[[], datetime], seconds: float) -> None:
+        self._store = store
+        self.originals = first_versions(store)
+        self._now = now
+        self._seconds = seconds
+        self._ends_at = now() + timedelta(seconds=seconds)
+
+    def _check(self) -> None:
+        if self._now() >= self._ends_at:
+            raise OutOfTime(
+                f"the bank at {self._store.where()} was read for {self._seconds:.0f} s, and that was not"
+                " enough: the store is slow, or the bank holds very many objects"
+            )
+
+    def where(self) -> str:
+        return self._store.where()
+
+    def get(self, key: str, max_bytes: int) -> bytes | None:
+        self._check()
+        return self._store.get(key, max_bytes)
+
+    def head(self, key: str) -> int | None:
+        self._check()
+        return self._store.head(key)
+
+    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+        self._check()
+        return peek(self._store, row, count_bytes)
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        return self._store.put(key, body, if_absent)
+
+    def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
+        return self._store.delete_many(keys)
+
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+        self._check()
+        for row in self._store.list_keys(prefix, delimiter, start_after):
+            self._check()  # rows that the caller skips take time too
+            yield row
+
+
+def is_older(moment: datetime | None, age: timedelta, now: datetime) -> bool:
+    """Return True when `moment` is more than `age` before `now`; False when the store gave no time."""
+    return moment is not None and now - moment > age
+
+
+def touch(store: ObjectStore, key: str, body: bytes) -> datetime:
+    """Write an object and return the time of that by the store's clock. Raises Unavailable when the store does not tell
+    it."""
+    store.put(key, body)
+    for row in store.list_keys(key):
+        if row.key == key and row.last_modified is not None:
+            return row.last_modified
+    raise Unavailable(
+        f"the store at {store.where()} does not list an object that was just written, or not when that"
+        " was; a bank needs one cluster with list-after-write",
+        reason="BankUnavailable",
+    )
+
+
+def ask_clock(store: ObjectStore, site: str) -> tuple[datetime, bool]:
+    """Return the store's time, and whether the store honours If-None-Match. Sends a few small requests and leaves no
+    object behind."""
+    token = str(uuid.uuid4())
+    key, body = layout.probe(site, token), token.encode()
+    with deleted_at_the_end(store, key):
+        now = touch(store, key, body)
+        stored = store.put(key, body + b"2", if_absent=True)
+        return now, not stored and store.get(key, MAX_CONTROL_BYTES) == body

@@ -1,0 +1,108 @@
+"""Keeps a second copy of small objects, so that the loss or damage of one object costs no backup.
+
+These objects have two copies: bank.json, wrapped keys, seals, manifests, index parts, rolls and reports of damage. The
+second one has the same bytes at `layout.second(key)`. It is read when the first one is lost or damaged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
+from typing import TypeVar
+
+from cinderbank.bank import layout
+from cinderbank.bank.store.interface import BATCH_KEYS, ObjectStore
+from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Unsupported
+
+T = TypeVar("T")
+DAMAGE = (DataCorrupt, Unsupported, InvalidSpec)
+"""The errors that damage can cause: a changed bit in the header of an envelope can name another version, or a missing
+key."""
+
+
+def read(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], T]) -> T | None:
+    """Return the object at `key`, parsed by `parse`; None when neither copy exists.
+
+    Sends one request, and a second one only when the first copy is lost or `parse` raises one of DAMAGE. Raises the
+    error of the first copy when no copy can be read.
+    """
+    damage: CinderbankError | None = None
+    for place in both(key):
+        try:
+            body = store.get(place, max_bytes)
+            if body is not None:
+                return parse(body)
+        except DAMAGE as error:
+            damage = damage or error
+    if damage is not None:
+        raise damage
+    return None
+
+
+def put(store: ObjectStore, key: str, body: bytes) -> None:
+    """Store both copies, the second one first: when the first exists, both do. Idempotent."""
+    store.put(layout.second(key), body)
+    store.put(key, body)
+
+
+def mend(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], object]) -> list[str]:
+    """Restore the copy that is lost, or that `parse` finds damaged, from the other one. Returns the keys written.
+
+    Sends two GETs. Writes nothing when neither copy exists. Raises the first copy's DataCorrupt when both are damaged.
+    An object that is being deleted at the same time may be restored by this: the caller MUST check, and delete it
+    again.
+    """
+    whole, bad = compare(store, key, max_bytes, parse)
+    if whole is None:
+        if damage := next(filter(None, bad.values()), None):
+            raise damage
+        return []
+    for place in bad:
+        store.put(place, whole)
+    return list(bad)
+
+
+def compare(
+    store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], object]
+) -> tuple[bytes | None, dict[str, DataCorrupt | None]]:
+    """Return the bytes of a copy that `parse` accepts, and the copies that are lost (None) or damaged. Sends two
+    GETs."""
+    whole: bytes | None = None
+    bad: dict[str, DataCorrupt | None] = {}
+    for place in both(key):
+        try:
+            body = store.get(place, max_bytes)
+            if body is None:
+                bad[place] = None
+            else:
+                parse(body)
+                whole = whole or body
+        except DataCorrupt as error:
+            bad[place] = error
+    return whole, bad
+
+
+def both(*keys: str) -> Iterator[str]:
+    """Yield each key, followed by the key of its second copy."""
+    for key in keys:
+        yield key
+        yield layout.second(key)
+
+
+def names(store: ObjectStore, prefix: str) -> set[str]:
+    """Return the key (of the first copy) of each object below a prefix of which at least one copy exists."""
+    return {layout.first(row.key) for place in both(prefix) for row in store.list_keys(place)}
+
+
+def delete(store: ObjectStore, keys: Iterable[str]) -> list[str]:
+    """Delete both copies of these objects, with one request for 500. Returns the keys of those that the store refused
+    to delete."""
+    places, kept = both(*keys), set[str]()
+    while batch := list(islice(places, BATCH_KEYS)):
+        kept.update(layout.first(failure.key) for failure in store.delete_many(batch))
+    return sorted(kept)
+
+
+def is_there(store: ObjectStore, key: str) -> bool:
+    """Return True when at least one copy exists, damaged or not."""
+    return any(store.head(place) is not None for place in both(key))

@@ -1,0 +1,231 @@
+"""The interface to a store that keeps versions of objects and can lock them, and helpers to find versions in listings.
+
+Nothing in a bank needs such a store, except locks (`bank.object_lock.locks`) and reading the bank as it was (`bank.history.point_in_time`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import StrEnum
+from itertools import groupby, islice, takewhile
+from operator import attrgetter
+from typing import Protocol, runtime_checkable
+
+from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, ObjectStore, Peeked, peek
+from cinderbank.errors import Unsupported
+
+PAGE_VERSIONS = 1000
+"""S3 lists so many versions with one request."""
+MOST_VERSIONS = 100
+"""Of one object, that are searched for a lock."""
+NO_IDS = ("null", "")
+"""Of an object that was written while its bucket kept no versions."""
+SKEW = timedelta(minutes=15)
+"""S3 refuses the requests of a site whose clock is further from its own."""
+SEE_THE_PAST = (
+    "If somebody has deleted or overwritten objects, open the bank as it was before: from a snapshot of its directory, or,"
+    " in a bucket with versions, with --at (spec.at of a new BackupBank) and a time from `cinderbank bank history`"
+)
+"""For the messages about a bank that is gone or damaged."""
+
+
+class LockMode(StrEnum):
+    COMPLIANCE = "Compliance"
+    """Nobody can end the lock."""
+    GOVERNANCE = "Governance"
+    """Whoever has the right s3:BypassGovernanceRetention can."""
+
+
+@dataclass(frozen=True, slots=True)
+class Retention:
+    """The lock of one version. `until` is in whole seconds."""
+
+    mode: LockMode
+    until: datetime
+
+    def covers(self, wanted: Retention) -> bool:
+        """True if it protects at least as long and as well."""
+        return self.until >= wanted.until and self.mode in (wanted.mode, LockMode.COMPLIANCE)
+
+
+@dataclass(frozen=True, slots=True)
+class BucketLock:
+    """The object lock configuration of a bucket."""
+
+    is_enabled: bool
+    default_days: int = 0
+    """The retention that the store gives to each new object by itself; 0 for none."""
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """One version of an object, or a delete marker."""
+
+    key: str
+    id: str
+    last_modified: datetime
+    """By the store's clock. Ceph and SeaweedFS set it anew when a lock is extended."""
+    is_marker: bool = False
+    size_bytes: int = 0
+    etag: str = ""
+    storage_class: str = ""
+
+    @property
+    def row(self) -> Listed:
+        return Listed(self.key, self.size_bytes, self.key.endswith("/"), self.last_modified, self.storage_class)
+
+    def looks_like(self, other: Version) -> bool:
+        """True if both have the same bytes. False proves less: under SSE-KMS each version has an ETag of its own."""
+        return (self.is_marker, self.size_bytes, self.etag) == (other.is_marker, other.size_bytes, other.etag)
+
+
+@runtime_checkable
+class VersionedStore(ObjectStore, Protocol):
+    """An ObjectStore whose bucket may keep versions. Each method also raises Unsupported where the store lacks it."""
+
+    def list_versions(self, prefix: str, start_after: str = "") -> Iterator[Version]:
+        """Yield the versions and delete markers below the prefix in the order of their keys, and those of one key newest
+        first. Memory does not grow with their number."""
+
+    def get_version(self, version: Version, max_bytes: int) -> bytes | None:
+        """As `get`."""
+
+    def peek_version(self, version: Version, count_bytes: int) -> Peeked | None:
+        """As `store.peek`."""
+
+    def put_locked(self, key: str, body: Body, retention: Retention, if_absent: bool = False) -> bool:
+        """As `put`. The new version is locked from its first moment."""
+
+    def retention(self, key: str, version_id: str = "") -> Retention | None:
+        """Return the lock of a version, by default of the current one; None if it has none, or does not exist."""
+
+    def retain(self, version: Version, retention: Retention) -> bool:
+        """Set the lock of a version. Returns False if the store refuses: the version has a longer lock or one of the
+        other mode, it is gone, or we lack the right."""
+
+    def bucket_lock(self) -> BucketLock:
+        """Raises Forbidden without the right to read it."""
+
+
+def versioned(store: ObjectStore) -> VersionedStore:
+    """Raises Unsupported for a store that has no such requests."""
+    if not isinstance(store, VersionedStore):
+        raise Unsupported(
+            f"the store at {store.where()} has no versions of objects. Locks, --at and the history of a bank need an S3"
+            " bucket; for a directory, open a snapshot of its file system instead",
+            reason="BankFeatureMissing",
+        )
+    return store
+
+
+def keeps_versions(store: ObjectStore) -> bool:
+    """True once a response of the store has named a version: then each PUT leaves one behind."""
+    return bool(getattr(store, "has_named_version", False))
+
+
+def moves_times(store: ObjectStore) -> bool:
+    """True once a listing of versions has come from a store that sets their time when it extends a lock."""
+    return bool(getattr(store, "moves_times", False))
+
+
+def by_key(store: VersionedStore, prefix: str, start_after: str = "") -> Iterator[tuple[str, Iterator[Version]]]:
+    """Yield each key below the prefix with its versions, newest first. Read these before you ask for the next key."""
+    return groupby(store.list_versions(prefix, start_after), key=attrgetter("key"))
+
+
+def of_key(store: VersionedStore, key: str) -> Iterator[Version]:
+    """Yield the versions of one key, newest first."""
+    return takewhile(lambda each: each.key == key, store.list_versions(key))
+
+
+def oldest(versions: Iterator[Version]) -> Version | None:
+    """Return the first version that is no delete marker."""
+    found = None
+    for each in versions:
+        found = found if each.is_marker else each
+    return found
+
+
+def has_same_bytes(store: VersionedStore, one: Version, other: Version) -> bool:
+    """Reads both only if their sizes are equal and their ETags are not."""
+    if one.is_marker or other.is_marker or one.size_bytes != other.size_bytes:
+        return False
+    if one.looks_like(other):
+        return True
+    body = store.get_version(one, one.size_bytes)
+    return body is not None and body == store.get_version(other, other.size_bytes)
+
+
+def locks_of(store: VersionedStore, key: str) -> Iterator[tuple[Version, Retention]]:
+    """Yield those of the newest MOST_VERSIONS of a key that have a lock. Sends a request for each version."""
+    for version in islice(of_key(store, key), MOST_VERSIONS):
+        if not version.is_marker and (found := store.retention(key, version.id)) is not None:
+            yield version, found
+
+
+def has_locked_twin(store: VersionedStore, version: Version, wanted: Retention) -> bool:
+    """True if any version with the same bytes has this lock, as after a change of the mode."""
+    locked = (each for each, found in locks_of(store, version.key) if found.covers(wanted))
+    return any(has_same_bytes(store, each, version) for each in locked)
+
+
+def require_versions(store: VersionedStore) -> None:
+    """Raise Unsupported (BankHasNoVersions) if the store says that this bucket has never kept versions. Its past would
+    look as if all that was deleted had never existed."""
+    if getattr(store, "is_unversioned", bool)():
+        raise Unsupported(
+            f"the bucket of {store.where()} keeps no versions, so the bank cannot be read as it was. `cinderbank bank"
+            " check` without `at` shows what is left; the rest can come only from a copy in another bank",
+            reason="BankHasNoVersions",
+        )
+
+
+def folder_of(key: str) -> str:
+    """Return the prefix that lists this key with its neighbours; the key itself at the top of the bank."""
+    return key[: key.rfind("/") + 1] or key
+
+
+def versions_of(store: VersionedStore, keys: Iterable[str]) -> Iterator[tuple[str, Iterator[Version]]]:
+    """As `by_key`, for these keys, which must be sorted. A key without versions has none. Sends one LIST for 1000
+    neighbours, and never much more than one for each key."""
+    for folder, wanted in groupby(keys, key=folder_of):
+        listing: Iterator[tuple[str, Iterator[Version]]] | None = None
+        at: tuple[str, Iterator[Version]] | None = ("", iter(()))
+        for key in wanted:
+            skipped = 0
+            while at is not None and at[0] < key:
+                if listing is None or skipped == PAGE_VERSIONS:
+                    listing = by_key(store, folder, key[:-1] if len(key) > len(folder) else "")
+                at, skipped = next(listing, None), skipped + 1
+            yield at if at is not None and at[0] == key else (key, iter(()))
+
+
+class Forwarding:
+    """An ObjectStore that passes every request on. A subclass changes some."""
+
+    def __init__(self, store: VersionedStore) -> None:
+        self.inner = store
+        self.line = getattr(store, "line", None)
+
+    def where(self) -> str:
+        return self.inner.where()
+
+    def get(self, key: str, max_bytes: int) -> bytes | None:
+        return self.inner.get(key, max_bytes)
+
+    def head(self, key: str) -> int | None:
+        return self.inner.head(key)
+
+    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+        return peek(self.inner, row, count_bytes)
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        return self.inner.put(key, body, if_absent)
+
+    def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
+        return self.inner.delete_many(keys)
+
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+        return self.inner.list_keys(prefix, delimiter, start_after)

@@ -1,0 +1,536 @@
+"""Checks whether backups are complete and undamaged, and which bytes are lost.
+
+Backups are checked volume by volume: only backups of one volume share chunks, so each shared chunk is checked once, and
+the results are dropped with the volume. Memory: some 300 bytes for each backup of the bank, one bit for each chunk of
+one volume's backups, one index part, the manifests of a few backups, and the chunks in flight.
+
+Damage means that the store lost or changed data. When the store cannot be reached, the check fails instead. Missing
+objects that can be repaired (`bank.maintenance.repair`) are reported as flaws, with the command that repairs them.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections import defaultdict, deque
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import Executor, Future
+from contextlib import closing
+from dataclasses import dataclass, field
+from datetime import timedelta
+from enum import StrEnum
+from functools import partial
+from hashlib import blake2b
+from itertools import groupby
+from math import ceil
+from uuid import uuid4
+
+from cinderbank.bank import layout
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.catalog.listing import Filter
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.chunk import may_be_chunk
+from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, ObjectSet, StoredObject
+from cinderbank.bank.layout import AttemptRef
+from cinderbank.bank.maintenance.repair import CopiesCompared, Flaw, Kind, Repair
+from cinderbank.bank.metadata import damage_reports, state
+from cinderbank.bank.metadata.chunk_presence import ChunkListing
+from cinderbank.bank.metadata.damage_reports import Damage, Ledger, Ranges
+from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.concurrency import MOST_CHUNKS
+from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, first_versions, side_by_side
+from cinderbank.bank.store.parallel import Flight
+from cinderbank.bank.verify.lock_check import LockCheck
+from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
+from cinderbank.facts import BackupId, VolumeId
+from cinderbank.ports.jobs import CheckProgress
+
+log = logging.getLogger(__name__)
+
+LOCK_SAMPLE_PERCENT = 1.0
+
+
+class Level(StrEnum):
+    """How thorough the check is; each level includes the one before it."""
+
+    MANIFEST = "manifest"
+    """Reads seal, manifest and every index part, and compares hashes."""
+    EXISTENCE = "existence"
+    """Also checks that every chunk exists, has a possible size and can be read (`bank.metadata.chunk_presence`)."""
+    SAMPLE = "sample"
+    """Also reads some of the chunks and compares their hashes."""
+    FULL = "full"
+    """Reads all chunks and packs once. Chunks with patches of the newest backup of each volume are also put together."""
+
+
+class Outcome(StrEnum):
+    OK = "ok"
+    DAMAGED = "damaged"
+    UNCHECKED = "unchecked"
+    """No damage was found, but the backup was not shown to be whole: it is of a newer version, in an archive, or
+    encrypted with a key that is missing here."""
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """What to check. `sample_percent` and `seed` are for level `sample`; the same seed selects the same chunks."""
+
+    level: Level
+    wanted: Filter = field(default_factory=Filter)
+    backup_id: BackupId | None = None
+    sample_percent: float = 100.0
+    seed: int = 0
+    workers: int | None = 2
+    """The number of chunks that are read at once. None: it follows the distance."""
+
+    @property
+    def covers_all(self) -> bool:
+        return self.backup_id is None and self.wanted == Filter()
+
+    def is_sampled(self, ref: AttemptRef, index: int) -> bool:
+        """Return True when this chunk is to be read."""
+        if self.level is not Level.SAMPLE:
+            return self.level is Level.FULL
+        return self._is_among(ref, index, self.sample_percent)
+
+    def has_lock_checked(self, ref: AttemptRef, index: int) -> bool:
+        return self.is_sampled(ref, index) or self._is_among(ref, index, LOCK_SAMPLE_PERCENT)
+
+    def _is_among(self, ref: AttemptRef, index: int, percent: float) -> bool:
+        # Chunks are hashed onto a ring. Each seed selects an arc of it, and the next seed the arc after that.
+        name = f"{ref.site}/{ref.backup_id}/{ref.attempt}/{index}"
+        place = int.from_bytes(blake2b(name.encode(), digest_size=8).digest(), "little")
+        arc = ceil(percent / 100.0 * 2**64)
+        return (place - self.seed * arc) % 2**64 < arc
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """The result for one backup. Ranges are in chunks; `chunk_bytes` and `size_bytes` (None when the manifest cannot
+    be read) convert them to bytes."""
+
+    site: str
+    backup_id: BackupId
+    volume_id: VolumeId
+    outcome: Outcome
+    problem: str = ""
+    missing: Ranges = field(default_factory=Ranges)
+    bad: Ranges = field(default_factory=Ranges)
+    chunk_bytes: int = 0
+    size_bytes: int | None = None
+
+    def lost(self) -> Iterator[tuple[int, int]]:
+        """Yield first and last byte of each range of the volume that cannot be restored, in order."""
+        both = Ranges([*self.missing, *self.bad])
+        for first, last in both:
+            end = (last + 1) * self.chunk_bytes
+            yield first * self.chunk_bytes, min(end, self.size_bytes or end) - 1
+
+    def lost_bytes(self) -> int:
+        return sum(last - first + 1 for first, last in self.lost())
+
+
+PROGRESS_CHUNKS = 256
+MISSING, BAD = "missing", "bad"
+DOUBTED = "a restore drill got other bytes than this backup has; only level full shows whether the bank is at fault"
+NAMED_BY = 2
+"""When at least this many chunks name a missing data key, the key was lost. A single chunk may be damaged instead: one
+changed bit in its header names another key, which may never have existed."""
+
+NEAR_CHUNKS = max(4, min(8, os.cpu_count() or 1))
+"""So many chunks are read at once beside the store."""
+OPENED_AHEAD = 8
+"""The number of backups that are opened while another one is checked: a bank with many small backups would otherwise
+wait for each of their small objects."""
+INDEX_AHEAD_BYTES = 2 << 20
+"""The index of such a backup is read ahead too, up to this size."""
+
+
+class SharedChunks:
+    """The results for the objects of one volume's backups, so that each is checked once."""
+
+    def __init__(self, listing: ChunkListing) -> None:
+        self.listing = listing
+        self.lost: dict[str, Damage] = {}
+        """Lost chunks by MISSING, BAD, or the message that names their missing data key."""
+        self.withheld = Damage()
+        """Chunks that are in an archive, or whose data key none of our keys opens."""
+        self.why_withheld: dict[AttemptRef, str] = {}
+        self.chosen = ObjectSet()
+        """Full objects that this check must read."""
+        self.intact = ObjectSet()
+        """Chunks that were right, by the attempt of their last object. So all that further patches leave of them is right."""
+        self.put_together = ObjectSet()
+        """Chunks that were read, by the attempt of their last object."""
+        self._seen = ObjectSet()
+
+    def is_new(self, ref: AttemptRef, index: int) -> bool:
+        """Return True the first time for each object."""
+        return self._seen.add(ref, index)
+
+
+Refusals = dict[StoredObject, CinderbankError]
+
+
+def _refusal(read: Callable[[], object]) -> CinderbankError | None:
+    try:
+        read()
+    except (DataCorrupt, InvalidSpec) as error:
+        found = error.__cause__ if isinstance(error.__cause__, DataWithheld) else error
+        # A new error, as the traceback of this one holds the chunk.
+        return type(found)(found.message, reason=found.reason)
+    return None
+
+
+@dataclass(slots=True)
+class _Lost:
+    """The same chunks by their place in the volume, and by the attempt that stored them."""
+
+    places: Ranges = field(default_factory=Ranges)
+    chunks: Damage = field(default_factory=Damage)
+
+
+@dataclass(eq=False, repr=False)
+class BackupCheck:
+    """Checks one backup. Afterwards `damage` holds its lost chunks, by the attempt that stored them."""
+
+    _checker: Checker
+    _pool: Executor
+    _shared: SharedChunks
+    _reader: BackupReader
+    _is_newest: bool = True
+
+    def __post_init__(self) -> None:
+        self._reading: deque[tuple[Entry, Sequence[StoredObject], Mapping[StoredObject, int], Future[Refusals]]]
+        self._reading = deque()
+        """Chunks, those of their objects that are being read, and the sizes of those that are new."""
+        self._group = self._refused_at = -1
+        """The present group, and the last chunk that is known not to be readable."""
+        self._new_packs: set[StoredObject] = set()
+        """The packs of this group that are read: each of their chunks needs the result."""
+        self._lost: defaultdict[str, _Lost] = defaultdict(_Lost)
+        """Lost chunks of this backup, as in `SharedChunks.lost`."""
+        self._why_withheld = ""
+        self.damage = Damage()
+
+    def check(self, key: layout.SealKey) -> Verdict:
+        """Run the check. It continues after what cannot be read: later backups rely on the result for each chunk that
+        was seen. Raises outages."""
+        geometry, problem, number, unknown = self._reader.geometry, "", -1, Ranges()
+        try:
+            for number, entry in enumerate(self._reader.entries()):
+                if number % PROGRESS_CHUNKS == 0:
+                    self._checker.progress(number / geometry.chunk_count)
+                if not entry.is_hole:
+                    self._chunk(entry)
+        except (DataWithheld, Unsupported, InvalidSpec) as error:
+            self._why_withheld = error.message
+        except DataCorrupt as error:
+            problem, self._checker.ledger.is_blind = error.message, True
+            # Without the index the remaining chunks cannot be found.
+            if number + 1 < geometry.chunk_count:
+                unknown.add(number + 1, geometry.chunk_count - 1)
+        while self._reading:
+            self._take(*self._reading.popleft())
+        missing, bad = self._sort_lost()
+        if self._why_withheld:
+            self._checker.ledger.is_blind = True
+        if not problem and (missing or bad):
+            problem = f"{missing.count()} chunks are missing, {bad.count()} are damaged"
+        return Verdict(
+            *key,
+            Outcome.DAMAGED if problem else Outcome.UNCHECKED if self._why_withheld else Outcome.OK,
+            "; ".join(filter(None, (problem, self._why_withheld))),
+            Ranges([*missing, *unknown]),
+            bad,
+            geometry.chunk_bytes,
+            geometry.size_bytes,
+        )
+
+    def _sort_lost(self) -> tuple[Ranges, Ranges]:
+        """Fill `damage`, and return the missing and the bad chunks. Those whose data key is lost are neither."""
+        missing, bad = Ranges(), Ranges()
+        for why, lost in self._lost.items():
+            if why not in (MISSING, BAD) and sum(each.count() for each in lost.chunks.chunks.values()) >= NAMED_BY:
+                self._why_withheld = why
+                continue
+            self.damage.add_all(lost.chunks)
+            for first, last in lost.places:
+                (missing if why == MISSING else bad).add(first, last)
+        return missing, bad
+
+    def _chunk(self, entry: Entry) -> None:
+        """Each object is read once. A chunk is put together when its full object is read, and in the newest backup of its
+        volume. Otherwise only its new packs are read: each has a hash of its own."""
+        full, *packs = objects = self._reader.manifest.objects(entry)
+        shared, index, last = self._shared, entry.index, objects[-1].ref
+        if index // GROUP_CHUNKS != self._group:
+            self._group, self._new_packs = index // GROUP_CHUNKS, set()
+        sizes = {each: size for at, each in enumerate(objects) if (size := self._look_up(each, index, is_pack=at > 0))}
+        self._new_packs.update(sizes.keys() - {full})
+        if full in sizes:
+            shared.chosen.add(full.ref, index)
+        is_due = shared.chosen.has(full.ref, index) and not any(shared.intact.has(each.ref, index) for each in objects)
+        if packs and self._is_newest:
+            # Only with what the older backups have read, too: they have their verdicts already.
+            is_due |= all(self._checker.plan.is_sampled(each.ref, each.number) for each in objects)
+        is_whole = is_due and index != self._refused_at and shared.put_together.add(last, index)
+        if wanted := [each for each in packs if is_whole or each in self._new_packs] + [full] * is_whole:
+            while self._reading and (self._reading[0][-1].done() or len(self._reading) >= 2 * MOST_CHUNKS):
+                self._take(*self._reading.popleft())
+            self._reading.append((entry, wanted, sizes, self._pool.submit(self._read, entry, wanted)))
+
+    def _look_up(self, stored: StoredObject, index: int, *, is_pack: bool) -> int | None:
+        """Note what is known of an object of chunk `index` without reading it. Returns its size if it is new, and is to
+        be read."""
+        plan, (ref, number, stated_bytes) = self._checker.plan, stored
+        suspect = self._checker.ledger.known.has_chunk(ref, number)
+        if plan.level is Level.MANIFEST:
+            if suspect:
+                self._is_lost(stored, index, BAD)
+            return None
+        if not self._shared.is_new(ref, number):
+            for why, chunks in self._shared.lost.items():
+                if chunks.has_chunk(ref, number):
+                    self._is_lost(stored, index, why)
+            if self._shared.withheld.has_chunk(ref, number):
+                self._why_withheld, self._refused_at = self._shared.why_withheld[ref], index
+            return None
+        self._checker.tally.chunks += 1
+        size_bytes = self._shared.listing.size_of(ref, number)
+        if not may_be_chunk(size_bytes, self._reader.geometry.most_plain_bytes(index, is_pack=is_pack)):
+            if self._has_first_version(stored):
+                return stated_bytes
+            self._is_lost(stored, index, MISSING if size_bytes is None else BAD)
+        # A size that differs from the index is no proof of damage, but a reason to read the chunk.
+        elif suspect or size_bytes != stated_bytes or plan.is_sampled(ref, number):
+            return size_bytes
+        elif refusal := self._shared.listing.access(ref, number, self._reader.keys).refusal:
+            if self._has_first_version(stored):
+                return stated_bytes
+            self._is_refused(stored, index, refusal)
+        return None
+
+    def _has_first_version(self, stored: StoredObject) -> bool:
+        """In the past, only a read shows whether such an object is lost."""
+        originals = first_versions(self._checker.bank.store)
+        return originals is not None and originals.head(stored.key) is not None
+
+    def _read(self, entry: Entry, objects: Sequence[StoredObject]) -> Refusals:
+        """Read these packs of a chunk; then all of it, if its full object is the last one. Returns no bytes, which would
+        wait in memory for their turn."""
+        full = self._reader.manifest.objects(entry)[0]
+        packs = [each for each in objects if each != full]
+        read_all = partial(self._reader.read_patches, packs=packs) if full not in objects else self._reader.read_chunk
+        if not (refusal := _refusal(partial(read_all, entry))):
+            return {}
+        # The reader remembers lost packs, so finding the culprit seldom costs a request.
+        of_packs = ((each, _refusal(partial(self._reader.read_patches, entry, (each,)))) for each in packs)
+        return {each: why for each, why in of_packs if why} or {objects[-1]: refusal}
+
+    def _take(
+        self, entry: Entry, objects: Sequence[StoredObject], sizes: Mapping[StoredObject, int], result: Future[Refusals]
+    ) -> None:
+        checker, shared, refusals = self._checker, self._shared, result.result()
+        full = self._reader.manifest.objects(entry)[0]
+        for each in objects:
+            checker.tally.chunks_read += each in sizes
+            if each in refusals:
+                self._is_refused(each, entry.index, refusals[each])
+            elif each != full or not refusals:
+                checker.tally.bytes_read += sizes.get(each, 0)
+                # A backup that is not checked now may need the blocks that patches hide.
+                if each != full or not entry.packs or checker.plan.covers_all:
+                    checker.ledger.is_good(each.ref, each.number)
+        if full in objects and not refusals:
+            shared.intact.add(self._reader.manifest.objects(entry)[-1].ref, entry.index)
+
+    def _is_refused(self, stored: StoredObject, index: int, error: CinderbankError) -> None:
+        """Record why a listed object cannot be read."""
+        if error.reason == ARCHIVED_REASON or isinstance(error, InvalidSpec):
+            self._shared.withheld.add_chunk(stored.ref, stored.number)
+            self._why_withheld = self._shared.why_withheld.setdefault(stored.ref, error.message)
+            self._refused_at = max(self._refused_at, index)
+            if self._checker.ledger.known.has_chunk(stored.ref, stored.number):
+                self._is_lost(stored, index, BAD)
+        elif isinstance(error, DataWithheld):
+            self._is_lost(stored, index, error.message)
+        else:
+            is_there = self._checker.bank.store.head(stored.key) is not None
+            self._is_lost(stored, index, BAD if is_there else MISSING)
+
+    def _is_lost(self, stored: StoredObject, index: int, why: str) -> None:
+        self._refused_at = max(self._refused_at, index)
+        self._lost[why].places.add(index)
+        self._lost[why].chunks.add_chunk(stored.ref, stored.number)
+        self._shared.lost.setdefault(why, Damage()).add_chunk(stored.ref, stored.number)
+
+
+REPORT_AFTER = timedelta(minutes=10)
+"""How often found damage is written to the bank; also when a report is full. A check of a large bank takes days."""
+
+
+@dataclass(eq=False, repr=False)
+class Checker:
+    """Runs one check. `on_verdict` is called for every backup, `on_flaw` for other missing objects, `on_progress` now
+    and then; all on the caller's thread."""
+
+    bank: StoredBank
+    plan: Plan
+    on_verdict: Callable[[Verdict], None]
+    on_flaw: Callable[[Flaw], None] = lambda flaw: None
+    on_progress: Callable[[CheckProgress], None] = lambda tally: None
+
+    def __post_init__(self) -> None:
+        self._store = self.bank.store
+        self._reported_at = self.bank.now()
+        self._backups_total = 0
+        self._doubted: list[BackupId] = []
+        of_chunks = None if self.plan.level is Level.MANIFEST else self.plan.has_lock_checked
+        self._locks = LockCheck(self._store, self.bank.now(), of_chunks)
+        self.ledger = Ledger()
+        self.tally = CheckProgress()
+        self.reports_kept: list[str] = []
+        """Damage reports that are out of date, but which the store refused to delete."""
+
+    @property
+    def problems(self) -> list[str]:
+        """Messages about damage reports: those that cannot be read or deleted, and those that this level cannot judge."""
+        kept = "reports damage that was repaired, but the store refused to delete it"
+        doubts = (f"backup {each}: {DOUBTED}" for each in self._doubted)
+        return [*self.ledger.unreadable.values(), *doubts, *(f"{key} {kept}" for key in self.reports_kept)]
+
+    def run(self) -> CheckProgress:
+        """Check everything that the plan selects. Writes damage reports unless the bank is ReadOnly.
+
+        Idempotent. Raises SourceGone (BackupNotFound) when the selected backup does not exist, and what the store
+        raises: an incomplete check has no result.
+        """
+        self.bank.open()
+        self.ledger = Ledger.read(self._store)
+        keys = self._keys()
+        self._backups_total = len(keys)
+        # Sorted by volume, oldest first: bases come before the backups that borrow from them.
+        keys.sort(key=lambda key: (key.volume_id, key.backup_id))
+        newest = set({(key.site, key.volume_id): key for key in keys}.values())
+        self._look_for_flaws(keys)
+        readers = side_by_side((partial(self._open, key) for key in keys), OPENED_AHEAD)
+        with closing(readers):
+            for _, of_volume in groupby(keys, key=lambda key: key.volume_id):
+                self._volume(list(of_volume), readers, newest)
+        if not self.bank.read_only:
+            covers_all = self.plan.covers_all and self.plan.level is not Level.MANIFEST
+            reads_all = self.plan.level is Level.FULL
+            self.reports_kept = self.ledger.settle(
+                self._store, covers_all=covers_all, reads_all=reads_all, put=self._put_report
+            )
+        self.tally.percent = 100.0
+        self.on_progress(self.tally)
+        return self.tally
+
+    def _open(self, key: layout.SealKey) -> BackupReader:
+        reader = BackupReader.open(self._store, *key.session, self.bank.keys, key.volume_id)
+        reader.read_ahead(INDEX_AHEAD_BYTES)
+        return reader
+
+    def _prefetch(self, shared: SharedChunks, sessions: Iterable[layout.SessionRef]) -> None:
+        if self.plan.level is not Level.MANIFEST:
+            shared.listing.prefetch(sessions)
+
+    def _keys(self) -> list[layout.SealKey]:
+        wanted = self.plan.backup_id
+        if wanted is None:
+            return list(listing.sealed_keys(self._store, self.plan.wanted))
+        found = [
+            key
+            for site in state.sites(self._store)
+            if self.plan.wanted.site in (None, site) and (key := state.existing(self._store, site, wanted)) is not None
+        ]
+        if not found:
+            why = f"{self._store.where()} holds no backup {wanted}; `cinderbank bank repair` finds lost seals"
+            raise SourceGone(why, reason="BackupNotFound")
+        return found
+
+    def _look_for_flaws(self, keys: Sequence[layout.SealKey]) -> None:
+        if self.plan.covers_all:
+            flaws = Repair(self._store, self.bank.keys, self.bank.now(), mends=False).run()
+        else:
+            compared = CopiesCompared(self._store, self.bank.keys, reads_all=True)
+            flaws = (flaw for key in keys for flaw in compared.of_backup(key))
+        single = 0
+        for flaw in flaws:
+            if flaw.kind is Kind.MANIFEST:
+                continue  # the check of that backup reports it
+            if not flaw.is_loss:
+                single += 1
+                continue
+            self.ledger.is_blind = self.ledger.is_blind or flaw.kind is not Kind.COPY
+            self._tell_flaw(flaw)
+        if single:
+            log.warning("%d objects of cinderbank 0.1.0 have no second copy yet; maintenance writes them", single)
+
+    def _volume(
+        self, keys: Sequence[layout.SealKey], readers: Iterator[Future[BackupReader]], newest: Container[layout.SealKey]
+    ) -> None:
+        shared, broken = SharedChunks(ChunkListing(self._store)), Damage()
+        self._prefetch(shared, (key.session for key in keys))
+        for key, reader in zip(keys, readers, strict=False):
+            damage = Damage()
+            try:
+                opened, workers = reader.result(), self.plan.workers
+                self._prefetch(shared, opened.manifest.sessions)
+                with Flight.of_workers(workers) if workers else opened.flight(NEAR_CHUNKS) as flight:
+                    backup = BackupCheck(self, flight, shared, opened, key in newest)
+                    verdict, damage = backup.check(key), backup.damage
+                if verdict.outcome is Outcome.OK and (flaw := self._locks.of_backup(key, opened)):
+                    self._tell_flaw(flaw)
+            except SourceGone:
+                continue
+            except (DataWithheld, Unsupported, InvalidSpec) as error:
+                self.ledger.is_blind = True
+                verdict = Verdict(*key, Outcome.UNCHECKED, error.message)
+            except DataCorrupt as error:
+                self.ledger.is_blind = True
+                verdict = Verdict(*key, Outcome.DAMAGED, error.message)
+            if verdict.outcome is Outcome.DAMAGED:
+                if state.has_tomb(self._store, *key.session) or not redundancy.is_there(self._store, layout.seal(*key)):
+                    continue  # deleted in the meantime, so its objects may be missing
+                broken.backups[key.session] = key.volume_id
+                broken.add_all(damage)
+            elif verdict.outcome is Outcome.OK:
+                self.ledger.is_whole(key, was_read=self.plan.level is Level.FULL)
+                if self.ledger.is_doubted(key, self.bank.site):
+                    self._doubted.append(key.backup_id)
+            self._tell(verdict)
+        self.ledger.found(broken)
+        is_due = self.ledger.is_full or self.bank.now() - self._reported_at > REPORT_AFTER
+        if is_due and not self.bank.read_only:
+            self.ledger.write(self._put_report)
+            self._reported_at = self.bank.now()
+
+    def _tell_flaw(self, flaw: Flaw) -> None:
+        self.tally.flaws += flaw.kind is not Kind.UNCHECKED
+        self.tally.flaws_unchecked += flaw.kind is Kind.UNCHECKED
+        self.on_flaw(flaw)
+
+    def _tell(self, verdict: Verdict) -> None:
+        self.tally.backups += 1
+        self.tally.ok += verdict.outcome is Outcome.OK
+        self.tally.damaged += verdict.outcome is Outcome.DAMAGED
+        self.tally.unchecked += verdict.outcome is Outcome.UNCHECKED
+        self.on_verdict(verdict)
+        self.progress(0.0)
+
+    def progress(self, part_of_backup: float) -> None:
+        """Report the progress; `part_of_backup` is the checked share of the current backup, 0 to 1."""
+        done = self.tally.backups + part_of_backup
+        self.tally.percent = 100.0 * done / self._backups_total if self._backups_total else 100.0
+        self.on_progress(self.tally)
+
+    def _put_report(self, damage: Damage) -> str:
+        """Write one report and return its key; `damage` MUST fit into one."""
+        key = layout.scrub(self.bank.site, layout.ulid(uuid4().int))
+        report = damage_reports.Report(self.bank.now(), self.plan.level, damage)
+        redundancy.put(self._store, key, report.dump())
+        return key

@@ -1,0 +1,252 @@
+"""Tests whether an object store can hold a bank, and detects another operator that writes as the same site.
+
+Two operators with the same site name, by mistake, lose no data (docs/how-it-works.md, "Two sites of one name"). But
+numbers and selectors of the site cover both, and each may delete only what it can prove to be its own. So it is reported,
+and backups continue.
+
+Each operator writes a marker of its own at every check, always with the same bytes. An old marker proves nothing: a
+rebuilt cluster follows its predecessor under the same name, as intended. Two operators are proven when both write in
+turn: the marker of the other is younger than our own last one, by the store's clock.
+"""
+
+from __future__ import annotations
+
+import os
+import uuid
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from itertools import islice
+
+from cinderbank.bank import layout
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES, HEADER_BYTES, max_object_bytes
+from cinderbank.bank.format.records import to_json
+from cinderbank.bank.object_lock.locks import require_locking
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, delete_or_raise, deleted_at_the_end, touch
+from cinderbank.errors import Forbidden, StoreFull, Unsupported
+from cinderbank.facts import StoreCapabilities
+
+WRITER_NAME = "cinderbank-writer"
+MOST_WRITERS = 1000
+"""The maximum number of markers to list: one page. Old markers are deleted, so there are never as many."""
+SILENT_AFTER = timedelta(hours=24)
+"""An operator without a marker for this time has stopped."""
+KEPT = timedelta(days=30)
+SPARED_FOR, ANSWERED_AFTER = timedelta(hours=12), timedelta(hours=1)
+LONGEST_INTERVAL = timedelta(hours=6)
+"""Between two calls of `sign`. With SPARED_FOR it stays below SILENT_AFTER, so a running operator never looks stopped."""
+
+
+@dataclass(frozen=True, slots=True)
+class OtherWriters:
+    """Other operators that write as our site: ids of clusters, or of BackupBanks (see `kube.context`)."""
+
+    beside_us: tuple[str, ...] = ()
+    """Operators that wrote their marker after our last one: two are running."""
+    lately: tuple[str, ...] = ()
+    """Operators that wrote theirs within a day: a successor of ours, a predecessor, or one running in parallel."""
+    known: tuple[str, ...] | None = field(default=None, compare=False)
+    """All whose markers are still kept; None if the markers were not read."""
+
+
+def markers(store: ObjectStore, site: str) -> dict[str, datetime]:
+    """Return when each operator has last written its marker as this site, by the store's clock. Sends one LIST."""
+    found: dict[str, datetime] = {}
+    for row in islice(store.list_keys(layout.folder(site, "writers")), MOST_WRITERS):
+        token = row.key.removeprefix(layout.folder(site, "writers"))
+        if layout.is_uuid(token) and row.last_modified is not None:
+            found[token] = row.last_modified
+    return found
+
+
+def active_writer(others: Mapping[str, datetime], site: str, now: datetime) -> str:
+    """Say which of these `markers` shows an operator that has not stopped, as a clause; empty if none does."""
+    last = max(others, key=others.__getitem__, default=None)
+    if last is None or now - others[last] >= SILENT_AFTER:
+        return ""
+    return f"another cluster ({last}) has written as site {site} within a day, last at {others[last]:%FT%TZ}"
+
+
+def sign(store: ObjectStore, site: str, writer: str, spares_at: datetime | None = None) -> OtherWriters:
+    """Write our marker, and return the other operators. Sends three or four requests. Idempotent.
+
+    `spares_at` is the present time, for a bucket with versions, where each marker stays. It is then written only twice a
+    day, or once an hour in reply to another operator.
+
+    Raises Unavailable when the store does not say when an object was put, and what the store raises.
+    """
+    ours = layout.writer(site, writer)
+    found = markers(store, site)
+    before = found.pop(writer, None)
+    is_answer = before is not None and any(at > before for at in found.values())
+    if before and spares_at and abs(spares_at - before) < (ANSWERED_AFTER if is_answer else SPARED_FOR):
+        now = spares_at
+    else:
+        now = touch(store, ours, to_json({}, WRITER_NAME))
+    delete_or_raise(store, [layout.writer(site, w) for w, at in found.items() if now - at > KEPT])
+    return OtherWriters(
+        beside_us=tuple(sorted(w for w, at in found.items() if before is not None and at > before)),
+        lately=tuple(sorted(w for w, at in found.items() if now - at < SILENT_AFTER)),
+        known=tuple(sorted(w for w, at in found.items() if now - at <= KEPT)),
+    )
+
+
+RACERS = 8
+RACED_KEYS = 3
+"""Eight concurrent PUTs for each of three keys: enough to detect a store that checks first and writes later."""
+
+
+@dataclass(frozen=True, slots=True)
+class BankHealth:
+    """The result of the self-test. `problems` are for the user; whether the bank may be written depends on
+    `capabilities.fit` only."""
+
+    capabilities: StoreCapabilities | None
+    """None when nothing was written, now or before."""
+    problems: tuple[str, ...] = ()
+
+
+def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHealth:
+    """Test credentials, bucket, format, and the requests that a backup will send: some 40 small requests, and one chunk
+    of full size written and read.
+
+    Leaves no object behind. Raises what `read` raises; Forbidden (BankNotWritable) when the credentials may read but
+    not write; StoreFull; Unsupported (BankObjectTooLarge, BankCannotLock). Faults of the store itself are in
+    `problems`.
+    """
+    _list(bank)
+    bank.store.get(layout.BANK, MAX_CONTROL_BYTES)
+    # All reads have succeeded: a refusal from here on concerns a PUT or a DELETE.
+    with naming_missing_rights(bank):
+        bank.open()
+        found = None if bank.read_only else probe(bank.store, bank.site)
+        if found is not None and found.fit:
+            _move_chunk(bank.store, bank.site, max_object_bytes(chunk_bytes))
+            if bank.lock is not None:
+                require_locking(bank.store, bank.site, bank.lock, bank.now(), tries=True)
+        return _health(bank, found)
+
+
+def read(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
+    """As `validate`, but without writing, with three requests; `proven` is the result of an earlier test.
+
+    Raises what `StoredBank.open` raises (which creates a bank where there is none).
+    """
+    _list(bank)
+    return _health(bank, proven)
+
+
+def _health(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
+    problems = () if proven is None else tuple(_problems(bank.store, proven))
+    bank.open()
+    return BankHealth(proven, problems)
+
+
+def _list(bank: StoredBank) -> None:
+    """Must be the first request: unlike a GET, it distinguishes a missing bucket from refused credentials on every
+    store."""
+    next(iter(bank.store.list_keys(layout.BANK)), None)
+
+
+def _move_chunk(store: ObjectStore, site: str, size_bytes: int) -> None:
+    """Write and read one object of the maximum size: a proxy before the store may refuse it."""
+    key = layout.probe(site, str(uuid.uuid4()))
+    head, rest = os.urandom(HEADER_BYTES), os.urandom(size_bytes - HEADER_BYTES)
+    with deleted_at_the_end(store, key):
+        store.put(key, (head, rest))
+        if store.get(key, size_bytes) != head + rest:
+            raise Unsupported(
+                f"the store at {store.where()} returned other bytes than those written, for a chunk of {size_bytes} bytes;"
+                " check the proxies before it",
+                reason="BankNotConsistent",
+            )
+
+
+@contextmanager
+def naming_missing_rights(bank: StoredBank) -> Iterator[None]:
+    """Replace a Forbidden of a write by one that names the missing rights. Use it after all reads have succeeded: then
+    a refusal means that the S3 keys may only read."""
+    try:
+        yield
+    except Forbidden as error:
+        if bank.read_only or error.reason in ("BankNotWritable", "BankInUse"):  # a directory has named the cause
+            raise
+        raise Forbidden(
+            f"these S3 keys may read but not write: {error.message}. To back up they need s3:PutObject"
+            " and s3:DeleteObject there; to restore only, set accessMode: ReadOnly (in a bank file readOnly: true)",
+            reason="BankNotWritable",
+        ) from error
+
+
+def require_fit(bank: StoredBank) -> None:
+    """Test the store before a command deletes or writes something.
+
+    Raises Unsupported (BankNotConsistent) when it returns stale reads or listings: the protocol is not safe on such a
+    store. A full store cannot be tested, and is accepted: it needs deletions.
+    """
+    try:
+        found = probe(bank.store, bank.site)
+    except StoreFull:
+        return
+    if not found.fit:
+        raise Unsupported(_problems(bank.store, found)[0], reason="BankNotConsistent")
+
+
+def _problems(store: ObjectStore, found: StoreCapabilities) -> list[str]:
+    lies = [
+        what
+        for seen, what in (
+            (found.read_after_write, "an object just written cannot be read"),
+            (found.list_after_write, "an object just written is not listed"),
+            (found.delete_visible, "an object just deleted still exists"),
+        )
+        if not seen
+    ]
+    problems = []
+    if lies:
+        problems.append(
+            f"the store at {store.where()} is not consistent: {', '.join(lies)}; a bank needs one "
+            "cluster with read-after-write, not a cache or an asynchronous replica"
+        )
+    if not found.conditional_put:
+        problems.append(
+            f"the store at {store.where()} ignores or refuses If-None-Match: sessions of dead operators "
+            "can be discarded, but not ended by a collection, and an attempt that was taken for dead "
+            "can make its own backup unreadable (docs/how-it-works.md)"
+        )
+    return problems
+
+
+def probe(store: ObjectStore, site: str) -> StoreCapabilities:
+    """Write, read, list, create concurrently, and delete. Leaves no object behind unless the store loses the DELETE.
+
+    Raises what the store raises when a request fails. A request that succeeds with a wrong result is reported in the
+    returned value.
+    """
+    keys = [layout.probe(site, str(uuid.uuid4())) for _ in range(1 + RACED_KEYS)]
+    first, *raced = keys
+    body = first.encode()
+    with deleted_at_the_end(store, *keys):
+        store.put(first, body)
+        read = store.get(first, MAX_CONTROL_BYTES) == body
+        listed = any(row.key == first for row in store.list_keys(first))
+        created = store.put(first, body + b"2", if_absent=True)
+        conditional = not created and store.get(first, MAX_CONTROL_BYTES) == body
+        conditional = conditional and all(_race(store, key) for key in raced)
+    deleted = store.get(first, MAX_CONTROL_BYTES) is None and not any(
+        row.key == first for row in store.list_keys(first)
+    )
+    return StoreCapabilities(read, listed, deleted, conditional)
+
+
+def _race(store: ObjectStore, key: str) -> bool:
+    """Create one key many times at once. Returns True when at most one request succeeded, and its content is stored."""
+    bodies = [f"{number} {key}".encode() for number in range(RACERS)]
+    with ThreadPoolExecutor(RACERS, thread_name_prefix="race") as pool:
+        won = list(pool.map(lambda body: store.put(key, body, if_absent=True), bodies))
+    winners = [body for body, first in zip(bodies, won, strict=True) if first]
+    # None may succeed: when the response to the first one was lost, its retry finds that the object exists.
+    return len(winners) <= 1 and store.get(key, MAX_CONTROL_BYTES) in (winners or bodies)

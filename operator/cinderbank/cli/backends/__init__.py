@@ -1,0 +1,1 @@
+"""Runs the backups and restores of a command, in a cluster or in this process."""

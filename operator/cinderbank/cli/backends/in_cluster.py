@@ -1,0 +1,301 @@
+"""Lets the operator do backups and restores: creates VolumeBackups and VolumeRestores, and follows them."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import timedelta
+from functools import cached_property
+
+import yaml
+
+from cinderbank.api.view import BackupBank, VolumeBackup, stored, view
+from cinderbank.api.volume_restore import VolumeRestoreSpec
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.cli.backends.interface import Catalogue, Finish, Order, Project
+from cinderbank.cli.backends.restarted_pods import wait_for_pods
+from cinderbank.cli.cluster import command, print_labeled, say
+from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
+from cinderbank.cli.object_lookup import catalogue_state, named_objects, next_step, run_of
+from cinderbank.cli.output.formats import print_json
+from cinderbank.cli.output.sanitize import Verbatim
+from cinderbank.cli.progress import Progress, report
+from cinderbank.client.advice import has_delivered, has_failed, is_reserved, is_stalled
+from cinderbank.client.cancellation import TooLate, cancel, too_late
+from cinderbank.client.catalog import from_cluster
+from cinderbank.client.catalog.from_bank import Listed
+from cinderbank.client.catalog.sync import Synced, synced
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.creation import create_once as create_once
+from cinderbank.client.policy.specs import selecting
+from cinderbank.client.restore.dry_run import Planned, plan, volumes_in, with_lost
+from cinderbank.client.restore.mixed_runs import with_runs_apart
+from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.facts import BackupSelector, VolumeFacts, Warned
+from cinderbank.jobs.job import JobCloud
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
+from cinderbank.kube.paths import claim_path
+
+UNSEEN_SECONDS = 900
+"""Without --timeout, a command waits so long for the first sign of an operator."""
+SILENT_SECONDS = 24 * 3600
+"""After that, it waits so long for any change. A working operator ends a run without progress sooner (runs/stall.py)."""
+
+
+class InCluster:
+    """Implements `Backend`. It reads only what the command needs, as the user may have few rights."""
+
+    is_local, listing_command = False, "cinderbank get points"
+
+    def __init__(self, cluster: Cluster, arguments: argparse.Namespace) -> None:
+        self.cluster, self._arguments = cluster, arguments
+        self.namespace = cluster.namespace
+
+    @cached_property
+    def _bank(self) -> Raw:
+        return self.cluster.bank(self._arguments.bank)
+
+    @cached_property
+    def _synced(self) -> Synced:
+        """The bank after a new sync of its catalog. `get` changes nothing, and says how old the catalog is instead."""
+        return Synced(self._bank) if "kind" in vars(self._arguments) else synced(self.cluster, self._bank)
+
+    def _listed(self) -> list[Listed]:
+        return from_cluster.in_cluster(self.cluster, BackupBank(self._synced.bank).metadata.name)
+
+    def catalog_state(self) -> str:
+        return catalogue_state(self._synced.bank)
+
+    @property
+    def bank_name(self) -> str:
+        return BackupBank(self._bank).metadata.name
+
+    @cached_property
+    def credentials(self) -> Raw:
+        return dict(self._arguments.credentials or self.cluster.credentials(self._bank))
+
+    def cloud(self) -> JobCloud:
+        return self.cluster.cloud(self.credentials)
+
+    def project(self) -> Project:
+        cloud = self.cloud()
+        # The SDK takes a second to load.
+        from cinderbank.client.clouds import connected
+        from cinderbank.openstack.cinder import OpenStackCinder
+        from cinderbank.openstack.session import whereabouts
+
+        with connected(cloud) as connection:
+            return Project(whereabouts(connection), OpenStackCinder(connection).volumes())
+
+    def missing_claims(self, names: Sequence[str]) -> list[str]:
+        with suppress(Forbidden):  # a backup does not need the right to read claims
+            return [each for each in names if self.cluster.api.get(claim_path(self.namespace, each)) is None]
+        return []
+
+    def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
+        return selecting(self.cluster.all(VOLUME_BACKUP_POLICY), self.cluster.all(VOLUME_BACKUP), volumes)
+
+    def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
+        from cinderbank.cli.servers import server_backups  # its SDK takes a second to load
+
+        return server_backups(names, self.cloud())
+
+    def volumes(self, site: str | None) -> list[tuple[str, str]]:
+        say(self.catalog_state())
+        return volumes_in(self.cluster, self._synced.bank, site)
+
+    def history(self) -> list[Point]:
+        return [each.point for each in self._listed()]
+
+    def catalogue(self) -> Catalogue:
+        return Catalogue(self._listed(), self._made_elsewhere(), may_lag=True)
+
+    def _made_elsewhere(self) -> list[Point]:
+        wanted = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
+        return from_cluster.made_elsewhere(self.cluster, self.bank_name, wanted)
+
+    def gaps(self) -> list[Warned]:
+        asked = vars(self._arguments)
+        needs_only_volumes = "kind" in asked or asked.get("claims") or (asked.get("all") and not asked.get("as_of"))
+        bank, outdated = self._synced
+        return [*from_cluster.catalogue_gaps(bank, newest_only=bool(needs_only_volumes)), *outdated]
+
+    def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
+        return plan(self.cluster, {label: self._in_own_project(spec) for label, spec in specs.items()})
+
+    def _in_own_project(self, spec: Raw) -> Raw:
+        """The volume of a VolumeBackup goes back into its own project, which need not be the default one."""
+        named = view(VolumeRestoreSpec, spec).source.backup_ref
+        if named is None or self._arguments.credentials or not (made_by := self.cluster.get(VOLUME_BACKUP, named.name)):
+            return spec
+        return spec | {"cloudCredentialsRef": dict(stored(VolumeBackup(made_by).spec.cloud_credentials_ref))}
+
+    def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
+        plans = self.with_lost(plans)
+        if len(plans) > 1 and _has_selector(plans):
+            with suppress(Forbidden):
+                plans = with_runs_apart(plans, self.cluster.all(VOLUME_BACKUP))
+        return plans
+
+    def with_lost(self, plans: list[Planned]) -> list[Planned]:
+        """Adds a warning for each newer VolumeBackup whose backup is not in this bank."""
+        if _has_selector(plans):
+            with suppress(Forbidden):  # a restore does not need the right to list backups
+                lost = [each.point for each in from_cluster.made_in(self.cluster, self.bank_name) if each.point.fault]
+                lost += self._made_elsewhere()
+                plans = [with_lost(each, lost) for each in plans]
+        return plans
+
+    def require_writable(self, spec: Raw) -> None:
+        self.cluster.require_writable([spec])
+
+    def prepare(self, kind: str) -> None:
+        """Does nothing: the operator tests the bank, and cleans up."""
+
+    def unfinished(self, spec: Raw) -> Raw | None:
+        """Returns None: the operator continues its runs without a command."""
+        return None
+
+    def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
+        return start(self.cluster, [each.body for each in orders], self._arguments, finish)
+
+    def wait(self, names: Sequence[str]) -> int:
+        return follow(self.cluster, named_runs(self.cluster, names), self._arguments, has_failed)
+
+    def cancel(self, names: Sequence[str]) -> int:
+        code = OK
+        for raw in named_runs(self.cluster, names):
+            is_dry = vars(self._arguments).get("dry_run")
+            why = too_late(raw) if is_dry else cancel(self.cluster, raw)
+            if outcome := run_of(raw).status.outcome:
+                say(f"{title(raw)} is already {outcome.phase}")
+            elif why is TooLate.SWAPPING:
+                undo = command(self._arguments, "restore", "--undo", title(raw))
+                say(f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. {undo} goes back.")
+                code = FAILED
+            else:
+                say(f"{title(raw)} {'would be' if is_dry else 'is being'} canceled")
+        return code
+
+
+def _has_selector(plans: Iterable[Planned]) -> bool:
+    return any(each and each.selector for each in (it.restore.spec.source.bank for it in plans))
+
+
+def named_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
+    """Raises SourceGone, InvalidSpec."""
+    found = named_objects(cluster, names)
+    for raw in found:
+        if raw["kind"] not in (VOLUME_BACKUP, VOLUME_RESTORE):
+            raise InvalidSpec(f"{title(raw)} is neither a backup nor a restore")
+    return found
+
+
+def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace, finish: Finish | None = None) -> int:
+    """Creates the objects, and follows them with --wait or `finish`. Returns the exit code."""
+    if vars(arguments).get("dry_run"):
+        return _show_only(list(bodies), arguments)
+    created: list[Raw] = []
+    try:
+        created.extend(map(cluster.create, bodies))
+    except BaseException:
+        if created:
+            say(f"Only these were created, and they continue: {' '.join(map(title, created))}")
+        raise
+    if arguments.wait or arguments.timeout or finish:
+        return follow(cluster, created, arguments, is_stalled, finish)
+    if arguments.output == "json":
+        print_json({"items": created})
+    else:
+        print(*map(title, created), sep="\n", flush=True)
+    _say_how_to_follow(created, arguments)
+    return OK
+
+
+def _show_only(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
+    if arguments.output == "json":
+        print_json({"items": bodies})
+    else:
+        print(Verbatim(yaml.safe_dump_all(bodies, sort_keys=False)), end="")
+    say("Nothing was created.")
+    return OK
+
+
+def _states(
+    cluster: Cluster, objects: list[Raw], arguments: argparse.Namespace, began: float | None = None
+) -> Iterator[list[Raw]]:
+    """Shows and yields the states of the objects, until --timeout has passed since `began`. Without that option it
+    ends when the operator or the API server has been silent for too long."""
+    progress = Progress()
+    deadline = (time.monotonic() if began is None else began) + (arguments.timeout or float("inf"))
+    changed_at = time.monotonic()
+    for current in cluster.follow(objects):
+        progress.show(current)
+        yield current
+        if current != objects:
+            objects, changed_at = current, time.monotonic()
+        limit = SILENT_SECONDS if any(raw.get("status") for raw in current) else UNSEEN_SECONDS
+        if not arguments.timeout and time.monotonic() - changed_at > limit:
+            doctor = command(arguments, "doctor")
+            say(
+                f"Nothing has changed for {timedelta(seconds=limit)}, so this command ends. {doctor} checks the operator."
+            )
+            return
+        if time.monotonic() > deadline:
+            return
+
+
+def watch(
+    cluster: Cluster,
+    objects: list[Raw],
+    arguments: argparse.Namespace,
+    is_done: Callable[[Raw], bool],
+    began: float | None = None,
+) -> list[Raw]:
+    """Shows the progress until each is done, or until --timeout. Returns their last state."""
+    for current in _states(cluster, objects, arguments, began):
+        if all(map(is_done, current)):
+            break
+    return current
+
+
+def follow(
+    cluster: Cluster,
+    objects: list[Raw],
+    arguments: argparse.Namespace,
+    gives_up: Callable[[Raw], bool],
+    finish: Finish | None = None,
+    all_give_up: Callable[[Sequence[Raw]], bool] = lambda _: False,
+) -> int:
+    """Shows the progress, and then the results. Returns the exit code."""
+    running, began = objects, time.monotonic()
+    try:
+        for current in _states(cluster, objects, arguments):
+            objects = current
+            running = [] if all_give_up(objects) else [it for it in objects if not (has_delivered(it) or gives_up(it))]
+            if not running:
+                break
+    except KeyboardInterrupt:
+        say("")
+        _say_how_to_follow(objects, arguments)
+        if finish:
+            finish(objects)
+        return INTERRUPTED
+    code = report(objects, arguments.output)
+    print_labeled(
+        (("Next:", next_step(raw, arguments)) for raw in objects if gives_up(raw) or is_reserved(raw)), sys.stderr
+    )
+    if running:
+        _say_how_to_follow(running, arguments)
+    if finish:
+        code = finish(objects) or code
+    elif code == OK:
+        code = wait_for_pods(cluster, objects, arguments, began)
+    return TRY_AGAIN if running else code
+
+
+def _say_how_to_follow(objects: Sequence[Raw], arguments: argparse.Namespace) -> None:
+    say(f"The work continues in the cluster. {command(arguments, 'wait', *map(title, objects))} shows its progress.")

@@ -1,0 +1,361 @@
+"""Does backups and restores without Kubernetes: with a bank file, the command does the operator's work itself.
+
+A command that asks for the same as an unfinished run continues that run. If that is a backup of older data, a new backup
+follows it. docs/bank-cli.md describes the signals.
+"""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import math
+import os
+import shlex
+import signal
+import sys
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import cached_property
+from itertools import islice
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.history.point_in_time import shown
+from cinderbank.bank.verify.store_check import validate
+from cinderbank.cli.backends.interface import Catalogue, Finish, Order, Project
+from cinderbank.cli.bank_config.file import BankFile, opened_bank
+from cinderbank.cli.bank_config.location import FILE_VARIABLE, file_or_url
+from cinderbank.cli.cluster import say
+from cinderbank.cli.exit_codes import BUG, INTERRUPTED, OK, TRY_AGAIN
+from cinderbank.cli.progress import Progress, report
+from cinderbank.client.advice import Problem, explained
+from cinderbank.client.catalog import from_bank
+from cinderbank.client.clouds import connected, read_cloud
+from cinderbank.client.cluster import new, title
+from cinderbank.client.local_advice import LOCAL_CREDENTIALS
+from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.servers import MOST_MANIFESTS
+from cinderbank.errors import BrokenInvariant, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
+from cinderbank.facts import VolumeFacts, Warned
+from cinderbank.jobs.job import JobAccess, JobCloud
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.local.loop import BANK_FULL, RENEWAL_SECONDS, Site, work
+from cinderbank.local.records import Begun, FileRecords, RunFolder
+from cinderbank.local.stuck_cleanup import crowding
+from cinderbank.openstack.cinder import OpenStackCinder
+from cinderbank.openstack.session import Connection, whereabouts
+from cinderbank.process import private_folder, state_folder
+from cinderbank.runs.state import Phase
+from cinderbank.stores.filesystem import FilesystemStore
+from cinderbank.stores.opening import Store
+
+# A spec must name a BackupBank and a Secret. Nothing looks these up.
+BANK = "file"
+CREDENTIALS = LOCAL_CREDENTIALS
+
+AT_ONCE = 4
+PLANS_AT_ONCE = 100
+"""Each holds an open file."""
+EARLIER_CLEAN_UP_SECONDS = 60.0
+"""A clean-up that an earlier command has not finished delays new work at most so long."""
+
+
+class Local:
+    """Implements `Backend`. It opens cloud and bank when they are first needed, so wrong arguments create no bank."""
+
+    is_local = True
+    bank_name, credentials, namespace, listing_command = BANK, CREDENTIALS, "", "cinderbank bank ls"
+
+    def __init__(self, arguments: argparse.Namespace) -> None:
+        """Raises InvalidSpec for an option that needs a cluster."""
+        for option in ("claim", "to_claim", "credentials", "namespace", "context", "kubeconfig"):
+            if vars(arguments).get(option):
+                raise InvalidSpec(f"--{option.replace('_', '-')} needs a cluster, and cannot be used with a bank file")
+        self._arguments, self._stack = arguments, ExitStack()
+        self._opened: tuple[Site, RunFolder] | None = None
+        self._earlier: list[FileRecords] | None = None
+
+    def close(self) -> None:
+        self._stack.close()
+
+    @cached_property
+    def _file(self) -> BankFile:
+        if not (given := self._arguments.bank or os.environ.get(FILE_VARIABLE)):
+            raise InvalidSpec(
+                f"--cloud and --clouds are for work without Kubernetes; add --bank FILE, or set {FILE_VARIABLE}"
+            )
+        return BankFile.read(file_or_url(str(given)))
+
+    @cached_property
+    def _cloud(self) -> JobCloud:
+        return read_cloud(self._arguments.clouds, self._arguments.cloud, lambda text: say(f"Warning: {text}"))
+
+    @cached_property
+    def _store(self) -> Store:
+        return self._stack.enter_context(closing(self._file.store()))
+
+    @cached_property
+    def _connection(self) -> Connection:
+        _ = self._store  # a wrong bank file costs no login
+        if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:  # so that the files with the secrets of jobs are deleted
+            signal.signal(signal.SIGTERM, lambda *_: sys.exit(INTERRUPTED))
+        return self._stack.enter_context(connected(self._cloud))
+
+    def _open(self, *, creates: bool = False) -> tuple[Site, RunFolder]:
+        """Opens the cloud, the bank, and the folder with the runs between these two."""
+        if self._opened is None:
+            connection = self._connection
+            at = vars(self._arguments).get("at")
+            bank = opened_bank(self._file, self._store, writes=True, creates=creates, at=at)
+
+            def access() -> JobAccess:
+                return JobAccess(self._file.for_job(bank), self._cloud, renewal_seconds=RENEWAL_SECONDS)
+
+            site = Site(connection, bank, access(), self._stack.enter_context(private_folder()), access)
+            # With other credentials a run would not see its temporary resources, and would take them for deleted.
+            project = (connection.session.get_project_id(), connection.block_storage.get_endpoint())
+            # Runs of the bank as it is cannot continue in the bank as it was.
+            which = (project, bank.open().bank_id, bank.site, *(["past"] if bank.at else []))
+            name = hashlib.sha256(repr(which).encode()).hexdigest()[:16]
+            self._opened = site, self._stack.enter_context(closing(RunFolder(state_folder() / name)))
+        return self._opened
+
+    def _claim(self, *, backs_up: bool) -> tuple[Site, RunFolder]:
+        """Takes the right to write to a directory before a run needs it. Restores go on without it, and without pins."""
+        site, folder = self._open()
+        if isinstance(self._store, FilesystemStore) and not site.bank.read_only:
+            try:
+                self._store.claim()
+            except (Forbidden, StoreFull) as error:
+                if backs_up:
+                    raise
+                say(f"Warning: the bank is only read, so delete no backup meanwhile: {error.message}.")
+                site.bank.read_only = True
+                site = replace(site, access=replace(site.access, bank=self._file.for_job(site.bank)))
+                self._opened = site, folder
+        return site, folder
+
+    @property
+    def _bank(self) -> StoredBank:
+        return self._open()[0].bank
+
+    def cloud(self) -> JobCloud:
+        return self._cloud
+
+    def project(self) -> Project:
+        return Project(whereabouts(self._connection), OpenStackCinder(self._connection).volumes())
+
+    def missing_claims(self, names: Sequence[str]) -> list[str]:
+        return list(names)
+
+    def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
+        return {}
+
+    def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
+        raise InvalidSpec("backup --server needs a cluster, which takes the snapshots together; or name the volumes")
+
+    def volumes(self, site: str | None) -> list[tuple[str, str]]:
+        return from_bank.volumes_in_bank(self._bank, site)
+
+    def history(self) -> list[Point]:
+        return from_bank.history_in_bank(self._bank, vars(self._arguments).get("as_of"))
+
+    def catalogue(self) -> Catalogue:
+        return Catalogue(from_bank.in_bank(self._bank, MOST_MANIFESTS))
+
+    def gaps(self) -> list[Warned]:
+        return []
+
+    def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
+        site, _ = self._open()
+        plans, left = list[Planned](), iter(specs.items())
+        while some := dict(islice(left, PLANS_AT_ONCE)):
+            with TemporaryDirectory(dir=site.temporary_folder) as path, closing(RunFolder(Path(path))) as folder:
+                runs = folder.begin(
+                    [(spec, new(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in some.values()]
+                )
+                for _pause in work(site, runs, len(runs)):
+                    pass
+                plans += (Planned(label, run.raw) for label, run in zip(some, runs, strict=True))
+        return plans
+
+    def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
+        """Adds nothing: only the bank tells of backups."""
+        return plans
+
+    def require_writable(self, spec: Raw) -> None:
+        if self._file.read_only or self._file.at:
+            has = "`at`" if self._file.at else "readOnly: true"
+            raise InvalidSpec(f"the bank file has {has}; remove that to back up", reason="BankReadOnly")
+
+    def prepare(self, kind: str) -> None:
+        """Tests the store, and cleans up after earlier commands. The first backup creates the bank."""
+        self._open(creates=kind == VOLUME_BACKUP)
+        site, folder = self._claim(backs_up=kind == VOLUME_BACKUP)
+        if kind == VOLUME_RESTORE:
+            with suppress(StoreFull):  # a full store can be read
+                _require_fit(site.bank)
+        else:
+            _require_fit(site.bank)
+        _clean_up_earlier(site, folder)
+
+    def unfinished(self, spec: Raw) -> Raw | None:
+        if self._earlier is None:  # read once: it is asked for each of thousands of volumes
+            self._earlier = self._open()[1].all()
+        return next((run.raw for run in self._earlier if run.serves(spec)), None)
+
+    def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
+        """Calls `finish` only when all runs have completed: else the same command continues them."""
+        site, folder = self._open()
+        if all(each.body["kind"] == VOLUME_BACKUP for each in orders):
+            stuck = {_volume_of(run.raw): run for run in crowding(folder.idle(), OpenStackCinder(site.connection))}
+            skipped = [stuck[volume] for each in orders if (volume := _volume_of(each.body)) in stuck]
+            wanted = [each for each in orders if _volume_of(each.body) not in stuck]
+            begun = folder.begin_backups(wanted, datetime.now(UTC))._replace(stuck=skipped)
+        else:  # all or none: a command that is repeated for a skipped volume would restore the others again
+            begun = Begun(folder.begin(orders))
+        code = _finish(site, folder, begun, self._arguments)
+        return code or (finish([run.raw for run in begun.own]) if finish else OK)
+
+    def wait(self, names: Sequence[str]) -> int:
+        runs = _named(self._open()[1], names)
+        site, folder = self._claim(backs_up=any(run.is_backup for run in runs))
+        return _finish(site, folder, Begun(runs), self._arguments)
+
+    def cancel(self, names: Sequence[str]) -> int:
+        runs = _named(self._open()[1], names)
+        if vars(self._arguments).get("dry_run"):
+            say(f"These would be canceled: {' '.join(title(run.raw) for run in runs)}")
+            return OK
+        site, folder = self._claim(backs_up=any(run.is_backup for run in runs))
+        for run in runs:
+            run.cancel()
+        _show_work(site, runs, math.inf)
+        folder.retire(runs)
+        return OK if all(run.has_ended for run in runs) else TRY_AGAIN
+
+
+def _require_fit(bank: StoredBank) -> None:
+    """Tests the store, as the operator does before it uses a BackupBank."""
+    health = validate(bank)
+    if health.capabilities is not None and not health.capabilities.fit:
+        raise Unsupported("; ".join(health.problems), reason="BankNotConsistent")
+
+
+def _named(folder: RunFolder, names: Sequence[str]) -> list[FileRecords]:
+    wanted = {name.rpartition("/")[2] for name in names}
+    runs = folder.take(lambda run: run.name in wanted)
+    if missing := wanted - {run.name for run in runs}:
+        raise SourceGone(
+            f"this cloud and bank have no interrupted run {min(missing)!r}: it has ended, or another command works on it"
+        )
+    return runs
+
+
+def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Namespace) -> int:
+    """Works on the runs, prints their results, and returns the exit code."""
+    runs = list(dict.fromkeys([*begun.outdated, *begun.own]))
+    skipped = {title(run.raw): _already_running(run) for run in begun.busy}
+    skipped |= {title(run.raw): _left_out(run) for run in begun.stuck}
+    for problem in skipped.values():
+        say(f"Warning: {problem.message}.")
+    for run in runs:
+        if started := run.memory.started_at:
+            then = " A new backup of the current data follows." * (run in begun.outdated)
+            say(f"Continuing {title(run.raw)}, which began at {started:%Y-%m-%d %H:%M:%S}Z.{then}")
+    try:
+        is_interrupted = _show_work(site, runs, arguments.timeout or math.inf)
+        # An outdated backup is no result of this command. It is reported only if it keeps its successor from beginning.
+        results = [run for run in runs if run not in begun.outdated or run.memory.outcome is None]
+        code = report([run.raw for run in results], arguments.output, skipped)
+        # Until all are decided, a repeated command must find the volumes that are restored already.
+        is_decided = all(run.memory.outcome for run in runs)
+        folder.retire([run for run in runs if is_decided or run.is_over])
+    finally:
+        folder.close()
+        _say_what_is_left([run for run in folder.idle() if not (run.is_over and run.has_ended)], arguments)
+    if is_interrupted:
+        return INTERRUPTED
+    if any(map(_has_met_a_bug, runs)):
+        return BUG
+    outcomes = [outcome for run in results if (outcome := run.memory.outcome)]
+    if {each.reason for each in outcomes if each.phase is not Phase.COMPLETED} == {BANK_FULL}:
+        return TRY_AGAIN  # as if the bank had been full from the start
+    return (code or (TRY_AGAIN if skipped else OK)) if is_decided else TRY_AGAIN
+
+
+def _volume_of(backup: Raw) -> str:
+    source = backup["spec"]["source"]
+    return str(source.get("volumeName") or source.get("volumeID") or f"of snapshot {source.get('snapshotID')}")
+
+
+def _already_running(run: FileRecords) -> Problem:
+    message = f"volume {_volume_of(run.raw)} is skipped, because another command on this machine works on {run.name}"
+    return explained("AlreadyRunning", message)
+
+
+def _left_out(run: FileRecords) -> Problem:
+    message = (
+        f"volume {_volume_of(run.raw)} is skipped, because {run.name} cannot delete its temporary resources, and the"
+        " other volumes need the remaining quota"
+    )
+    return explained("VolumesLeftOut", message, "in a shell")
+
+
+def _has_met_a_bug(run: FileRecords) -> bool:
+    error = run.memory.last_error if run.memory.failures else None
+    return error is not None and error.reason == BrokenInvariant.default_reason
+
+
+def _clean_up_earlier(site: Site, folder: RunFolder) -> None:
+    if runs := folder.take(lambda run: run.is_over):
+        say("Cleaning up after an earlier command.")
+        if _show_work(site, runs, EARLIER_CLEAN_UP_SECONDS):
+            raise KeyboardInterrupt
+        folder.retire(runs)
+        folder.close()
+
+
+def _show_work(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
+    """Works and shows the progress. Returns True if Ctrl-C has canceled the runs. A second one raises KeyboardInterrupt."""
+    progress, deadline = Progress(), time.monotonic() + seconds
+    is_interrupted = is_canceled = False
+
+    def interrupt(*_: object) -> None:
+        nonlocal is_interrupted
+        is_interrupted = True
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+
+    before = signal.signal(signal.SIGINT, interrupt)
+    try:
+        with closing(work(site, runs, AT_ONCE)) as pauses:
+            for _ in pauses:
+                if is_interrupted and not is_canceled:
+                    for run in runs:
+                        run.cancel()
+                    say("Canceling and cleaning up. Press Ctrl-C again to leave that to the next command.")
+                    progress, is_canceled = Progress(), True
+                progress.show([run.raw for run in runs])
+                if time.monotonic() > deadline:
+                    break
+    finally:
+        signal.signal(signal.SIGINT, before)
+    return is_interrupted
+
+
+def _say_what_is_left(runs: Sequence[FileRecords], arguments: argparse.Namespace) -> None:
+    if runs:
+        given = dict(vars(arguments))
+        if given["bank"] and os.path.isdir(given["bank"]):  # the commands may be run in another directory
+            given["bank"] = Path(given["bank"]).absolute()
+        options = [f"--{name}={value}" for name in ("bank", "clouds", "cloud") if (value := given[name])]
+        options += [f"--at={shown(at)}"] if (at := vars(arguments).get("at")) else []
+        words = shlex.join([*(title(run.raw) for run in runs), *options])
+        say("Some work is not finished, and may have temporary resources in the cloud.")
+        say(f"To continue: cinderbank wait {words}")
+        say(f"To clean up: cinderbank cancel {words}")

@@ -1,0 +1,48 @@
+"""Waits until the Pods that a swap has deleted are ready again, and says whether they are."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from collections.abc import Sequence
+
+from cinderbank.cli.cluster import command, say
+from cinderbank.cli.exit_codes import OK, TRY_AGAIN
+from cinderbank.client.cluster import Cluster
+from cinderbank.client.pvc.lookup import pod_problems
+from cinderbank.client.pvc.swaps import ClaimRestore
+from cinderbank.client.restore.common_run import some
+from cinderbank.errors import Forbidden, Unavailable
+from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+
+READY_SECONDS = 600
+"""How long the Pods may take without --timeout."""
+
+
+def wait_for_pods(cluster: Cluster, completed: Sequence[Raw], arguments: argparse.Namespace, began: float) -> int:
+    """Returns the exit code. `began` is the monotonic time from which --timeout counts."""
+    restores = [ClaimRestore(raw) for raw in completed if raw["kind"] == VOLUME_RESTORE]
+    titles = {each.claim: each.title for each in restores if each.is_swap}
+    if not titles:
+        return OK
+    deadline = began + arguments.timeout if arguments.timeout else time.monotonic() + READY_SECONDS
+    shown = ""
+    while True:
+        try:
+            found = pod_problems(cluster, titles, (each.claim for each in restores if each.swap.restarts_pods))
+        except Unavailable as error:
+            found = {"the API server": error.message}
+        except Forbidden as error:  # `wait` needs no right to Pods
+            say(f"It is not known whether the Pods run again: {error.message}")
+            return OK
+        if not (missing := some([f"{name} ({why})" for name, why in found.items() if why])):
+            say(f"The Pods are ready again: {some(list(found))}." if found else "No Pod uses these PVCs.")
+            return OK
+        if time.monotonic() > deadline:
+            say(f"The volumes are swapped, but the Pods are not ready: {missing}. `kubectl describe` shows why.")
+            say(f"{command(arguments, 'wait', *titles.values())} waits for them again.")
+            return TRY_AGAIN
+        if missing != shown:
+            say(f"Waiting for {missing}")
+        shown = missing
+        cluster.pause()

@@ -1,0 +1,118 @@
+"""Chooses where a backup or restore is done, in a cluster or in this process. Has the options for that, and for waiting."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+from cinderbank.bank.history.point_in_time import shown
+from cinderbank.cli.backends.in_cluster import InCluster
+from cinderbank.cli.backends.interface import Backend
+from cinderbank.cli.bank_config.location import FILE_VARIABLE, OF_CLUSTER, is_without_cluster
+from cinderbank.cli.cluster import CREDENTIALS, SET, cluster_of, say
+from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration
+from cinderbank.cli.time_options import AT
+from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.kube.objects import BACKUP_BANK
+
+_CHOOSE_CLUSTER = ("bank", "credentials", "claim", "to_claim", *OF_CLUSTER)
+
+
+def _seconds(given: str) -> float:
+    return duration(given).total_seconds()
+
+
+WAIT = Option("-w", "--wait", action="store_true", help="show the progress until each has ended or needs you")
+TIMEOUT = Option("--timeout", type=_seconds, metavar="DURATION", help="stop waiting after this time, such as 30m")
+BANK = Option(
+    "--bank",
+    metavar="BANK",
+    help="the BackupBank; by default the only one, or main. With a bank file such as bank.yaml, a directory such as"
+    " ./backups, or s3://BUCKET/PREFIX, the command works without Kubernetes (docs/bank-cli.md)",
+)
+CLOUD = (
+    Option("--clouds", type=Path, metavar="FILE", help="with a bank file: clouds.yaml, if it is not in a usual place"),
+    Option(
+        "--cloud",
+        metavar="NAME",
+        help="with a bank file: the cloud; by default OS_CLOUD, a sourced openrc, or the only one",
+    ),
+)
+LOCAL = (
+    Option("--bank", metavar="FILE", help="the bank file, directory or URL, for work that began without Kubernetes"),
+    AT,
+    *CLOUD,
+)
+SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, CREDENTIALS, *CLUSTER, OUTPUT)
+
+
+def is_local(arguments: argparse.Namespace) -> bool:
+    """A bank file, a path, a URL or a cloud among the arguments selects the work without Kubernetes. The variable with
+    the bank file does, unless there is a BackupBank that would do the work. So does the bare name of a directory."""
+    if _means_directory(arguments):
+        arguments.bank = f"./{arguments.bank}"  # as suggested commands need it
+    if arguments.clouds or arguments.cloud or is_without_cluster(arguments.bank or ""):
+        return True
+    if not os.environ.get(FILE_VARIABLE) or any(vars(arguments).get(each) for each in _CHOOSE_CLUSTER):
+        return False
+    if "has_backup_bank" not in arguments:
+        arguments.has_backup_bank = _has_backup_bank(arguments)
+    return not arguments.has_backup_bank
+
+
+def _means_directory(arguments: argparse.Namespace) -> bool:
+    """A BackupBank goes before a directory of its name, which may be a copy of it."""
+    name = arguments.bank
+    if not name or is_without_cluster(name) or not os.path.isdir(name):
+        return False
+    if arguments.clouds or arguments.cloud:
+        return True
+    from cinderbank.stores.directories import is_bank_or_empty
+
+    if any(vars(arguments).get(each) for each in _CHOOSE_CLUSTER if each != "bank") or not is_bank_or_empty(name):
+        return False
+    try:
+        return all(raw["metadata"]["name"] != name for raw in cluster_of(arguments).all(BACKUP_BANK))
+    except InvalidSpec:  # there is no kubeconfig, or cinderbank is not installed
+        return True
+    except CinderbankError as error:
+        error.message += f". For the directory of this name, give --bank ./{name}"
+        raise
+
+
+def refuse_at_in_cluster(arguments: argparse.Namespace) -> None:
+    """Raises InvalidSpec."""
+    if (at := vars(arguments).get("at")) and not is_local(arguments):
+        raise InvalidSpec(
+            "in a cluster, --at belongs to the BackupBank. Create a second one for the bucket with `cinderbank init --bank"
+            f" before --at {shown(at)} ...`, and give --bank before here (docs/stolen-keys.md). --as-of selects an older backup"
+        )
+
+
+def _has_backup_bank(arguments: argparse.Namespace) -> bool:
+    try:
+        found = any((cluster := cluster_of(arguments)).all(BACKUP_BANK))
+    except InvalidSpec:  # there is no kubeconfig, or cinderbank is not installed
+        return False
+    except CinderbankError as error:
+        error.message += f'. To work without the cluster, add --bank "${FILE_VARIABLE}"'
+        raise
+    if found:
+        say(f"Namespace {cluster.namespace} has a BackupBank, so {FILE_VARIABLE} is not used; --bank FILE would be.")
+    return found
+
+
+@contextmanager
+def backend_of(arguments: argparse.Namespace) -> Iterator[Backend]:
+    """Raises InvalidSpec."""
+    refuse_at_in_cluster(arguments)
+    if is_local(arguments):
+        from cinderbank.cli.backends.local import Local  # its SDKs take a second to load
+
+        with closing(Local(arguments)) as local:
+            yield local
+    else:
+        yield InCluster(cluster_of(arguments), arguments)

@@ -1,0 +1,146 @@
+"""Finds the one backup that a command reads straight from the bank: by volume, claim, id or object."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import signal
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+
+from cinderbank.bank import layout
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.metadata.copy_ids import newest_copy
+from cinderbank.cli.bank_config.file import open_backup, open_bank
+from cinderbank.cli.bank_config.location import ClusterBank
+from cinderbank.cli.command import BANK, CLUSTER, SITE_NAME, Option, typed_by
+from cinderbank.cli.exit_codes import INTERRUPTED
+from cinderbank.cli.output.formats import clean
+from cinderbank.cli.time_options import AT
+from cinderbank.client.catalog.from_bank import history_in_bank
+from cinderbank.client.times import TIME_EXAMPLES, past_time
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.facts import BackupId, BackupSelector, Chosen, VolumeId
+from cinderbank.runs.pvc import interface as pvc_interface
+
+WHICH = "name or id that the volume had, claim/[NAMESPACE/]NAME, or one backup: its id, backup/NAME or point/NAME"
+CHOICE = (
+    Option(
+        "--as-of",
+        # The end of that second: a snapshot time that is copied from a table must select its backup.
+        type=typed_by(lambda text: past_time(text, datetime.now(UTC)).replace(microsecond=999_999)),
+        metavar="TIME",
+        help=f"take the newest backup up to this time: {TIME_EXAMPLES}. Without a zone it is local time; a day alone means"
+        " its end",
+    ),
+    Option("--site", type=SITE_NAME, help="only backups that this site wrote"),
+    AT,
+    BANK,
+    *CLUSTER,
+)
+CLAIM, OBJECTS = ("claim/", "pvc/"), ("backup/", "point/")
+_WORDS = (
+    (r"^spec\.source\.bank\.selector", "the search"),
+    (r" spec\.source\.bank\.selector", ""),
+    (r"(?: and the selector)?,? and make a new VolumeRestore| in a new VolumeRestore", ""),
+    (r"\basOf\b", "--as-of"),
+    (r"(?<=volumeID or )site\b|(?<=Select one with )site\b", "--site"),
+    (r"\bAdd volumeID\b", "Give volumeID"),
+    (r"\bvolumeID\b", "the volume's id"),
+    (r"\bbackupID\b", "its id"),
+)
+"""A search speaks of the fields of a VolumeRestore."""
+
+
+@contextmanager
+def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[StoredBank, BackupReader]]:
+    """Says on stderr which backup it is. Within the block SIGTERM and SIGHUP raise SystemExit, so that its pin is deleted.
+    Raises InvalidSpec, SourceGone, and what the bank raises."""
+    place, site, namespace, may_be_copy = arguments.bank, arguments.site, "", False
+    if arguments.as_of and (given.startswith(OBJECTS) or layout.is_backup_id(given)):
+        raise InvalidSpec(f"{given} is one backup; with --as-of, name the volume instead")
+    if isinstance(place, ClusterBank):
+        from cinderbank.cli.bank_config import from_cluster  # the Kubernetes client takes a second to load
+
+        namespace = from_cluster.namespace_of(place)
+        if given.startswith(OBJECTS):
+            may_be_copy = bool(place.name)
+            place, site, given = from_cluster.backup_of(place, given)
+    elif given.startswith(OBJECTS):
+        raise InvalidSpec(f"{given} needs a cluster; with a bank file give the volume, or the id of the backup")
+    with _ending_cleanly(), open_bank(place, writes=True, at=arguments.at) as bank:
+        if may_be_copy:
+            given = newest_copy(bank.store, site, BackupId(given))
+        elif not layout.is_backup_id(given):
+            site, given = newest_backup(bank, given, namespace, site, arguments.as_of)
+        reader = open_backup(bank, BackupId(given), site)
+        about = reader.manifest.description
+        volume, moment = about.volume_name or about.volume_id, f"{about.snapshot_at:%Y-%m-%d %H:%M:%S}Z"
+        print(clean(f"Backup {about.backup_id} of {volume} at {about.site}, from {moment}."), file=sys.stderr)
+        yield bank, reader
+
+
+def newest_backup(
+    bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None = None
+) -> tuple[str, BackupId]:
+    """Site and id of the newest backup of a volume or claim. Prints the warnings of the search. Raises SourceGone."""
+    chosen = _newest(bank, given, namespace, site, as_of)
+    for each in chosen.warnings:
+        print(clean(f"Warning: {each.message}"), file=sys.stderr)
+    return chosen.site, chosen.backup_id
+
+
+def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None) -> Chosen:
+    """A name that no volume has may be that of a claim."""
+    if given.startswith(CLAIM):
+        tags = _claim_tags(bank, given.partition("/")[2], namespace, site, as_of)
+        if tags is None:
+            raise SourceGone(f"no backup is of {given}; `cinderbank bank ls` shows the claims", reason="BackupNotFound")
+        found = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of))
+    elif layout.is_uuid(given.lower()):
+        found = bank.select(BackupSelector(VolumeId(given.lower()), site=site, as_of=as_of))
+    else:
+        found = bank.select(BackupSelector(volume_name=given, site=site, as_of=as_of))
+        if not isinstance(found, Chosen) and found.reason == "NoBackupFits":
+            tags = _claim_tags(bank, given, namespace, site, as_of)
+            of_claim = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of)) if tags else found
+            if isinstance(of_claim, Chosen):
+                print(clean(f"No backup of a volume {given} fits, so this is the claim {given}."), file=sys.stderr)
+                found = of_claim
+    if not isinstance(found, Chosen):
+        message = found.message
+        for of_restore, ours in _WORDS:
+            message = re.sub(of_restore, ours, message)
+        raise SourceGone(f"{given}: {message}. `cinderbank bank ls` lists the backups", reason=found.reason)
+    return found
+
+
+def _claim_tags(
+    bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None
+) -> dict[str, str] | None:
+    """Without a cluster, a name alone means the only namespace that has such a claim. None if none has."""
+    named, _, name = given.rpartition("/")
+    namespaces = {named or namespace}
+    if namespaces == {""}:
+        known = (each.claim for each in history_in_bank(bank, as_of) if site in (None, each.key.site))
+        namespaces = {each[0] for each in known if each and each[1] == name}
+    if len(namespaces) > 1:
+        raise InvalidSpec(
+            f"several namespaces have that claim: give {' or '.join(f'{it}/{name}' for it in sorted(namespaces))}"
+        )
+    return {f"{pvc_interface.TAG}namespace": namespaces.pop(), f"{pvc_interface.TAG}name": name} if namespaces else None
+
+
+@contextmanager
+def _ending_cleanly() -> Iterator[None]:
+    numbers = [each for each in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(each) is signal.SIG_DFL]
+    for number in numbers:
+        signal.signal(number, lambda *_: sys.exit(INTERRUPTED))
+    try:
+        yield
+    finally:
+        for number in numbers:
+            signal.signal(number, signal.SIG_DFL)

@@ -1,0 +1,57 @@
+"""Finds out for which project or cluster `cinderbank bank prune` runs, and who else is active under its site's name."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.verify import store_check
+from cinderbank.cli.bank.import_owner import default_owner
+from cinderbank.cli.bank_config.from_cluster import writer_of
+from cinderbank.cli.bank_config.location import ClusterBank
+from cinderbank.client.catalog.from_bank import Listed
+from cinderbank.client.prune_owners import Pruner, projects_of, recent_without_maker
+from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.lineage import maker_of
+
+
+def pruner_of(bank: StoredBank, backups: Sequence[Listed], arguments: argparse.Namespace) -> Pruner:
+    """Logs in to the cloud only if that can change the result. Raises what the store, the cluster and the cloud raise."""
+    markers, now, writer, namespaces = store_check.markers(bank.store, bank.site), bank.now(), "", set[str]()
+    if isinstance(arguments.bank, ClusterBank):
+        writer, namespaces = writer_of(arguments.bank, {maker_of(each.point.tags).namespace for each in backups} - {""})
+    pruner = Pruner(
+        now,
+        arguments.adopt,
+        other_operator=store_check.active_writer(markers, bank.site, now),
+        other_cluster=store_check.active_writer({it: at for it, at in markers.items() if it != writer}, bank.site, now),
+        other_namespaces=namespaces,
+        importer=vars(arguments).get("imported_by") or default_owner(),
+    )
+    needs_volumes = bool(recent_without_maker(backups, now))
+    if not (needs_volumes or projects_of(backups)):
+        return pruner
+    try:
+        return _with_project(pruner, arguments, needs_volumes=needs_volumes)
+    except CinderbankError as error:
+        error.message += ". `bank prune` logs in to learn which backups are of this project; nothing was deleted"
+        raise
+
+
+def _with_project(pruner: Pruner, arguments: argparse.Namespace, *, needs_volumes: bool) -> Pruner:
+    # The SDKs take a second to load.
+    from cinderbank.client.clouds import connected, read_cloud
+    from cinderbank.openstack.cinder import OpenStackCinder
+
+    try:
+        cloud = read_cloud(arguments.clouds, arguments.cloud)
+    except InvalidSpec:
+        if arguments.clouds or arguments.cloud or os.environ.get("OS_AUTH_URL") or os.environ.get("OS_CLOUD"):
+            raise
+        return pruner  # a project that has the site to itself needs no credentials
+    with connected(cloud) as connection:
+        volumes = {each.id for each in OpenStackCinder(connection).volumes()} if needs_volumes else None
+        return replace(pruner, project=connection.session.get_project_id() or "", volumes=volumes)

@@ -1,0 +1,104 @@
+"""Reads the fields of a bank file or a URL as they were meant. No message quotes a value: it may be a secret."""
+
+from __future__ import annotations
+
+import re
+import sys
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qsl, unquote
+
+from cinderbank import user_yaml
+from cinderbank.cli.output.formats import clean
+from cinderbank.errors import InvalidSpec
+from cinderbank.stores.s3.user_credentials import aws_endpoint, split_url, usual_store
+from cinderbank.text_files import read_text
+
+MAX_FILE_BYTES = 64 * 1024
+_NOT_TEXT = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", "concurrentRequests")
+_LIST = "keyFiles"
+_PARTS = ("lock", "serverSideEncryption", "webIdentity")
+"""Fields that have fields. In a URL these are lock.days and the like."""
+
+
+def fields_of_file(path: Path) -> Any:
+    """`prefix: 2026` is a text, a field without a value is not set, and one key file needs no list. Raises InvalidSpec."""
+    try:
+        text = read_text(path, MAX_FILE_BYTES)
+    except OSError as error:
+        hint = ""
+        if isinstance(error, FileNotFoundError) and "?" in path.name:
+            hint = "; a directory takes parameters only as a URL: file:///PATH?NAME=VALUE"
+        elif isinstance(error, FileNotFoundError) and path.suffix not in (".yaml", ".yml", ".json"):
+            hint = "; for a new bank in a directory of this name, create the directory first"
+        raise InvalidSpec(f"bank file {path}: {error.strerror}{hint}") from error
+
+    def warn(name: str, count: int) -> None:
+        print(clean(f"Warning: bank file {path} has {name[:80]} {count} times; the last counts."), file=sys.stderr)
+
+    try:
+        found = user_yaml.load_as_text(text, f"bank file {path}", typed=_NOT_TEXT, on_repeated=warn)
+    except InvalidSpec as error:
+        message = re.sub(r"is not YAML: (line \d+)", r"is not YAML (\1)", error.message)
+        raise InvalidSpec(f"{message}; docs/bank-cli.md has an example") from None
+    if not isinstance(found, dict):
+        return None
+    if isinstance(found.get(_LIST), str):
+        found[_LIST] = [found[_LIST]]
+    if isinstance(count := found.get("concurrentRequests"), str) and re.fullmatch("[0-9]{1,9}", count):
+        found["concurrentRequests"] = int(count)  # templates quote every value
+    return _without_unset(found)
+
+
+def _without_unset(value: Any) -> Any:
+    if not isinstance(value, dict):
+        return value
+    return {name: _without_unset(each) for name, each in value.items() if each is not None}
+
+
+def fields_of_url(url: str) -> dict[str, Any]:
+    """Of an s3:// or file:// URL, whose query has any other field, or of a directory. Raises InvalidSpec, OSError."""
+    if url.lower().startswith("file:/"):
+        place, _, text = url.partition("?")
+        query = parse_qsl(text.replace("+", "%2B"), keep_blank_values=True)  # only in web forms is it a space
+        if any(name == "directory" for name, _ in query):
+            raise InvalidSpec("the file:// URL: directory: its path names the directory; remove the parameter")
+        return _with_query({"directory": _path_of(place)}, query)
+    if not url.lower().startswith("s3://"):
+        return {"directory": url}
+    bucket, prefix, query = split_url(url)
+    found: dict[str, Any] = {"bucket": bucket, "prefix": prefix}
+    if not any(name == "endpoint" for name, _ in query):  # else they are of another store than the user's usual one
+        store = usual_store()
+        found["endpoint"] = store.endpoint or aws_endpoint(dict(query).get("region", store.region))
+        found |= {name: value for name, value in (("region", store.region), ("caFile", store.ca_file)) if value}
+    return _with_query(found, query)
+
+
+def _path_of(url: str) -> str:
+    """As RFC 8089. Beyond it, file://./PATH and file://~/PATH are accepted: they can mean nothing else."""
+    path = url[len("file:") :]
+    if path.startswith("//"):
+        host, slash, rest = path[2:].partition("/")
+        if host.lower() not in ("", "localhost", ".", "..", "~") or not slash:
+            raise InvalidSpec(
+                "the file:// URL names a host, or no path; write file:///ABSOLUTE/PATH with three slashes, or"
+                " file://./RELATIVE/PATH. A directory of another host must be mounted"
+            )
+        path = f"{'' if host.lower() == 'localhost' else host}/{rest}"
+    return unquote(path, errors="surrogateescape")
+
+
+def _with_query(found: dict[str, Any], query: list[tuple[str, str]]) -> dict[str, Any]:
+    for name, text in query:
+        if name == _LIST:
+            found.setdefault(name, []).append(text)
+        elif (
+            (parent := name.partition(".")[0]) in _PARTS and parent != name and isinstance(found.get(parent, {}), dict)
+        ):
+            found.setdefault(parent, {})[name.partition(".")[2]] = text
+        elif name in _NOT_TEXT:
+            found[name] = int(text[:9]) if text.isdecimal() else {"true": True, "false": False}.get(text.lower(), text)
+        else:
+            found[name] = text
+    return found

@@ -1,0 +1,423 @@
+"""Reads the bank file, which tells the commands where a bank is and how to access it.
+
+It contains names of files, and never a secret. This module also finds the backup whose id is given on the command line.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import replace
+from datetime import datetime
+from pathlib import Path
+from typing import Annotated
+
+from pydantic import (
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    PrivateAttr,
+    ValidationError,
+    field_validator,
+    model_validator,
+)
+
+from cinderbank.bank import layout
+from cinderbank.bank.bank import StoredBank, find_header, no_bank
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.crypto import KeyEncryptionKey, kek_of_file
+from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.state import Sealed, site_of, with_ways_out
+from cinderbank.bank.object_lock.locks import MOST_DAYS, Lock, require_locking
+from cinderbank.bank.store.versions import SEE_THE_PAST, LockMode
+from cinderbank.cli.bank_config.fields import MAX_FILE_BYTES, fields_of_file, fields_of_url
+from cinderbank.cli.bank_config.location import BankPlace, ClusterBank, file_or_url
+from cinderbank.cli.bank_config.warnings import of_new_bank
+from cinderbank.cli.output.formats import camel, clean
+from cinderbank.client.times import exact_time
+from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
+from cinderbank.facts import BackupId
+from cinderbank.stores import directories, opening
+from cinderbank.stores.config import BankConfig, Directory
+from cinderbank.stores.filesystem import FilesystemStore
+from cinderbank.stores.opening import Store
+from cinderbank.stores.s3.credential_renewal import Renewal
+from cinderbank.stores.s3.put_headers import Writing
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.user_credentials import (
+    PLACES,
+    key_in_file,
+    own_identity,
+    unusable_keys,
+    usual_identity,
+    usual_keys,
+)
+from cinderbank.stores.s3.web_identity import WebIdentity
+
+
+class _Lock(BaseModel, extra="forbid"):
+    mode: Annotated[LockMode, BeforeValidator(lambda word: word.capitalize() if isinstance(word, str) else word)]
+    days: Annotated[int, Field(ge=1, le=MOST_DAYS)]
+
+
+class _ServerSideEncryption(BaseModel, extra="forbid", alias_generator=camel):
+    algorithm: str
+    key_id: str = ""
+
+
+class _WebIdentity(BaseModel, extra="forbid", alias_generator=camel):
+    role_arn: str
+    token_file: str
+    sts_endpoint: str = ""
+
+
+_PARTS: dict[object, type[BaseModel]] = {
+    ("lock",): _Lock,
+    ("serverSideEncryption",): _ServerSideEncryption,
+    ("webIdentity",): _WebIdentity,
+}
+
+
+_OF_S3 = (
+    "endpoint", "bucket", "prefix", "region", "addressing", "accessKeyIDFile", "secretAccessKeyFile", "sessionTokenFile",
+    "webIdentity", "caFile", "insecureSkipVerify", "lock", "at", "serverSideEncryption", "storageClass",
+)  # fmt: skip
+
+
+class BankFile(BaseModel):
+    """The fields of a bank file, which is YAML with names in camel case. Paths are relative to the file's folder."""
+
+    model_config = ConfigDict(alias_generator=camel, extra="forbid", strict=True)
+
+    endpoint: str
+    bucket: str
+    directory: str | None = None
+    prefix: str = ""
+    region: str = ""
+    addressing: str = "auto"
+    site: str = "shell"
+    bank_id: str | None = None
+    read_only: bool = False
+    access_key_id_file: str | None = None
+    secret_access_key_file: str | None = None
+    session_token_file: str | None = None
+    web_identity: _WebIdentity | None = None
+    ca_file: str | None = None
+    insecure_skip_verify: bool = False
+    key_files: list[str] = []
+    plain_backups: bool = False
+    newest_data_key_id: str | None = None
+    patches: bool | None = None
+    concurrent_requests: int | None = Field(default=None, ge=1, le=1000)
+    lock: _Lock | None = None
+    at: datetime | None = None
+    server_side_encryption: _ServerSideEncryption | None = None
+    storage_class: str = ""
+    _folder: Path = PrivateAttr(default=Path())
+    _contents: Mapping[str, bytes] = PrivateAttr(default_factory=dict)
+    _origin: str = PrivateAttr(default="bank file")
+    _reread: Callable[[], S3Credentials] | None = PrivateAttr(default=None)
+
+    @model_validator(mode="before")
+    @classmethod
+    def _is_one_kind(cls, fields: object) -> object:
+        if not isinstance(fields, dict) or fields.get("directory") is None:
+            return fields
+        if name := next((name for name in _OF_S3 if name in fields), None):
+            raise ValueError(f"{name}: needs an S3 bucket, and this bank is a directory; remove the field")
+        return {**fields, "endpoint": "", "bucket": ""}
+
+    @field_validator("directory")
+    @classmethod
+    def _is_path(cls, value: str | None) -> str | None:
+        if value is not None and (not value.strip() or "\0" in value or "://" in value):
+            raise ValueError("not a path, such as /mnt/backups")
+        return value
+
+    @field_validator("site")
+    @classmethod
+    def _is_site(cls, value: str) -> str:
+        if not layout.is_site(value):
+            raise ValueError("not a DNS label, such as paris-1")
+        return value
+
+    @field_validator("newest_data_key_id")
+    @classmethod
+    def _is_data_key(cls, value: str | None) -> str | None:
+        if value is not None and not layout.is_data_key_id(value):
+            raise ValueError("not the id of a data key, as shown by `key ls`")
+        return value
+
+    @field_validator("at", mode="before")
+    @classmethod
+    def _is_time(cls, value: object) -> object:
+        try:
+            return exact_time(value) if isinstance(value, str) else value
+        except InvalidSpec:
+            raise ValueError("not a date with a time, such as 2026-03-01T04:00:00Z") from None
+
+    @classmethod
+    def read(cls, path: Path | str) -> BankFile:
+        """Read a bank file, a URL, or the path of a directory. Raises InvalidSpec, which names the file and the field,
+        but no value: it may be a secret."""
+        place = file_or_url(str(path)) if isinstance(path, str) or os.path.isdir(path) else path
+        origin = f"bank file {place}" if isinstance(place, Path) else f"the {place.partition(':')[0].lower()}:// URL"
+        try:
+            found = cls.model_validate(fields_of_file(place) if isinstance(place, Path) else fields_of_url(place))
+        except ValidationError as error:
+            problem = error.errors(include_url=False, include_input=False)[0]
+            part = _PARTS.get(problem["loc"][:-1], cls)
+            known = {
+                "missing": "missing",
+                "model_type": "not a mapping; docs/bank-cli.md has an example",
+                "extra_forbidden": f"unknown; the known fields are {', '.join(map(camel, part.model_fields))}",
+            }
+            why = known.get(problem["type"], problem["msg"].removeprefix("Value error, "))
+            if problem["loc"] == ("endpoint",) and why == "missing":
+                why += "; a bank file needs endpoint and bucket, or directory"
+            where = [str(part)[:80] for part in problem["loc"]]
+            raise InvalidSpec(": ".join((origin, *where, why))) from None
+        found._folder = place.parent if isinstance(place, Path) else Path()
+        return found
+
+    def holding(
+        self, contents: Mapping[str, bytes], origin: str, reread: Callable[[], S3Credentials] | None = None
+    ) -> BankFile:
+        """Return this file, which takes the content of the files that it names from `contents`. `reread` returns the S3
+        keys that their source has now."""
+        self._contents, self._origin, self._reread = contents, origin, reread
+        return self
+
+    def _path(self, name: str) -> Path:
+        return self._folder / os.path.expanduser(name)
+
+    def _bytes(self, name: str, field: str) -> bytes:
+        if name in self._contents:
+            return self._contents[name]
+        path = self._path(name)
+        try:
+            with path.open("rb") as file:
+                return file.read(MAX_FILE_BYTES)
+        except OSError as error:
+            raise InvalidSpec(
+                f"bank file: {field}: {path} cannot be read: {error.strerror}", reason="CredentialsMissing"
+            ) from None
+
+    def _key(self, field: str) -> str | None:
+        """Read an S3 key from the file that `field` names."""
+        if (name := getattr(self, field)) is None:
+            return None
+        where = f"{self._origin}: {camel(field)}: {name}"
+        if not (key := key_in_file(self._bytes(name, camel(field)), where)) and field != "session_token_file":
+            raise InvalidSpec(f"{where} is empty; write the key into it", reason="CredentialsMissing")
+        return key
+
+    def _credentials(self) -> S3Credentials | WebIdentity:
+        if (role := self.web_identity) is not None:
+            if self.access_key_id_file or self.secret_access_key_file or self.session_token_file:
+                raise InvalidSpec(f"{self._origin}: it has webIdentity and files with S3 keys; remove one of them")
+            return own_identity(
+                role.role_arn, self._path(role.token_file), role.sts_endpoint, self.endpoint, self.region
+            )
+        access, secret, token = map(self._key, ("access_key_id_file", "secret_access_key_file", "session_token_file"))
+        files = "accessKeyIDFile and secretAccessKeyFile of the bank file"
+        source = f"the Secret of {self._origin}" if self._contents else files
+        if access is None and secret is None and (usual := usual_keys()):
+            return replace(usual, session_token=token or usual.session_token)
+        if access is None and secret is None and (identity := usual_identity(self.endpoint, self.region)):
+            return identity
+        if access is None and secret is None and self._origin != "bank file":
+            raise InvalidSpec(
+                f"{self._origin} has spec.s3.webIdentity, which only the operator can use. Use keys of your own: {PLACES}"
+                + unusable_keys(),
+                reason="CredentialsMissing",
+            )
+        if access is None:  # a token belongs to its access key, and is never sent with another
+            access, token = _variable("AWS_ACCESS_KEY_ID"), token or _variable("AWS_SESSION_TOKEN")
+        secret = _variable("AWS_SECRET_ACCESS_KEY") if secret is None else secret
+        if (not access or not secret) and (self.access_key_id_file or self.secret_access_key_file):
+            lacks = (
+                "secretAccessKeyFile nor AWS_SECRET_ACCESS_KEY" if access else "accessKeyIDFile nor AWS_ACCESS_KEY_ID"
+            )
+            raise InvalidSpec(
+                f"{self._origin} names the file of one S3 key, but neither {lacks} is set; set one of them",
+                reason="CredentialsMissing",
+            )
+        if not access or not secret:
+            raise InvalidSpec(
+                f"no S3 credentials: {PLACES}, or name files in accessKeyIDFile and secretAccessKeyFile of the bank file"
+                + unusable_keys(),
+                reason="CredentialsMissing",
+            )
+        return S3Credentials(access, secret, token or None, source)
+
+    def _location(self) -> S3Location | Directory:
+        if self.directory is not None:
+            return Directory(directories.absolute(self._path(self.directory)))
+        sse = self.server_side_encryption
+        return S3Location(
+            self.endpoint.rstrip("/"),
+            self.bucket,
+            self.prefix.strip("/"),
+            self.region,
+            self.addressing.lower(),
+            str(self._path(self.ca_file).absolute()) if self.ca_file else None,
+            self.insecure_skip_verify,
+            Writing(*((sse.algorithm, sse.key_id) if sse else ("", "")), self.storage_class),
+        )
+
+    def _config(self, *, with_credentials: bool) -> BankConfig:
+        """Without the bank's keys. Reading the S3 keys may run a program, so it is done only when they are needed."""
+        return BankConfig(
+            self._location(),
+            self._credentials() if with_credentials and self.directory is None else None,
+            self.site,
+            read_only=self.read_only,
+            bank_id=self.bank_id,
+            newest_data_key=self.newest_data_key_id,
+            accepts_plain=self.plain_backups,
+            patches=self.patches,
+            concurrent_requests=self.concurrent_requests,
+            lock=Lock(self.lock.mode, self.lock.days) if self.lock else None,
+            at=self.at,
+        )
+
+    def store(self) -> Store:
+        """Return the store of the bank. It reads its S3 keys again when they are refused. Raises InvalidSpec
+        (CredentialsMissing)."""
+        return opening.open_store(self._config(with_credentials=True), Renewal(self._reread or self._credentials))
+
+    def for_job(self, bank: StoredBank) -> BankConfig:
+        """Return what a job needs to open `bank`, which is the bank of this file."""
+        return replace(
+            self._config(with_credentials=True),
+            site=bank.site,
+            read_only=bank.read_only,
+            bank_id=bank.open().bank_id,
+            keks=tuple(bank.keks),
+            lock=bank.lock,
+            at=bank.at,
+        )
+
+    def keks(self) -> tuple[KeyEncryptionKey, ...]:
+        """Raises InvalidSpec (BankKeyInvalid)."""
+        return tuple(
+            kek_of_file(self._bytes(name, "keyFiles"), f"{self._origin}: keyFiles: {name}") for name in self.key_files
+        )
+
+    def bank(self, store: Store, *, writes: bool, at: datetime | None = None) -> StoredBank:
+        """Return the bank, not yet opened. `at` goes before that of the file. Raises InvalidSpec (BankKeyInvalid)."""
+        config, read_only = self._config(with_credentials=False), self.read_only or not writes
+        return opening.open_bank(replace(config, read_only=read_only, keks=self.keks(), at=at or self.at), store)
+
+
+def _variable(name: str) -> str:
+    return os.environ.get(name, "").strip()
+
+
+@contextmanager
+def open_store(path: BankPlace) -> Iterator[tuple[BankFile, Store]]:
+    """Open the store of a bank file, whether or not it contains a bank. Raises InvalidSpec."""
+    with ExitStack() as stack:
+        if isinstance(path, ClusterBank):
+            from cinderbank.cli.bank_config.from_cluster import (
+                bank_file_of,  # the Kubernetes client takes a second to load
+            )
+
+            found = stack.enter_context(bank_file_of(path))
+            file = BankFile.model_validate(found.fields).holding(found.contents, found.title, found.reread)
+        else:
+            file = BankFile.read(path)
+        yield file, stack.enter_context(closing(file.store()))
+
+
+@contextmanager
+def open_bank(
+    path: BankPlace, *, writes: bool = False, creates: bool = False, at: datetime | None = None
+) -> Iterator[StoredBank]:
+    """Open the bank of a bank file; its connections are closed at the end.
+
+    Creates a bank only with `creates`; without `writes` it is read-only whatever the file says. Raises InvalidSpec and
+    what `StoredBank.open` raises.
+    """
+    with open_store(path) as (file, store):
+        yield opened_bank(file, store, writes=writes, creates=creates, at=at)
+
+
+def opened_bank(file: BankFile, store: Store, *, writes: bool, creates: bool, at: datetime | None = None) -> StoredBank:
+    """As `open_bank`, in a store that is open."""
+    bank = file.bank(store, writes=writes, at=at)
+    if isinstance(store, FilesystemStore):
+        directories.prepare(store, creates=creates and not bank.read_only and file.bank_id is None)
+    header = find_header(bank.store)
+    if isinstance(store, FilesystemStore) and header is not None and file.bank_id not in (None, header.bank_id):
+        raise InvalidSpec(
+            f"{store.path} holds bank {header.bank_id}, but bankID is {file.bank_id}; mount the disk of that bank, or"
+            " correct the path or bankID",
+            reason="BankIdMismatch",
+        )
+    is_new = header is None
+    if is_new and (not creates or bank.at is not None):
+        raise no_bank(bank.store)
+    if is_new and bank.lock is not None and not bank.read_only:
+        require_locking(store, bank.site, bank.lock, bank.now())
+    bank.open()
+    if isinstance(store, FilesystemStore):
+        directories.remember(store.path)
+    if is_new:
+        print(clean(of_new_bank(store.where(), file.site, is_encrypted=bool(file.key_files))), file=sys.stderr)
+    return bank
+
+
+def objects_of(place: BankPlace) -> Mapping[str, str]:
+    """The VolumeBackups that stand for backups of this bank, by the id of the backup. A bank file knows of none."""
+    if not isinstance(place, ClusterBank):
+        return {}
+    from cinderbank.cli.bank_config import from_cluster
+
+    return from_cluster.objects_of(place)
+
+
+def open_backup(bank: StoredBank, backup_id: BackupId, site: str | None) -> BackupReader:
+    """Open the backup with this id. Raises SourceGone (BackupNotFound; BackupAmbiguous when no site is given and
+    several sites have it), DataCorrupt, InvalidSpec (BankKeyMissing, BankKeyWrong, ...)."""
+    found = site or _only_site(bank, backup_id)
+    with way_out_of_damage(found, backup_id):
+        return BackupReader.open(bank.store, found, backup_id, bank.keys)
+
+
+@contextmanager
+def way_out_of_damage(site: str, backup_id: BackupId) -> Iterator[None]:
+    """Add the commands that help to the message of a DataCorrupt."""
+    try:
+        yield
+    except DataCorrupt as error:
+        message = with_ways_out(error, site, backup_id)
+        raise DataCorrupt(message, reason=error.reason) from error
+
+
+def find_seal(bank: StoredBank, backup_id: BackupId, site: str | None) -> Sealed:
+    """Return the seal of the backup with this id. Raises SourceGone as `open_backup`, DataCorrupt."""
+    found = site or _only_site(bank, backup_id)
+    sealed = state.committed(bank.store, found, backup_id)
+    if sealed is None:
+        raise _not_found(bank, backup_id, f" of site {found}")
+    return sealed
+
+
+def _only_site(bank: StoredBank, backup_id: BackupId) -> str:
+    site = site_of(bank.store, backup_id, way_out="Select one with --site")
+    if site is None:
+        raise _not_found(bank, backup_id)
+    return site
+
+
+def _not_found(bank: StoredBank, backup_id: BackupId, of_site: str = "") -> SourceGone:
+    return SourceGone(
+        f"the bank at {bank.store.where()} holds no backup {backup_id}{of_site}; `cinderbank bank ls` lists them, and"
+        f" `cinderbank bank repair` those that have lost their seal. {SEE_THE_PAST}",
+        reason="BackupNotFound",
+    )

@@ -1,0 +1,46 @@
+"""Says what follows from a step that cannot be taken back: a new bank, a new key, the first key of a used bank, locks."""
+
+from __future__ import annotations
+
+from cinderbank.bank.catalog import listing
+from cinderbank.bank.format.crypto import list_keys
+from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.bank.store.versions import LockMode
+
+KEEP_THE_KEY = "Keep a copy of the key in another place: without it nobody can restore the backups that it encrypts."
+
+
+def of_new_bank(where: str, site: str, *, is_encrypted: bool) -> str:
+    store, place = ("directory", "the path") if where.startswith("/") else ("bucket", "bucket and prefix")
+    how = (
+        f"encrypted. {KEEP_THE_KEY}" if is_encrypted else f"not encrypted: whoever can read the {store} can read them."
+    )
+    return (
+        f"This creates a new bank at {where}. If you expected backups there, correct {place}. New backups"
+        f" belong to site {site}, and are {how}"
+    )
+
+
+def of_first_key(store: ObjectStore, way_to_read: str) -> str:
+    """Empty unless the bank has backups and no key. `way_to_read` tells how to allow backups without encryption."""
+    if list_keys(store).wrapped or next(listing.sealed_keys(store), None) is None:
+        return ""
+    return (
+        f"Warning: the bank has backups, and they stay unencrypted. With a key, a restore refuses them unless you {way_to_read}."
+        f" Every site needs the key from now on, and encryption cannot be turned off again. {KEEP_THE_KEY}"
+    )
+
+
+def of_lock(lock: Lock, chunk_size_mib: int) -> str:
+    who = (
+        "Nobody can end or shorten such a lock, not even the owner of the store, and the bucket cannot be deleted meanwhile."
+        if lock.mode is LockMode.COMPLIANCE
+        else "Keys with s3:BypassGovernanceRetention can end such a lock, and on MinIO the keys of this site too."
+    )
+    return (
+        f"Each new backup is locked for {lock.days} to {lock.most_days} days in {lock.mode} mode. {who} You pay for its data"
+        " that long, also if it is deleted or was made by mistake. Unchanged data costs one request for each chunk every"
+        f" {lock.generation_days} days: {(1 << 20) // chunk_size_mib:,} for a TiB. Space is freed only by a lifecycle rule,"
+        " which `cinderbank bank policy --lifecycle` prints."
+    )

@@ -1,0 +1,99 @@
+"""`cinderbank get volumes`: each volume with its policies and its newest backup."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+
+from cinderbank.bank.catalog.selector import Point, by_volume
+from cinderbank.cli.backends.in_cluster import InCluster
+from cinderbank.cli.backends.interface import Backend
+from cinderbank.cli.backends.select import backend_of
+from cinderbank.cli.cluster import say
+from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.output.formats import Row, print_json, print_table
+from cinderbank.cli.volume_lookup import project_if_reachable
+from cinderbank.client.catalog.restored_volumes import restored_text
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.facts import GIB, VolumeFacts
+from cinderbank.lineage import claim_of
+from cinderbank.runs.intents import is_temporary
+
+COLUMNS = "name claim volumeID sizeBytes status policies site newestAt origin"
+
+
+def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
+    """Volumes that only the bank knows come last. With --problems: those of the project without a usable backup."""
+    if arguments.all_namespaces or arguments.selector:
+        raise InvalidSpec("volumes belong to a project, and have no labels; leave out --all-namespaces and --selector")
+    with backend_of(arguments) as backend:
+        project = project_if_reachable(backend)
+        present = [each for each in project.volumes if not is_temporary(each)] if project else []
+        rows = _rows(backend, present, is_complete=project is not None)
+        if isinstance(backend, InCluster):
+            say(backend.catalog_state())
+        for each in backend.gaps():
+            say(f"Warning: {each.message}")
+    rows = [row for row in rows if not names or names & _names(row)]
+    if missing := names.difference(*map(_names, rows)):
+        raise SourceGone(f"no volume matches {', '.join(sorted(missing))}")
+    if arguments.problems:
+        rows = [row for row in rows if row["newestAt"] is None]
+    if arguments.output == "json":
+        print_json({"cloud": project and project.whereabouts, "volumes": rows})
+        return OK
+    if project:
+        say(f"Cloud: {project.whereabouts}")
+    unused = [name for name in ("claim", "policies", "origin") if not any(row[name] for row in rows)]
+    if not print_table(" ".join(name for name in COLUMNS.split() if name not in unused), rows):
+        say("Nothing was found.")
+    return OK
+
+
+def _names(row: Row) -> set[str]:
+    return {row["name"], row["volumeID"], row["claim"], row["claim"].partition("/")[2]}
+
+
+def _rows(backend: Backend, present: Sequence[VolumeFacts], *, is_complete: bool) -> list[Row]:
+    policies, history = backend.policies_of(present), by_volume(_history(backend))
+    by_id = {volume_id: own for (_, volume_id), own in sorted(history.items(), key=lambda it: it[1][0].rank)}
+    rows = [
+        _row(by_id.pop(each.id, []), each.name, claim_of({}, each.metadata))
+        | {
+            "volumeID": each.id,
+            "sizeBytes": each.size_gib * GIB,
+            "status": each.status,
+            "policies": policies.get(each.id, []),
+            "origin": restored_text(each.metadata),
+        }
+        for each in sorted(present, key=lambda it: (it.name, it.id))
+    ]
+    status = "only in the bank" if is_complete else ""
+    others = [
+        _row(own, own[0].name, None) | {"volumeID": key, "sizeBytes": None, "status": status, "policies": []}
+        for key, own in by_id.items()
+    ]
+    return [*rows, *sorted(others, key=lambda row: (row["name"], row["volumeID"]))]
+
+
+def _history(backend: Backend) -> list[Point]:
+    try:
+        return backend.history()
+    except InvalidSpec as error:
+        if error.reason != "BankNotFound" or not backend.is_local:
+            raise
+        say(f"Warning: {error.message}")  # before the first backup
+        return []
+
+
+def _row(backups: Sequence[Point], name: str, created_for: tuple[str, str] | None) -> dict[str, object]:
+    """`backups` are newest first. They know better than Cinder's metadata which claim has the volume."""
+    newest = next((each for each in backups if not each.problem), None)
+    return {
+        "name": name,
+        "claim": "/".join((newest.claim if newest else created_for) or ()),
+        "site": backups[0].key.site if backups else "",
+        "newestAt": newest and newest.at,
+        "backupID": newest and newest.key.backup_id,
+        "origin": next(filter(None, (restored_text(each.metadata) for each in backups)), ""),
+    }

@@ -1,0 +1,63 @@
+"""The help and the options of all commands, without importing them: that would take ten times as long as printing.
+
+`make crds` writes words.json from the commands, and a test fails if it is outdated.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+from functools import cache
+from inspect import getdoc
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from cinderbank.cli import registry
+from cinderbank.cli.command import Option
+
+FILE = "words.json"
+_SHOWN = ("action", "choices", "dest", "help", "metavar", "nargs", "required")
+
+
+class Words(NamedTuple):
+    """For help and completion only. The options lack their types and defaults."""
+
+    description: str
+    options: list[Option | list[Option]]
+
+
+def words_of(command: str) -> Words:
+    found = _stored()[command]
+    declared = found["options"]
+    return Words(found["help"], [list(map(_option, it)) if isinstance(it, list) else _option(it) for it in declared])
+
+
+@cache
+def _stored() -> Any:
+    return json.loads(Path(__file__).with_name(FILE).read_bytes())
+
+
+def _option(stored: dict[str, Any]) -> Option:
+    how = {name: value for name, value in stored.items() if name in _SHOWN}
+    if how.get("help") == argparse.SUPPRESS:
+        how["help"] = argparse.SUPPRESS  # argparse compares it by identity
+    option = Option(*stored["names"], words=stored.get("words", ()), **how)
+    option.successor = stored.get("successor", "")  # its help has that already
+    return option
+
+
+def render() -> str:
+    """Returns the content of words.json. Imports every command."""
+    commands = []
+    for name in (each for each in registry.COMMANDS if each not in registry.GROUPS):
+        function = registry.load(name)
+        declared = [_plain(it) if isinstance(it, Option) else list(map(_plain, it)) for it in vars(function)["options"]]
+        lines = ",".join(f"\n  {json.dumps(each)}" for each in declared)
+        commands.append(f'{json.dumps(name)}: {{"help": {json.dumps(getdoc(function))}, "options": [{lines}]}}')
+    return "{\n" + ",\n".join(commands) + "\n}\n"
+
+
+def _plain(option: Option) -> dict[str, Any]:
+    how = {name: option.how[name] for name in _SHOWN if name in option.how and not callable(option.how[name])}
+    more = {"words": list(option.words), "successor": option.successor}
+    return {"names": option.names, **how, **{name: value for name, value in more.items() if value}}

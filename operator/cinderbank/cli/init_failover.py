@@ -1,0 +1,149 @@
+"""The second half of `cinderbank init --failover-from`: starts the backups of a site that has taken over."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+
+from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy, VolumeRestore
+from cinderbank.cli.backends.in_cluster import watch
+from cinderbank.cli.cluster import command, say
+from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.progress import report
+from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL
+from cinderbank.client.advice import has_delivered, is_stalled, problems
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.policy.specs import NIGHTLY, policy_body, policy_spec, usual_rpo
+from cinderbank.client.pvc.swaps import ClaimRestore, History
+from cinderbank.client.restore.common_run import some
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
+from cinderbank.lineage import CSI_CLAIM_NAMESPACE
+from cinderbank.policy.volume_selection import POLICY_LABEL, TRIGGER_LABEL, VOLUME_LABEL, trigger_digest
+
+MOST_IDS = 256
+"""In the selector of one policy."""
+START_SECONDS = 180.0
+"""How long a policy may take to create the backups of a run."""
+
+
+def restores_from(cluster: Cluster, bank: str, site: str) -> list[Raw]:
+    """The restores that have made a volume from this BackupBank. Raises InvalidSpec if `site` is the lost site."""
+    found, restores = [], list(cluster.all(VOLUME_RESTORE))
+    made_here = {VolumeRestore(raw).status.created_volume_id for raw in restores}
+    for raw in restores:
+        spec, resolved = VolumeRestore(raw).spec, VolumeRestore(raw).status.resolved
+        if not resolved or resolved.bank_name != bank or spec.dry_run or spec.drill or ClaimRestore(raw).is_given_up:
+            continue
+        source = VolumeRestore(raw).status.source
+        if resolved.site == site and not (source and source.id in made_here):
+            raise InvalidSpec(
+                f"--site {site} is the site that {title(raw)} was restored from; give this one a new name"
+            )
+        if not has_delivered(raw):
+            raise InvalidSpec(f"{title(raw)} has not finished; wait for it or cancel it, then run this command again")
+        found.append(raw)
+    return found
+
+
+def protect(
+    cluster: Cluster, bank: str, credentials: Raw, restores: Sequence[Raw], arguments: argparse.Namespace
+) -> tuple[list[Raw], bool]:
+    """Starts a run of each policy of the bank, or of a new one if it has none. Returns their VolumeBackups, and whether
+    every policy has run and every restored volume is included."""
+    trigger = datetime.now(UTC).isoformat()
+    policies = [
+        raw
+        for raw in cluster.all(VOLUME_BACKUP_POLICY)
+        if VolumeBackupPolicy(raw).spec.template.spec.bank_ref.name == bank
+    ]
+    for body in () if policies else _new_policies(restores, cluster.namespace, bank, credentials):
+        policies.append(cluster.create(body))
+        keep = command(arguments, "schedule", "--name", body["metadata"]["name"], "--keep-daily", "7")
+        say(f"Created {title(body)}, which runs daily at 02:00 UTC and keeps all backups. {keep} limits them.")
+    started = []
+    for raw in policies:
+        if (policy := VolumeBackupPolicy(raw)).spec.suspend:
+            resume = command(arguments, "schedule", "--name", policy.metadata.name, "--set", "suspend=false")
+            say(f"{title(raw)} is suspended, and is skipped. {resume} resumes it.")
+        else:
+            started.append(cluster.api.merge_patch(cluster.path(raw), {"spec": {"trigger": trigger}}))
+    stuck = _not_begun(cluster, started, trigger)
+    for raw in stuck:
+        why = next((f"{each.reason}: {each.message}" for each in problems(raw)), "the operator has not answered")
+        say(f"{title(raw)} has not started a run: {why}")
+    backups = _backups(cluster, bank, trigger)
+    if (missing := _left_out(cluster, restores, backups)) or not backups:
+        what = f"these restored volumes: {some(missing)}" if missing else f"a volume into bank/{bank}"
+        say(
+            f"No policy backs up {what}. Deploy the application, or add a policy with"
+            f" {command(arguments, 'schedule')}. Then run this command again."
+        )
+    return backups, bool(backups) and not stuck and not missing
+
+
+def conclude(
+    started: Sequence[tuple[Cluster, list[Raw], argparse.Namespace]],
+    failed: Sequence[str],
+    arguments: argparse.Namespace,
+) -> int:
+    """Waits for the backups of each namespace, and returns the exit code. `failed` are the namespaces with a problem."""
+    ended: list[Raw] = []
+    if started:
+        say(f"Waiting for the backups; {FIRST_BACKUP_IS_FULL}. They continue if you interrupt this command.")
+    for cluster, backups, own in started:
+        ended += watch(cluster, backups, own, lambda raw: has_delivered(raw) or is_stalled(raw))
+    if ended:
+        report(ended, arguments.output)
+    if namespaces := {*failed, *(VolumeBackup(raw).metadata.namespace for raw in ended if not has_delivered(raw))}:
+        say(f"These namespaces are not fully protected: {some(sorted(namespaces))}. The same command tries again.")
+        return FAILED
+    say(
+        "It would then run the policies, or create one." if arguments.dry_run else "The restored volumes are protected."
+    )
+    return OK
+
+
+def _new_policies(restores: Sequence[Raw], namespace: str, bank: str, credentials: Raw) -> Iterator[Raw]:
+    """The volumes of PVCs are selected by their namespace, because their ids change with each rollback."""
+    found = list(map(ClaimRestore, restores))
+    ids = [each.view.status.created_volume_id for each in found if not each.claim]
+    selectors: list[Raw] = [{"metadata": {CSI_CLAIM_NAMESPACE: namespace}}] if len(ids) < len(found) else []
+    selectors += ({"volumeIDs": ids[at : at + MOST_IDS]} for at in range(0, len(ids), MOST_IDS))
+    for number, selector in enumerate(selectors, 1):
+        spec = policy_spec(selector, NIGHTLY, "Etc/UTC", {}, bank, credentials)
+        yield policy_body(f"restored-{number}" if number > 1 else "restored", spec | {"rpo": usual_rpo(spec)})
+
+
+def _not_begun(cluster: Cluster, policies: list[Raw], trigger: str) -> list[Raw]:
+    """Waits for the runs to begin, and returns the policies whose run has not."""
+    deadline = time.monotonic() + START_SECONDS
+    for current in cluster.follow(policies):
+        waiting = [raw for raw in current if VolumeBackupPolicy(raw).status.last_trigger != trigger]
+        if not waiting or time.monotonic() > deadline:
+            break
+    return waiting
+
+
+def _backups(cluster: Cluster, bank: str, trigger: str) -> list[Raw]:
+    """Those of these runs, and earlier ones that were running: a run skips their volumes."""
+    began = datetime.fromisoformat(trigger).replace(microsecond=0)
+
+    def counts(backup: VolumeBackup) -> bool:
+        is_ours = backup.metadata.labels.get(TRIGGER_LABEL) == trigger_digest(trigger)
+        return is_ours or (backup.spec.bank_ref.name == bank and (backup.status.completed_at or began) >= began)
+
+    return [raw for raw in cluster.all(VOLUME_BACKUP, POLICY_LABEL) if counts(VolumeBackup(raw))]
+
+
+def _left_out(cluster: Cluster, restores: Sequence[Raw], backups: Sequence[Raw]) -> list[str]:
+    """The restored volumes without one of these backups, unless a later restore has given their PVC another volume."""
+    included = {VolumeBackup(raw).metadata.labels.get(VOLUME_LABEL) for raw in backups}
+    history = History(cluster.all(VOLUME_RESTORE))
+    return [
+        f"{each.view.status.created_volume_id} ({f'PVC {each.claim}' if each.claim else each.title})"
+        for each in map(ClaimRestore, restores)
+        if included.isdisjoint(it.view.status.created_volume_id for it in (each, *history.into(each.claim)))
+    ]

@@ -1,0 +1,142 @@
+"""Finds our objects by what users call them, and reads what several commands show of them."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from collections.abc import Sequence
+from datetime import UTC, datetime
+
+from cinderbank.api.backup_bank import AccessMode, is_read_only
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.run_status import shown_seconds
+from cinderbank.api.view import EPOCH, BackupBank, RecoveryPoint, Run, VolumeBackup, VolumeRestore, typed
+from cinderbank.bank.history.point_in_time import shown
+from cinderbank.cli.cluster import command
+from cinderbank.client.advice import has_failed, is_ready, is_reserved, problems
+from cinderbank.client.catalog.from_cluster import claim_in
+from cinderbank.client.cluster import KINDS, Cluster, at, condition, kind_and_name, title
+from cinderbank.client.object_lock import shown_lock, shown_setting
+from cinderbank.client.pvc.swaps import ClaimRestore
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
+from cinderbank.model import LOCKED_UNTIL, Column
+
+COLUMNS = {each.kind: each.columns for each in RESOURCES}
+NEWEST = 10
+"""The number of Events that `describe` shows, and of objects without a problem of each kind in the overview."""
+
+
+def run_of(raw: Raw) -> Run:
+    """Returns the view of a VolumeBackup or a VolumeRestore."""
+    return VolumeBackup(raw) if raw["kind"] == VOLUME_BACKUP else VolumeRestore(raw)
+
+
+def catalogue_state(bank: Raw) -> str:
+    catalog = BackupBank(bank).status.catalog
+    if catalog is None or catalog.last_sync_time is None:
+        return f"The catalogue of {title(bank)} is not complete yet."
+    return (
+        f"The catalogue has {catalog.recovery_points} of the {catalog.backups} backups that {title(bank)} had"
+        f" {age_of(catalog.last_sync_time)} ago."
+    )
+
+
+def needs_attention(raw: Raw) -> bool:
+    return any(not each.passes for each in problems(raw))
+
+
+def moment_of(raw: Raw) -> datetime:
+    """Returns the time by which objects are sorted."""
+    found = typed(raw)
+    snapshot_time = found.status.snapshot_time if isinstance(found, RecoveryPoint) else None
+    return snapshot_time or found.metadata.creation_timestamp or EPOCH
+
+
+def names_of(raw: Raw) -> set[str]:
+    """Returns the name of the object, and the names and ids of its volume."""
+    found, claim = typed(raw), claim_in(raw)
+    names: list[str | None] = [found.metadata.name, claim, claim.partition("/")[2]]
+    if isinstance(found, Run) and (volume := found.status.source):
+        names += [volume.name, volume.id]
+    match found:
+        case VolumeBackup():
+            source, of_claim = found.spec.source, found.spec.source.persistent_volume_claim
+            names += [found.volume_name, source.volume_name, source.volume_id, of_claim.name if of_claim else None]
+        case VolumeRestore():
+            names += [found.spec.target.name, ClaimRestore(raw).claim]
+        case RecoveryPoint():
+            names += [found.spec.volume_id, found.status.volume_name]
+    return set(filter(None, names))
+
+
+def cell_of(raw: Raw, column: Column) -> str:
+    """Evaluates the two forms of JSONPath that the columns of our CRDs have."""
+    of_condition = re.search(r'type=="(\w+)"\)\]\.(\w+)', column.path)
+    value = condition(raw, of_condition[1]).get(of_condition[2]) if of_condition else at(raw, column.path[1:])
+    if column.type == "date" and (moment := time_of(value)):
+        return age_of(moment) if column.name == "Age" else f"{moment:%Y-%m-%d %H:%M:%S}Z"
+    if isinstance(value, dict):
+        return ",".join(f"{name}={text}" for name, text in value.items())
+    return "" if value is None else str(value)
+
+
+def cells_of(raw: Raw, *, wide: bool) -> dict[str, str]:
+    """Returns the cells of an object by the names of their columns, with what JSONPath cannot say: whether a lock has
+    ended, and what `at` means for a bank. Locks are there also without `wide`."""
+    found, cells = typed(raw), {}
+    for column in COLUMNS[raw["kind"]]:
+        if column is LOCKED_UNTIL and isinstance(found, VolumeBackup | RecoveryPoint):
+            cells[column.name] = shown_lock(found.status.locked_until, datetime.now(UTC))
+        elif column.path == ".spec.accessMode" and isinstance(found, BackupBank):
+            spec = found.spec
+            cells[column.name] = AccessMode.READ_ONLY.value if is_read_only(spec) else cell_of(raw, column)
+            cells |= {"Lock": shown_setting(spec), "At": shown(spec.at) if spec.at else ""}
+        elif wide or not column.wide:
+            cells[column.name] = cell_of(raw, column)
+    return cells
+
+
+def age_of(moment: datetime) -> str:
+    return shown_seconds(max(0, int((datetime.now(UTC) - moment).total_seconds())))
+
+
+def named_objects(cluster: Cluster, words: Sequence[str], *, by_volume: bool = False) -> list[Raw]:
+    """Finds `NAME...`, `KIND/NAME...` or `KIND NAME...`. With `by_volume`, the name of a volume stands for its newest
+    backup or restore. Raises SourceGone, InvalidSpec."""
+    if len(words) > 1 and words[0].lower() in KINDS:
+        words = [f"{words[0]}/{name}" for name in words[1:]]
+    found = []
+    for given in words:
+        try:
+            found.append(cluster.find(given))
+        except SourceGone:
+            named, name = kind_and_name(given)
+            kinds = [named] if named else [VOLUME_BACKUP, VOLUME_RESTORE]
+            runs = [raw for kind in kinds for raw in cluster.all(kind) if name in names_of(raw)]
+            if not runs:
+                raise
+            found.append(max(runs, key=moment_of))
+            if not by_volume:
+                raise InvalidSpec(f"{name!r} is a volume; name an object, such as {title(found[-1])}") from None
+    return found
+
+
+def next_step(raw: Raw, arguments: argparse.Namespace) -> str:
+    """Says how a backup or restore goes on after the user has followed the advice. Empty if there is nothing to do."""
+    run = typed(raw)
+    if not isinstance(run, Run) or is_ready(raw) or run.metadata.deletion_timestamp:
+        return ""
+    if has_failed(raw):
+        return (
+            f"This object has ended. {command(arguments, 'retry', title(raw))} creates a new {raw['kind']} like it;"
+            " add `--set FIELD=VALUE` for each field to change."
+        )
+    if is_reserved(raw):
+        return (
+            f"The volume of {title(raw)} is reserved. Create the claim {ClaimRestore(raw).claim}, or let a sync do it."
+        )
+    follow = f"{command(arguments, 'wait', title(raw))} shows the progress."
+    if needs_attention(raw) and not run.status.outcome:
+        return f"The operator continues by itself after the cause is corrected. {follow}"
+    return follow

@@ -1,0 +1,139 @@
+"""Formats the output of commands: tables for people, JSON for programs.
+
+Both are made from the same rows. A row is a dict whose keys are the field names in JSON.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from datetime import UTC, datetime
+from itertools import islice
+from typing import Any
+
+from cinderbank.api.run_status import shown_bytes
+from cinderbank.cli.output.sanitize import Verbatim
+
+JSON_VERSION = 1
+"""The `version` in every JSON output. Within one version, fields are added and never changed."""
+
+ROWS_AT_ONCE = 1000
+_SUFFIX = re.compile("(ID|At|Bytes)$")
+BAR_CHARACTERS = 30
+BAR_SECONDS = 0.2
+
+Row = Mapping[str, Any]
+
+
+def clean(text: str) -> str:
+    """Replace control characters in a text from a bank, so that it cannot move the cursor of the terminal."""
+    return "".join(c if c.isprintable() else "?" for c in text)
+
+
+def print_table(columns: str, rows: Iterable[Row]) -> int:
+    """Print rows while they are read, aligned in blocks of 1000. Returns their number.
+
+    `columns` are keys of the rows, separated by spaces; the headings are made of them. Numbers are aligned to the right;
+    those whose key ends in Bytes are shown in KiB, MiB and so on.
+    """
+    names = columns.split()
+    heads = [_SUFFIX.sub("", name).upper() for name in names]
+    count, widths = 0, list(map(len, heads))
+    source = iter(rows)
+    while block := list(islice(source, ROWS_AT_ONCE)):
+        cells = [[_cell(name, row[name]) for name in names] for row in block]
+        widths = [max([w, *(len(r[i]) for r in cells)]) for i, w in enumerate(widths)]
+        rights = {i for i, name in enumerate(names) if _is_number(name, block[0][name])}
+        for row in cells if count else [heads, *cells]:
+            padded = (
+                c.rjust(w) if i in rights else c.ljust(w) for i, (c, w) in enumerate(zip(row, widths, strict=True))
+            )
+            print(Verbatim("  ".join(padded).rstrip()))
+        count += len(cells)
+    return count
+
+
+def _is_number(name: str, value: object) -> bool:
+    return (isinstance(value, int) and not isinstance(value, bool)) or name.lower().endswith("bytes")
+
+
+def _cell(name: str, value: Any) -> str:
+    if value is None:
+        return "?" if name.endswith(("Bytes", "ID")) else ""
+    if isinstance(value, datetime):
+        return value.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%SZ")
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, list):
+        return clean(", ".join(map(str, value)))
+    return shown_bytes(value) if name.lower().endswith("bytes") else clean(str(value))
+
+
+def print_fields(document: Row) -> None:
+    """Print one object, with a line for each field that is set. The names are those in JSON, joined by dots."""
+    fields = {clean(name): _cell(name, value) for name, value in _flat(document)}
+    width = max(map(len, fields)) + 1
+    for name, value in fields.items():
+        print(f"{name + ':':<{width}}  {value}")
+
+
+def _flat(document: Row) -> Iterator[tuple[str, Any]]:
+    for name, value in document.items():
+        if isinstance(value, Mapping):
+            yield from ((f"{name}.{inner}", each) for inner, each in _flat(value))
+        elif value not in (None, "", []):
+            yield name, value
+
+
+def json_text(document: Row) -> str:
+    return Verbatim(json.dumps({"version": JSON_VERSION, **document}, indent=2, default=_json_time))
+
+
+def print_json(document: Row) -> None:
+    print(json_text(document))
+
+
+def _json_time(moment: datetime) -> str:
+    return moment.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
+
+
+def camel(name: str) -> str:
+    first, *rest = name.split("_")
+    return first + "".join(word.upper() if word in ("id", "arn") else word.capitalize() for word in rest)
+
+
+def bar_text(percent: float, width: int) -> str:
+    return f"[{'#' * int(width * min(percent, 100) / 100):.<{width}}]"
+
+
+class Bar:
+    """A line with a progress bar on stderr, which is gone afterwards; prints nothing when that is not a terminal."""
+
+    def __init__(self) -> None:
+        self._on = sys.stderr.isatty()
+        self._told_at = 0.0
+        self._length = 0
+
+    def __enter__(self) -> Bar:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.clear()
+
+    def tell(self, percent: float, text: str) -> None:
+        now = time.monotonic()
+        if not self._on or (now - self._told_at < BAR_SECONDS and percent < 100):
+            return
+        self._told_at = now
+        line = f"{bar_text(percent, BAR_CHARACTERS)} {percent:5.1f} %  {text}"
+        print(Verbatim("\r" + clean(line).ljust(self._length)), end="", file=sys.stderr, flush=True)
+        self._length = len(line)
+
+    def clear(self) -> None:
+        """Remove the bar; call it before anything else is printed."""
+        if self._length:
+            print(Verbatim("\r" + " " * self._length + "\r"), end="", file=sys.stderr, flush=True)
+            self._length = 0

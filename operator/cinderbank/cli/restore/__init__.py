@@ -1,0 +1,1 @@
+"""`cinderbank restore`: its options, the output of each restore mode, and the confirmation."""

@@ -1,0 +1,94 @@
+"""Lists the backups of a bank from the bank itself, for commands that choose among many volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing
+from datetime import datetime
+from functools import partial
+from typing import NamedTuple
+
+from cinderbank.backup.server_metadata import Server
+from cinderbank.bank.bank import StoredBank, StoredCatalog
+from cinderbank.bank.catalog import volume_listing
+from cinderbank.bank.catalog.listing import READERS, begun_at, entry, first_id
+from cinderbank.bank.catalog.search import around_restores
+from cinderbank.bank.catalog.selector import DAMAGED, Point
+from cinderbank.bank.catalog.volume_listing import Shelf
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store.interface import side_by_side
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.facts import PointKey, VolumeId
+from cinderbank.ports.bank import Choice, Described
+
+
+class Listed(NamedTuple):
+    point: Point
+    server: Server | None = None
+    bootable: bool = True
+
+
+def in_bank(bank: StoredBank, most: int) -> list[Listed]:
+    """Reads the newest `most` backups."""
+    return read(bank, StoredCatalog(bank).newest(Choice(most), frozenset(), bank.now()).keys)
+
+
+def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]:
+    """Site and id of each volume of one site that has a backup. Raises InvalidSpec if the site is not clear."""
+
+    def has_backup(shelf: Shelf) -> bool:
+        return any(entry(bank.store, key) for key in shelf.newest_first())
+
+    def volumes(of: str) -> list[tuple[str, str]]:
+        listed = volume_listing.of_site(bank.store, of, bank.now()).volumes
+        with closing(side_by_side((partial(has_backup, each) for each in listed.values()), READERS)) as reading:
+            return sorted((of, volume_id) for volume_id, has in zip(listed, reading, strict=True) if has.result())
+
+    sites = list(state.sites(bank.store))
+    if site in sites and (own := volumes(site)):
+        return own
+    found = {each: own for each in sites if (own := volumes(each))}
+    if site or len(found) != 1:
+        problem = f"site {site} has no backups" if site else "choose a site with --site"
+        raise InvalidSpec(f"{problem}; the bank has backups of: {', '.join(found) or 'none'}")
+    return found.popitem()[1]
+
+
+def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
+    """Of the backups begun before `until`: the oldest of each volume and its two newest, of which one may be unreadable
+    or too late. Also those that show whether a volume has changed since a restore."""
+    end, keys = volume_listing.END if until is None else first_id(until), list[PointKey]()
+    listed: dict[tuple[str, str], Shelf] = {}
+    for site in state.sites(bank.store):
+        for shelf in volume_listing.of_site(bank.store, site, bank.now()).volumes.values():
+            listed[site, shelf.volume_id] = shelf
+            count = shelf.ids.before(end)
+            keys += (shelf.key(place) for place in sorted({0, count - 2, count - 1}) if 0 <= place < count)
+    found = [each.point for each in read(bank, keys)]
+    return found + [each.point for each in read(bank, sorted(around_restores(found, listed).difference(keys)))]
+
+
+def read(bank: StoredBank, keys: Sequence[PointKey]) -> list[Listed]:
+    catalog, found = StoredCatalog(bank), []
+    damaged = catalog.damaged(set(keys))
+    with closing(side_by_side((partial(catalog.look, key) for key in keys), READERS)) as reading:
+        for key, seen in zip(keys, (each.result() for each in reading), strict=True):
+            if isinstance(seen, Described):
+                point = Point.of(seen.about, DAMAGED if key in damaged else "", seen.fingerprint)
+                found.append(Listed(point, Server.from_text(seen.about.server), seen.about.bootable))
+            elif seen is not None:
+                found.append(Listed(Point(key, begun_at(key.backup_id), unreadable=seen)))
+    return found
+
+
+def volumes_called(bank: StoredBank, name: str, site: str | None) -> list[VolumeId]:
+    """The volumes that have this name or claim in their first or last backups. Raises SourceGone if there is none."""
+    known = [each for each in history_in_bank(bank, None) if site in (None, each.key.site)]
+    names = ((each, (each.name, "/".join(each.claim or ()), (each.claim or ("", ""))[1])) for each in known)
+    if found := sorted({each.key.volume_id for each, called in names if name in called}):
+        return found
+    locked = " Without a key, names in encrypted backups cannot be read." * any(each.is_locked for each in known)
+    raise SourceGone(
+        f"no backup is of a volume or claim named {name!r}; `cinderbank bank ls` shows the names.{locked}",
+        reason="BackupNotFound",
+    )

@@ -1,0 +1,137 @@
+"""Lists the backups of a bank from a cluster's objects, for commands that choose among many volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from cinderbank import lineage
+from cinderbank.api.bank_status import CatalogStatus
+from cinderbank.api.recovery_point import BANK_LABEL
+from cinderbank.api.run_status import SourceVolume
+from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, or_empty, stored
+from cinderbank.backup.server_metadata import Server
+from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
+from cinderbank.bank.catalog.listing import begun_at
+from cinderbank.bank.catalog.selector import DAMAGED, NOT_ALL_SEARCHED, Point, by_volume, has_tags, is_in_time
+from cinderbank.client.catalog.from_bank import Listed
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.facts import BackupId, BackupSelector, PointKey, VolumeId, Warned
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw
+from cinderbank.ports.bank import Unreadable
+from cinderbank.runs.state import Phase
+
+
+def point_of(raw: Raw) -> Point | None:
+    """The backup that a RecoveryPoint or a VolumeBackup shows. None if it shows none."""
+    return _mirrored(RecoveryPoint(raw)) if raw["kind"] == RECOVERY_POINT else _made(raw)
+
+
+def _mirrored(point: RecoveryPoint) -> Point | None:
+    spec, status, ready = point.spec, point.status, point.condition("Ready")
+    key, taken = PointKey(spec.site, BackupId(spec.backup_id), VolumeId(spec.volume_id)), status.snapshot_time
+    if not all(key):
+        return None
+    if taken is None:
+        return Point(key, begun_at(key.backup_id), unreadable=Unreadable(ready.reason or "Pending", ready.message))
+    fault, name = "" if ready.status == "True" else DAMAGED, status.volume_name or ""
+    about = name, status.backup_name or "", status.tags, status.lineage or {}
+    return Point(key, taken, *about, fault=fault, fingerprint=status.fingerprint or "")
+
+
+def _made(raw: Raw) -> Point | None:
+    backup = VolumeBackup(raw)
+    status = backup.status
+    taken, source, site, backup_id = status.snapshot_taken_at, status.source, status.site, status.backup_id
+    is_made = status.phase is Phase.COMPLETED or backup.holds("Ready")
+    if not (is_made and taken and source and site and backup_id) or backup.is_deleting:
+        return None
+    key, banked = PointKey(site, BackupId(backup_id), VolumeId(source.id)), backup.condition("Banked")
+    fault = f"{title(raw)} says: {banked.message}" if banked.status == "False" else ""
+    name = backup.spec.backup_name or backup.metadata.name
+    return Point(key, taken, source.name, name, _tags(backup), source.metadata, fault=fault)
+
+
+def claim_in(raw: Raw) -> str:
+    """NAMESPACE/NAME of the claim that a RecoveryPoint or a VolumeBackup is of; empty for none."""
+    if raw["kind"] != VOLUME_BACKUP:
+        return RecoveryPoint(raw).status.claim or ""
+    backup = VolumeBackup(raw)
+    return "/".join(lineage.claim_of(_tags(backup), or_empty(backup.status.source, SourceVolume).metadata) or ())
+
+
+def _tags(backup: VolumeBackup) -> dict[str, str]:
+    """The tags that a VolumeBackup has written, as far as a choice depends on them."""
+    results = {TOGETHER_TAG: backup.condition("Together"), CONSISTENT_TAG: backup.condition("Consistent")}
+    tags = {**backup.spec.tags, **(backup.status.source_tags or {})}
+    if (claim := backup.status.claim) and claim.name:
+        tags |= {lineage.CLAIM_NAMESPACE_TAG: backup.metadata.namespace, lineage.CLAIM_NAME_TAG: claim.name}
+    return tags | {tag: each.status.lower() for tag, each in results.items() if each.type}
+
+
+def made_in(cluster: Cluster, bank: str) -> Iterator[Listed]:
+    """The backups that the VolumeBackups of the namespace have made in this BackupBank."""
+    return _listed(raw for raw in cluster.all(VOLUME_BACKUP) if VolumeBackup(raw).spec.bank_ref.name == bank)
+
+
+def made_elsewhere(cluster: Cluster, bank: str, wanted: BackupSelector) -> list[Point]:
+    """Of each volume, the newest matching backup that the VolumeBackups of the namespace have made in another
+    BackupBank. Its fault says where it is."""
+    found = []
+    for raw in cluster.all(VOLUME_BACKUP):
+        other = VolumeBackup(raw).spec.bank_ref.name
+        if other != bank and (point := point_of(raw)) and not point.fault:
+            found.append(replace(point, fault=f"it was made in BackupBank {other}; add --bank {other}"))
+    fitting = (each for each in found if is_in_time(each, wanted) and has_tags(each, wanted))
+    return [own[0] for own in by_volume(fitting).values()]
+
+
+def in_cluster(cluster: Cluster, bank: str) -> list[Listed]:
+    """Reads the RecoveryPoints of a BackupBank, and its VolumeBackups. A problem that either shows counts."""
+    found = {each.point.key: each for each in made_in(cluster, bank)}
+    for point, server, bootable in _listed(cluster.all(RECOVERY_POINT, f"{BANK_LABEL}={bank}")):
+        made = found.setdefault(point.key, Listed(point))
+        if not (point.unreadable and point.unreadable.reason == "Pending"):
+            fault = point.fault or made.point.fault
+            found[point.key] = Listed(replace(point, fault=fault), server or made.server, bootable)
+    return list(found.values())
+
+
+def _listed(objects: Iterable[Raw]) -> Iterator[Listed]:
+    for raw in objects:
+        if point := point_of(raw):
+            yield Listed(point, *_server_and_bootable(raw))
+
+
+def _server_and_bootable(raw: Raw) -> tuple[Server | None, bool]:
+    if raw["kind"] == RECOVERY_POINT:
+        status = RecoveryPoint(raw).status
+        return _validated(status.server), status.bootable is not False
+    backup = VolumeBackup(raw)
+    server = _validated(backup.spec.server) or Server.from_text(backup.status.server_description)
+    return server, or_empty(backup.status.source, SourceVolume).bootable
+
+
+def _validated(server: Server | None) -> Server | None:
+    """A restore acts on it, so a view is not enough. Raises InvalidSpec."""
+    return Server.read(stored(server), "server") if stored(server) else None
+
+
+def lacks_volumes(catalog: CatalogStatus) -> bool:
+    """True if the limit of the catalogue may hide a volume. An earlier operator does not count volumes."""
+    return bool(catalog.left_out) and catalog.volumes_left_out != 0
+
+
+def catalogue_gaps(bank: Raw, *, newest_only: bool = False) -> list[Warned]:
+    """Warns if the RecoveryPoints of this BackupBank may lack backups; with `newest_only`, the newest of a volume."""
+    found = BackupBank(bank)
+    spec, status = found.spec.catalog, or_empty(found.status.catalog, CatalogStatus)
+    causes = {
+        "it is not complete yet": not status.last_sync_time or status.pending,
+        f"its last sync failed ({status.reason})": status.reason,
+        "it is suspended": spec.suspend,
+        "it has a selector": any(stored(spec.selector).values()),
+        "it leaves out backups": (lacks_volumes(status) if newest_only else status.left_out) or status.names_taken,
+    }
+    why = ", and ".join(text for text, holds in causes.items() if holds)
+    return [Warned(NOT_ALL_SEARCHED, f"the catalogue of {title(bank)} may lack backups: {why}")] if why else []

@@ -1,0 +1,71 @@
+"""Asks the operator to sync the catalog of a bank now, so that a plan does not rest on an old list of backups.
+
+The request is an annotation of the BackupBank, which the status repeats. It needs no access to the bank and no common clock.
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+from typing import NamedTuple
+
+from cinderbank.api.bank_status import SYNC_ANNOTATION, CatalogStatus
+from cinderbank.api.view import BackupBank, or_empty
+from cinderbank.bank.catalog.selector import NOT_ALL_SEARCHED
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.errors import CinderbankError, StoreFull
+from cinderbank.facts import Warned
+from cinderbank.kube.objects import Raw
+
+PATIENCE_SECONDS = 60.0
+
+
+class Synced(NamedTuple):
+    bank: Raw
+    warnings: tuple[Warned, ...] = ()
+    """Why the catalog is not current."""
+
+
+def takes_requests(bank: Raw) -> bool:
+    """False if the catalog is suspended or was never synced, or if the operator is of an earlier release."""
+    return _catalog(bank).observed_request is not None and not BackupBank(bank).spec.catalog.suspend
+
+
+def request_sync(cluster: Cluster, bank: Raw) -> Raw:
+    """Does not wait. Raises what KubeApi raises."""
+    metadata = {"uid": bank["metadata"]["uid"], "annotations": {SYNC_ANNOTATION: secrets.token_hex(8)}}
+    return cluster.api.merge_patch(cluster.path(bank), {"metadata": metadata})
+
+
+def synced(cluster: Cluster, bank: Raw) -> Synced:
+    """Waits for a sync that begins after this call. A failure is only a warning: it must not prevent a restore."""
+    if not takes_requests(bank):
+        return Synced(bank)
+    deadline, requests = time.monotonic() + PATIENCE_SECONDS, set[str]()
+    try:
+        bank = request_sync(cluster, bank)
+        while time.monotonic() < deadline:
+            found, catalog = BackupBank(bank), _catalog(bank)
+            if request := found.metadata.annotations.get(SYNC_ANNOTATION):
+                requests.add(request)  # a later request of another user is as good as ours
+            if catalog.observed_request in requests and (catalog.reason or not catalog.pending):
+                return _outdated(bank, catalog.reason) if catalog.reason else Synced(bank)
+            ready = found.condition("Ready")
+            if ready.status == "False" and ready.reason != StoreFull.default_reason:
+                return _outdated(bank, f"the bank is not Ready ({ready.reason})")
+            cluster.pause()
+            bank = cluster.again(bank)
+    except CinderbankError as error:
+        return _outdated(bank, error.message[:300])
+    return _outdated(bank, f"the operator has not finished within {PATIENCE_SECONDS:.0f} seconds")
+
+
+def _catalog(bank: Raw) -> CatalogStatus:
+    return or_empty(BackupBank(bank).status.catalog, CatalogStatus)
+
+
+def _outdated(bank: Raw, why: str) -> Synced:
+    at = _catalog(bank).last_sync_time
+    since = f" made after {at:%Y-%m-%dT%H:%M:%SZ}" if at else ""
+    message = f"the catalog of {title(bank)} may lack backups{since}, because it could not be synced now: {why}"
+    return Synced(bank, (Warned(NOT_ALL_SEARCHED, message),))

@@ -1,0 +1,1 @@
+"""The checks of `cinderbank doctor`, the logs of an object, and the support bundle."""

@@ -1,0 +1,315 @@
+"""Checks the installation, the objects of a namespace and its cloud for what stops or slows down backups. Only reads."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import timedelta
+from operator import call
+
+from cinderbank.api.backup_bank import AccessMode, is_read_only
+from cinderbank.api.crds import HASH_ANNOTATION, schema_hash
+from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.view import BackupBank
+from cinderbank.client.advice import Problem, is_ready, is_reserved, problems
+from cinderbank.client.clouds import connected
+from cinderbank.client.cluster import WORDS, Cluster, at, is_over, title
+from cinderbank.client.diagnostics.findings import Finding, Level, text_of, tried
+from cinderbank.client.diagnostics.operator_status import absence, has_worked_lately, operators, setting
+from cinderbank.errors import Forbidden, Permanent
+from cinderbank.facts import QuotaLeft, VolumeFacts
+from cinderbank.jobs.job import JobCloud
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.kube.paths import crd_path
+from cinderbank.openstack import limits, server_creation
+from cinderbank.openstack.cinder import SNAPSHOTS_MICROVERSION, OpenStackCinder
+from cinderbank.openstack.glance import OpenStackGlance
+from cinderbank.openstack.nova import OpenStackNova
+from cinderbank.openstack.session import Connection, parse_cloud
+from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, is_temporary
+from cinderbank.runs.pvc.interface import CSI_DRIVER
+from cinderbank.runs.quota import Need, Part, shortage
+
+DEFAULT_IMAGE_CAP_GIB = 1024
+NAMES_SHOWN = 5
+ANY_TYPE = " "
+"""No volume type has this name, so only the quotas of the whole project apply to it."""
+NOTHING = "cinderbank-doctor"
+"""No image has this name, and no snapshot this tag."""
+SLOW_GIB_PER_HOUR = 180
+"""50 MiB/s: what is assumed of a cloud that converts a volume."""
+
+
+def examine(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
+    """Yields the findings of all checks. Raises only if the banks cannot be listed: then nothing can be checked."""
+    list(cluster.all(BACKUP_BANK))
+    yield from tried("CRDs", _definitions(cluster))
+    yield from tried("operator", _operator(cluster))
+    yield from tried("objects", _objects(cluster))
+    yield from tried("cloud", _clouds(cluster, bank, credentials))
+
+
+def _some(names: Sequence[str]) -> str:
+    more = len(names) - NAMES_SHOWN
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
+
+
+# The cluster.
+
+
+def _definitions(cluster: Cluster) -> Iterator[Finding]:
+    others = []
+    for each in RESOURCES:
+        annotations = at(cluster.api.get(crd_path(each.kind)), "metadata.annotations") or {}
+        if annotations.get(HASH_ANNOTATION) != schema_hash(each):
+            others.append(each.kind)
+    if others:
+        text = f"Missing, or of another release than this command: {_some(others)}. Install one release of both."
+        yield Finding("warning", "CRDs", text)
+    else:
+        yield Finding("ok", "CRDs", "They are of the same release as this command.")
+
+
+def _operator(cluster: Cluster) -> Iterator[Finding]:
+    absent = absence(cluster)
+    if absent is None:
+        yield Finding("ok", "operator", f"It runs, and serves namespace {cluster.namespace}.")
+    elif has_worked_lately(cluster):
+        yield Finding("warning", "operator", f"It has just stopped, or runs outside of the cluster. {absent}")
+    else:
+        yield Finding("problem", "operator", absent)
+
+
+def _objects(cluster: Cluster) -> Iterator[Finding]:
+    for kind, word in WORDS.items():
+        objects = list(cluster.all(kind))
+        yield from examine_objects(objects)
+        if not objects and kind == BACKUP_BANK:
+            yield Finding("problem", word, f"Namespace {cluster.namespace} has none. Run `cinderbank init`.")
+        if not objects and kind == VOLUME_BACKUP_POLICY:
+            yield Finding("note", word, "There is none, so nothing is backed up on a schedule (docs/policies.md).")
+
+
+def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
+    """Objects of one kind with the same reason share a finding. What has ended is only a warning."""
+    by_reason: dict[tuple[Level, str, str], list[tuple[str, Problem]]] = defaultdict(list)
+    for raw in objects:
+        level: Level = "warning" if is_over(raw) else "problem"
+        for problem in problems(raw):
+            if not problem.passes and problem.reason != "Canceled":
+                by_reason[level, WORDS[raw["kind"]], problem.reason].append((title(raw), problem))
+        if raw["kind"] == BACKUP_BANK and is_ready(raw):
+            bank = BackupBank(raw)
+            how = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
+            mode = AccessMode.READ_ONLY if is_read_only(bank.spec) else bank.spec.access_mode
+            yield Finding("ok", "bank", f"{title(raw)} is ready: {mode}, {how}.")
+            if bank.status.patches is False and bank.spec.patches is None and not is_read_only(bank.spec):
+                text = (
+                    f"{title(raw)} stores whole chunks, which for a database is most of a full backup each night. Once every"
+                    " site that uses this bank runs version 0.3.0 or later, set spec.patches: true (docs/banks.md#patches)."
+                )
+                yield Finding("note", "bank", text)
+    if reserved := [title(raw) for raw in objects if is_reserved(raw)]:
+        yield Finding("note", "restore", f"{_some(reserved)}: the volume is reserved, and waits for its claim.")
+    for (level, word, _), found in by_reason.items():
+        yield Finding(level, word, f"{_some([name for name, _ in found])}: {text_of(found[0][1])}")
+
+
+# The cloud.
+
+
+def _clouds(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
+    banks = [cluster.bank(bank)] if bank else cluster.all(BACKUP_BANK)
+    references = [credentials] if credentials else [cluster.credentials(raw) for raw in banks]
+    for each in {str(reference): reference for reference in references}.values():
+        yield from examine_cloud(cluster, each)
+
+
+def examine_cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
+    return tried("cloud", _cloud(cluster, credentials))
+
+
+def _cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
+    cloud = cluster.cloud(credentials)
+    with connected(cloud) as connection:
+        entry = parse_cloud(cloud.clouds_yaml, cloud.name)
+        yield from examine_project(connection, entry.auth_url)
+    of_nodes = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
+    yield from tried("devices", _devices(cluster, of_nodes, entry.auth_url, bool(entry.endpoint_overrides)))
+
+
+def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:
+    """Checks what docs/clouds.md asks of a cloud, as far as reading shows it. Raises if the volumes cannot be listed."""
+    cinder = OpenStackCinder(connection)
+    volumes = cinder.volumes()
+    size = f"Volumes in the project: {len(volumes)}, with {sum(each.size_gib for each in volumes)} GiB."
+    yield Finding("ok", "cloud", f"The login at {auth_url} works. {size}")
+    checks: dict[str, Callable[[], Finding]] = {
+        "versions": lambda: versions_finding(limits.newest_microversions(connection)),
+        "rights": lambda: _rights_finding(connection, cinder),
+        "quota": lambda: quota_finding(cinder.quota_left(), volumes),
+        "encryption": lambda: encryption_finding(limits.encrypted_types(connection, cinder.volume_types()), volumes),
+        "formats": lambda: formats_finding(limits.disk_formats(connection)),
+        "image size": lambda: size_finding(limits.image_mib_left(connection), volumes),
+        "tokens": lambda: token_finding(limits.token_lifetime(connection), volumes),
+    }
+    for topic, check in checks.items():
+        yield from tried(topic, map(call, [check]))
+
+
+def versions_finding(newest: Mapping[str, tuple[int, ...]]) -> Finding:
+    """`newest` has the highest microversion of each service."""
+
+    def lacks(service: str, needed: str) -> bool:
+        return service in newest and newest[service] < tuple(map(int, needed.split(".")))
+
+    offers = " and ".join(f"{name} {'.'.join(map(str, version))}" for name, version in newest.items())
+    text = f"The newest microversions: {offers}." if offers else ""
+    if lacks("Cinder", SNAPSHOTS_MICROVERSION):
+        return Finding("problem", "versions", f"{text} Backups need Cinder {SNAPSHOTS_MICROVERSION} (docs/clouds.md).")
+    if lacks("Nova", server_creation.MICROVERSION):
+        return Finding(
+            "warning", "versions", f"{text} Servers need Nova {server_creation.MICROVERSION} (docs/clouds.md)."
+        )
+    if "Cinder" not in newest:
+        text = f"Cinder does not show its microversions. Backups need {SNAPSHOTS_MICROVERSION}."
+        return Finding("note", "versions", text)
+    return Finding("ok", "versions", text)
+
+
+def _rights_finding(connection: Connection, cinder: OpenStackCinder) -> Finding:
+    """No service shows its policies. So this tries the lists, and judges the rest by the roles."""
+    cinder.snapshots_tagged(BACKUP_TAG, NOTHING)
+    try:
+        OpenStackGlance(connection).images_named(NOTHING)
+    except Forbidden as error:
+        return Finding("warning", "rights", f"Only devices can work: {error.message} (docs/clouds.md).")
+    return roles_finding(limits.roles(connection))
+
+
+def roles_finding(roles: Sequence[str]) -> Finding:
+    names, has = {each.lower().strip("_") for each in roles}, f"The credentials have the roles {_some(roles)}."
+    if names & {"member", "admin"}:
+        return Finding("ok", "rights", has)
+    if names == {"reader"}:
+        return Finding("problem", "rights", f"{has} They can create nothing. Give them the role member.")
+    text = "Check that they may do what docs/clouds.md lists; by default that takes the role member."
+    return Finding("note", "rights", f"{has if roles else 'Keystone names no role of the credentials.'} {text}")
+
+
+def token_finding(lifetime: timedelta | None, volumes: Sequence[VolumeFacts]) -> Finding:
+    """Cinder calls Glance with our token after it has converted a volume."""
+    if lifetime is None:
+        return Finding("note", "tokens", "Keystone does not say how long a token is valid.")
+    text = f"A token is valid for {lifetime.total_seconds() / 60:.0f} minutes."
+    if names := _larger(volumes, lifetime / timedelta(hours=1) * SLOW_GIB_PER_HOUR):
+        text += (
+            f" Cinder may need longer to copy {names} into Glance. Ask its administrator whether it sends service tokens"
+            " (docs/clouds.md#tokens), or use devices."
+        )
+        return Finding("note", "tokens", text)
+    return Finding("ok", "tokens", text)
+
+
+def _larger(volumes: Sequence[VolumeFacts], gib: float) -> str:
+    return _some([f"{each.name or each.id} ({each.size_gib} GiB)" for each in volumes if each.size_gib > gib])
+
+
+def quota_finding(left: QuotaLeft | None, volumes: Sequence[VolumeFacts]) -> Finding:
+    """Whether the backup of each volume would begin, once the running backups and drills have ended."""
+    needs = "A running backup needs one snapshot, one volume, and twice the size of its volume."
+    if left is None:
+        return Finding("note", "quota", f"Cinder does not show it. {needs}")
+    counts = {"volumes": left.volumes, "snapshots": left.snapshots, "GiB": left.gib, **left.of_types}
+    counts["GiB for one volume"] = left.per_volume_gib
+    text = f"Left: {', '.join(f'{count} {unit}' for unit, count in counts.items() if count is not None) or 'no limit'}."
+    if left.snapshots_take_gib is False:
+        needs = needs.replace("twice ", "")
+    running = [
+        Need(each.size_gib, each.volume_type, Part.HELD if BACKUP_TAG in each.metadata else Part.NONE, Part.HELD)
+        for each in volumes
+        if is_temporary(each) and {BACKUP_TAG, DRILL_TAG} & each.metadata.keys()
+    ]
+
+    def lack(size_gib: int, volume_type: str) -> str:
+        found = shortage(left, [Need(size_gib, volume_type)], running)
+        return "" if found is None or found.passes else found.message
+
+    if lack(1, ANY_TYPE):
+        return Finding("problem", "quota", f"{text} {needs} Free or raise the quota.")
+    if large := [each for each in volumes if not is_temporary(each) and lack(each.size_gib, each.volume_type)]:
+        text += f" That is too little for {_larger(large, 0)}: {lack(large[0].size_gib, large[0].volume_type)}."
+        return Finding("warning", "quota", f"{text} {needs} Free or raise the quota.")
+    return Finding("ok", "quota", text)
+
+
+def encryption_finding(types: Sequence[str], volumes: Sequence[VolumeFacts]) -> Finding:
+    encrypted = [each for each in volumes if each.encrypted]
+    types = sorted({*types, *(each.volume_type for each in encrypted)})
+    needs = (
+        "Encrypted volumes need a bank with a key (`init --key-file`), and either devices or"
+        " `--set encryptedVolumes=EscrowKey`."
+    )
+    if encrypted:
+        return Finding(
+            "warning", "encryption", f"Cinder encrypts {_larger(encrypted, 0)}; types: {_some(types)}. {needs}"
+        )
+    if types:
+        return Finding("note", "encryption", f"These volume types encrypt: {_some(types)}. {needs}")
+    return Finding("ok", "encryption", "Cinder encrypts no volume of the project.")
+
+
+def formats_finding(formats: Sequence[object] | None) -> Finding:
+    if formats is None:
+        return Finding("note", "formats", "Glance does not show which image formats it accepts.")
+    costs = {
+        "raw": "nearly full and encrypted volumes cannot go through it",
+        "vdi": "backups through it also transfer the unused space",
+        "qcow2": "restores through it also transfer the unused space",
+    }
+    if lacks := [f"Glance refuses {name}, so {cost}." for name, cost in costs.items() if name not in formats]:
+        return Finding("warning", "formats", f"{' '.join(lacks)} Its administrator can change disk_formats.")
+    return Finding("ok", "formats", "Glance accepts raw, vdi and qcow2.")
+
+
+def size_finding(left_mib: int | None, volumes: Sequence[VolumeFacts]) -> Finding:
+    if left_mib is not None and (names := _larger(volumes, left_mib / 1024)):
+        text = f"The image quota has {left_mib} MiB left, which may be too little for {names}. Free or raise it."
+        return Finding("warning", "image size", text)
+    cap = "Glance does not show its image_size_cap. The default is 1 TiB"
+    if names := _larger(volumes, DEFAULT_IMAGE_CAP_GIB):
+        text = f"{cap}, which may be too little for {names}. Ask its administrator, or use devices."
+        return Finding("warning", "image size", text)
+    return Finding("note", "image size", f"{cap}, and no volume is larger.")
+
+
+def _devices(cluster: Cluster, of_nodes: JobCloud, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
+    deployments, lacks = operators(cluster), []
+    if not any(setting(raw, "DEVICES") in (["true"], ["True"], ["1"]) for raw in deployments):
+        lacks.append("the chart's value `devices.enabled` is not true")
+    if not any(auth_url.rstrip("/") in setting(raw, "CSI_AUTH_URLS") for raw in deployments):
+        lacks.append(f"the chart's value `settings.CINDERBANK_CSI_AUTH_URLS` does not name {auth_url}")
+    if has_overrides:
+        lacks.append("clouds.yaml overrides an endpoint")
+    nodes = cluster.api.list_all("/apis/storage.k8s.io/v1/csinodes")
+    ids = [each["nodeID"] for raw in nodes for each in at(raw, "spec.drivers") or () if each["name"] == CSI_DRIVER]
+    if not ids:
+        lacks.append(f"no node runs the CSI driver {CSI_DRIVER}")
+    elif not _has_server(of_nodes, ids):
+        lacks.append("the nodes are not servers of this project (see `init --nodes-cloud`)")
+    if lacks:
+        text = f"Volumes go through Glance, which for much data is slower than attaching them (docs/transport.md): {'; '.join(lacks)}."
+        yield Finding("note", "devices", text)
+    else:
+        yield Finding(
+            "ok", "devices", "Volumes can be attached to the nodes, which for much data is faster than Glance."
+        )
+
+
+def _has_server(cloud: JobCloud, ids: Sequence[str]) -> bool:
+    with connected(cloud) as connection:
+        try:
+            return any(each.id in ids for each in OpenStackNova(connection).servers())
+        except Permanent:  # a cloud without Nova
+            return False

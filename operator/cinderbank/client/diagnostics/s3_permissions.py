@@ -1,0 +1,118 @@
+"""Finds out whether the S3 keys of a site could destroy a backup."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import timedelta
+
+from cinderbank.bank import layout
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, deleted_at_the_end
+from cinderbank.bank.store.versions import BucketLock, LockMode, Retention
+from cinderbank.client.diagnostics.findings import Finding
+from cinderbank.errors import Forbidden
+from cinderbank.stores.s3.store import S3Store
+
+TOPIC = "S3 keys"
+LEAST = "Give them only the rights that `cinderbank bank policy` prints."
+
+
+@dataclass(frozen=True, slots=True)
+class Exposure:
+    lock: Lock | None
+    is_read_only: bool
+    bucket: BucketLock | None
+    """None if the keys may not ask."""
+    has_versions: bool
+    may_delete_versions: bool
+    may_end_locks: bool | None = None
+    """Those in Governance mode. None if it was not tried."""
+
+
+def exposure_of(bank: StoredBank, store: S3Store, *, writes: bool = False) -> Exposure:
+    """`store` is that of the bank. Changes nothing in the bucket, unless it `writes` a probe. Raises what the store raises."""
+    store.get(layout.BANK, MAX_CONTROL_BYTES)  # its response tells of versions
+    bucket = None
+    with suppress(Forbidden):
+        bucket = store.bucket_lock()
+    has_versions = store.has_named_version or (bucket is not None and bucket.is_enabled)
+    may_delete = has_versions and store.may_delete_versions(layout.probe(bank.site, str(uuid.uuid4())))
+    tries = writes and not bank.read_only and bank.lock is not None and bank.lock.mode is LockMode.GOVERNANCE
+    may_end = _may_end_locks(bank, store) if tries else None
+    return Exposure(bank.lock, bank.read_only, bucket, has_versions, may_delete, may_end)
+
+
+def _may_end_locks(bank: StoredBank, store: S3Store) -> bool | None:
+    """Only a try shows it: MinIO lets all keys that may extend a lock shorten it, whatever their policy denies. Leaves a
+    version of a few bytes."""
+    key, now = layout.probe(bank.site, str(uuid.uuid4())), bank.now().replace(microsecond=0)
+    shorter, longer = (Retention(LockMode.GOVERNANCE, now + timedelta(hours=each)) for each in (1, 2))
+    with deleted_at_the_end(store, key):
+        store.put_locked(key, key.encode(), longer)
+        version = next(store.list_versions(key), None)
+        return None if version is None else store.retain(version, shorter, bypasses=True)
+
+
+def findings(found: Exposure, name: str) -> Iterator[Finding]:
+    """`name` stands for the bank."""
+    keys, lock = f"The keys of {name}", found.lock
+    if found.is_read_only:
+        if found.may_delete_versions:
+            yield Finding(
+                "warning", TOPIC, f"{keys} only restore, but can destroy backups that are not locked. {LEAST}"
+            )
+        else:
+            yield Finding("note", TOPIC, f"{keys} only restore. If they may write, they can harm backups. {LEAST}")
+    elif lock is None:
+        yield _without_lock(found, keys)
+        if found.bucket is not None and found.bucket.default_days:
+            text = (
+                f"The bucket of {name} has a default retention of {found.bucket.default_days} days, but the bank has no"
+                " `lock`. That does not protect a backup: the chunks and keys that it shares with older ones lose their"
+                " lock first. Set `lock`, and remove the default retention (docs/locks.md)."
+            )
+            yield Finding("warning", TOPIC, text)
+    elif found.bucket is not None and not found.bucket.is_enabled:
+        yield Finding(
+            "problem", TOPIC, f"{keys} can destroy every backup: the bucket has no object lock (docs/locks.md)."
+        )
+    elif found.may_end_locks:
+        text = (
+            f"{keys} can end the lock of every backup, and so destroy it, at the latest through the lifecycle rule. {LEAST}"
+            " If they have only these, as on MinIO, use Compliance."
+        )
+        yield Finding("warning", TOPIC, text)
+    elif lock.mode is LockMode.GOVERNANCE and found.may_delete_versions:
+        text = f"{keys} may delete versions. They can destroy every backup, if they may also bypass Governance. {LEAST}"
+        yield Finding("warning", TOPIC, text)
+    elif lock.mode is LockMode.GOVERNANCE and found.may_end_locks is None:
+        text = (
+            f"{keys} cannot delete versions. If they can end a lock in Governance mode, as on MinIO, they can destroy"
+            " backups through the lifecycle rule. `cinderbank bank verify-store` tries that."
+        )
+        yield Finding("note", TOPIC, text)
+    else:
+        text = f"{keys} cannot destroy a backup while it is locked, for {lock.days} days or more."
+        yield Finding(
+            "ok", TOPIC, f"{text} They can destroy all others. {LEAST}" if found.may_delete_versions else text
+        )
+
+
+def _without_lock(found: Exposure, keys: str) -> Finding:
+    if not found.has_versions:
+        why = "the bucket keeps no versions"
+    elif found.may_delete_versions:
+        why = "they may delete versions"
+    else:
+        text = (
+            f"{keys} cannot delete versions. They can destroy backups if they may change the bucket's versioning or"
+            " lifecycle, or once a lifecycle rule has removed old versions. `lock` prevents both (docs/locks.md)."
+        )
+        return Finding("note", TOPIC, text)
+    return Finding(
+        "note", TOPIC, f"{keys} can destroy every backup: {why}, and the bank has no `lock` (docs/locks.md)."
+    )

@@ -1,0 +1,1 @@
+"""Builds, updates and describes VolumeBackupPolicies."""

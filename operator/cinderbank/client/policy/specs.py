@@ -1,0 +1,97 @@
+"""Builds a VolumeBackupPolicy from what a user has chosen, and tells when it runs and what it selects. Pure functions."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from glob import escape
+from itertools import islice, pairwise
+
+from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
+from cinderbank.bank.layout import is_uuid
+from cinderbank.durations import duration_text
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import VolumeFacts
+from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
+from cinderbank.model import API_VERSION, parse_duration
+from cinderbank.policy.volume_selection import POLICY_LABEL, REPEAT_LABEL, RUN_LABEL, VOLUME_LABEL, Pattern
+
+NIGHTLY = "0 2 * * *"
+RPO_MARGIN = timedelta(hours=2)
+"""For a backup to complete, and for the day on which the clocks go back."""
+
+
+def selector_of(volumes: Sequence[str], *, are_patterns: bool = True) -> Raw:
+    """Returns the selector for names and ids of volumes. A name also selects a restored volume that takes it over."""
+    ids = [each.lower() for each in volumes if is_uuid(each.lower())]
+    names = [each if are_patterns else escape(each) for each in volumes if not is_uuid(each.lower())]
+    return {field: found for field, found in (("volumeIDs", ids), ("volumeNames", names)) if found}
+
+
+def labels_in(given: str) -> dict[str, str]:
+    """Reads LABEL=VALUE,... Raises InvalidSpec."""
+    found = [re.fullmatch(r"\s*([\w./-]+)==?([\w.-]*)\s*", each) for each in given.split(",")]
+    if not all(found):
+        raise InvalidSpec(
+            f"{given!r} is not LABEL=VALUE. A policy selects PVCs by labels: kubectl label pvc NAME backup=nightly"
+        )
+    return {each[1]: each[2] for each in found if each}
+
+
+def policy_spec(
+    selector: Raw, schedule: str, time_zone: str, retention: Mapping[str, object], bank: str, credentials: Raw
+) -> Raw:
+    """`retention` has fields of spec.retention, such as keepDaily. Without any, all backups are kept."""
+    template = {"spec": {"bankRef": {"name": bank}, "cloudCredentialsRef": dict(credentials)}}
+    spec = {"schedule": schedule, "timeZone": time_zone, "selector": selector, "template": template}
+    return spec | ({"retention": dict(retention)} if retention else {})
+
+
+def policy_body(name: str, spec: Raw) -> Raw:
+    return {"apiVersion": API_VERSION, "kind": VOLUME_BACKUP_POLICY, "metadata": {"name": name}, "spec": spec}
+
+
+def next_runs(spec: Raw, now: datetime, count: int = 3) -> list[datetime]:
+    """Returns the next scheduled times, in the policy's time zone and without jitter. Raises InvalidSpec for a spec that
+    the API server would accept, but with which the policy would not be Ready."""
+    read = VolumeBackupPolicySpec.read(spec, "spec")
+    read.retention.to_domain()
+    if read.rpo:
+        parse_duration(read.rpo, "spec.rpo")
+    timetable = read.to_rules("").timetable
+    return [each.astimezone(timetable.zone) for each in islice(timetable.times_after(now), count)]
+
+
+def usual_rpo(spec: Raw) -> str | None:
+    """A little more than the longest time between two runs. None if the runs are too far apart for any."""
+    runs = next_runs(spec | {"timeZone": "Etc/UTC"}, datetime.now(UTC), 200)
+    longest = max(later - earlier for earlier, later in pairwise(runs)) + RPO_MARGIN
+    return duration_text(longest, "h m") if longest <= timedelta(days=30) else None
+
+
+def pattern_of(asked: VolumePattern | None) -> Pattern:
+    """Without claims and servers, whose volumes only the operator looks up."""
+    return Pattern(frozenset(asked.volume_ids), asked.volume_names, asked.metadata) if asked else Pattern()
+
+
+def selecting(policies: Iterable[Raw], backups: Iterable[Raw], volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
+    """Returns the names of the policies that select each volume. For claims and servers it relies on the status of the
+    policy and on its last run."""
+    runs: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
+    for labels in (VolumeBackup(raw).metadata.labels for raw in backups):
+        if {POLICY_LABEL, RUN_LABEL, VOLUME_LABEL} <= labels.keys() and REPEAT_LABEL not in labels:
+            runs[labels[POLICY_LABEL]][labels[RUN_LABEL]].add(labels[VOLUME_LABEL])
+    found: dict[str, list[str]] = defaultdict(list)
+    for policy in map(VolumeBackupPolicy, policies):
+        name, selector = policy.metadata.name, policy.spec.selector
+        known = {each.volume_id for each in policy.status.volumes}
+        if runs[name] and (not selector or selector.persistent_volume_claims or selector.servers):
+            known |= runs[name][max(runs[name])] - {each.volume_id for each in policy.status.lost_volumes or ()}
+        include, exclude = pattern_of(selector), pattern_of(selector and selector.exclude)
+        for each in volumes:
+            if (each.id in known or include.matches(each)) and not exclude.matches(each):
+                found[each.id].append(name)
+    return found

@@ -1,0 +1,67 @@
+"""Finds the labels by which a policy selects the PVCs of a StatefulSet, including those of later replicas."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from urllib.parse import quote
+
+from cinderbank.client.cluster import Cluster, at
+from cinderbank.client.policy.descriptions import labels_text
+from cinderbank.client.pvc.lookup import claims_of_stateful_set
+from cinderbank.client.restore.common_run import some
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
+from cinderbank.kube.objects import Raw
+from cinderbank.kube.paths import claim_path
+
+
+def labels_of_stateful_set(cluster: Cluster, name: str) -> dict[str, str]:
+    """Raises Forbidden, SourceGone, and what `exact_labels` raises."""
+    path = f"/apis/apps/v1/namespaces/{quote(cluster.namespace, safe='')}/statefulsets/{quote(name, safe='')}"
+    try:
+        found, claims = cluster.api.get(path), list(cluster.api.list_all(claim_path(cluster.namespace)))
+    except Forbidden as error:
+        raise Forbidden(
+            "--statefulset needs permission to get StatefulSets and list PVCs, which the ClusterRole `view` has; or give"
+            f" the labels of the PVCs with --claims ({error.message})"
+        ) from error
+    if found is None:
+        raise SourceGone(f"namespace {cluster.namespace} has no StatefulSet {name!r}; `kubectl get sts` lists them")
+    labels = {at(each, "metadata.name"): at(each, "metadata.labels") or {} for each in claims}
+    return exact_labels(found, labels, cluster.namespace)
+
+
+def exact_labels(stateful_set: Raw, claims: Mapping[str, Mapping[str, str]], namespace: str) -> dict[str, str]:
+    """`claims` has the labels of each PVC of the namespace. Raises InvalidSpec unless some labels select all PVCs of the
+    StatefulSet and no other."""
+    name, templates = at(stateful_set, "metadata.name"), at(stateful_set, "spec.volumeClaimTemplates")
+    if not templates:
+        raise InvalidSpec(f"StatefulSet {name} has no volumeClaimTemplates; select its PVCs with --claims LABEL=VALUE")
+    own = claims.keys() & claims_of_stateful_set(stateful_set, claims).names
+
+    def matching(labels: Mapping[str, str]) -> set[str]:
+        return {claim for claim, has in claims.items() if labels.items() <= has.items()}
+
+    # The controller gives a new PVC the labels of its template and the matchLabels of the selector. Those of a template
+    # are the second choice, because they often contain a version.
+    labels: dict[str, str] = dict(at(stateful_set, "spec.selector.matchLabels") or {})
+    shared = set.intersection(*(set((at(each, "metadata.labels") or {}).items()) for each in templates))
+    for key, value in sorted(shared):
+        narrower = {key: value} | labels
+        if own <= matching({key: value}) and (not labels or matching(narrower) < matching(labels)):
+            labels = narrower
+    text = labels_text(labels)
+    if not labels:
+        raise InvalidSpec(
+            f"StatefulSet {name} gives its PVCs no common label; label them, and use --claims LABEL=VALUE"
+        )
+    if missed := sorted(own - matching(labels)):
+        raise InvalidSpec(
+            f"some PVCs of StatefulSet {name} lack its labels, so the policy would miss them. Run"
+            f" `kubectl label pvc -n {namespace} {' '.join(missed)} {text.replace(',', ' ')}` first"
+        )
+    if others := sorted(matching(labels) - own):
+        raise InvalidSpec(
+            f"the labels of StatefulSet {name} also select other PVCs: {some(others)}. Use --claims {text} to back up"
+            " all of them, or give its PVCs a label of their own for --claims"
+        )
+    return labels

@@ -1,0 +1,83 @@
+"""Changes an existing policy for the CLI and the web UI, without overwriting what somebody else has changed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from cinderbank.api.view import VolumeBackupPolicy
+from cinderbank.api.volume_backup_policy import Retention, VolumeBackupPolicySpec
+from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.policy.specs import usual_rpo
+from cinderbank.client.spec_overrides import merged
+from cinderbank.errors import Conflict, InvalidSpec
+from cinderbank.kube.objects import Raw
+
+ATTEMPTS = 5
+_MANAGERS = {
+    "argocd.argoproj.io/tracking-id": "Argo CD application",
+    "argocd.argoproj.io/instance": "Argo CD application",
+    "kustomize.toolkit.fluxcd.io/name": "Flux Kustomization",
+    "helm.toolkit.fluxcd.io/name": "Flux HelmRelease",
+    "meta.helm.sh/release-name": "Helm release",
+    "app.kubernetes.io/instance": "application",  # the default tracking label before Argo CD 3
+    "app.kubernetes.io/managed-by": "",
+}
+
+
+def manager_of(policy: Raw) -> str:
+    """Names the tool that applies this policy, as far as its labels and annotations tell. Empty if there is none."""
+    metadata = VolumeBackupPolicy(policy).metadata
+    marks = {**metadata.labels, **metadata.annotations}
+    return next((f"{it} {marks[key].partition(':')[0]}".strip() for key, it in _MANAGERS.items() if marks.get(key)), "")
+
+
+def with_schedule(spec: Raw, cron: str) -> Raw:
+    """The RPO follows the new schedule, unless the user has chosen it."""
+    changed = spec | {"schedule": cron}
+    with suppress(InvalidSpec):  # the old schedule may be wrong; a wrong new one is reported later
+        if spec.get("rpo") == usual_rpo(spec):
+            return merged(changed, {"rpo": usual_rpo(changed)})
+    return changed
+
+
+def change_warnings(policy: Raw, spec: Raw) -> Iterator[str]:
+    changed, retention = (
+        _patch(policy["spec"], spec).keys(),
+        Retention.read(spec.get("retention") or {}, "spec.retention"),
+    )
+    if "selector" in changed:
+        yield "Volumes that only the old selector matches get no more backups."
+    if changed & {"retention", "timeZone"} and retention.has_rules and not retention.dry_run:
+        yield "Existing backups that the new rules do not keep are deleted. With retention.dryRun they are only listed."
+    if changed and (manager := manager_of(policy)):
+        if changed != {"trigger"}:
+            yield f"This policy is managed by {manager}, whose next sync may undo the change. Make it in Git, too."
+        elif "trigger" in policy["spec"]:
+            yield f"This policy is managed by {manager}. If its manifest sets spec.trigger, a sync may start another run."
+
+
+def change_policy(cluster: Cluster, policy: Raw, spec: Raw) -> Raw:
+    """Gives this very policy the new spec, and returns it. Idempotent. Raises Conflict if its spec is no longer that of
+    `policy`, and SourceGone."""
+    for _ in range(ATTEMPTS):
+        present = cluster.again(policy)
+        if present["spec"] != policy["spec"]:
+            with suppress(InvalidSpec):  # compares with the defaults that the API server adds
+                if VolumeBackupPolicySpec.read(present["spec"], "spec") == VolumeBackupPolicySpec.read(spec, "spec"):
+                    return present
+            break
+        version = {field: present["metadata"][field] for field in ("uid", "resourceVersion")}
+        with suppress(Conflict):  # usually the operator has written the status
+            body = {"metadata": version, "spec": _patch(present["spec"], spec)}
+            return cluster.api.merge_patch(cluster.path(policy), body)
+    raise Conflict(f"{title(policy)} was changed by somebody else in the meantime, so this change was not made")
+
+
+def _patch(before: Raw, after: Raw) -> Raw:
+    """Returns the JSON Merge Patch between two objects."""
+    return {
+        field: _patch(old, new) if isinstance(old, dict) and isinstance(new, dict) else new
+        for field in before | after
+        if (old := before.get(field)) != (new := after.get(field))
+    }

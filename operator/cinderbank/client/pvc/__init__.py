@@ -1,0 +1,1 @@
+"""Finds PVCs, and builds the VolumeRestores for rollbacks, undos and disaster recovery."""

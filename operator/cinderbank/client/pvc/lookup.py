@@ -1,0 +1,152 @@
+"""Finds the claims that a user means, and the Pods that use them, with the user's rights."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import NamedTuple
+from urllib.parse import quote
+
+from cinderbank.client.cluster import Cluster, at
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
+from cinderbank.facts import size_gib
+from cinderbank.kube.objects import Raw
+from cinderbank.kube.paths import claim_path, namespace_path
+from cinderbank.kube.pvc.client import quantity_bytes
+from cinderbank.runs.pvc.creator import creator_tags, owner_in
+
+
+class Selected(NamedTuple):
+    names: list[str]
+    idle: frozenset[str] = frozenset()
+    """Those of replicas that are scaled down, while others run."""
+    least_gib: tuple[tuple[str, int], ...] = ()
+    """What each claim requests when its StatefulSet creates it again."""
+
+
+class User(NamedTuple):
+    """A Pod that a swap deletes."""
+
+    name: str
+    returns: bool
+    """False if no controller creates it again."""
+
+
+def volumes_of_claims(cluster: Cluster, selector: str = "") -> dict[str, str]:
+    """Returns the PersistentVolume of each claim of the namespace; empty for one that has none. Raises Forbidden."""
+    with _right(cluster, "list persistentvolumeclaims"):
+        claims = cluster.api.list_all(claim_path(cluster.namespace), selector)
+        return {at(each, "metadata.name"): at(each, "spec.volumeName") or "" for each in claims}
+
+
+def owners_of_claims(cluster: Cluster) -> dict[str, str]:
+    """Returns the owner of each claim of the namespace; empty for one that has none. Raises Forbidden."""
+    with _right(cluster, "list persistentvolumeclaims"):
+        claims = cluster.api.list_all(claim_path(cluster.namespace))
+        return {at(each, "metadata.name"): owner_in(creator_tags(each["metadata"])) for each in claims}
+
+
+def by_labels(cluster: Cluster, selector: str) -> Selected:
+    """Raises Forbidden, and SourceGone if there is none."""
+    if not (names := sorted(volumes_of_claims(cluster, selector))):
+        raise SourceGone(
+            f"no claim of namespace {cluster.namespace} has the labels {selector!r}; `kubectl get pvc --show-labels`"
+            " lists them"
+        )
+    return Selected(names)
+
+
+def by_stateful_set(cluster: Cluster, name: str, existing: Iterable[str]) -> Selected:
+    """Raises Forbidden, and SourceGone if it does not exist or has no claims."""
+    namespace = quote(cluster.namespace, safe="")
+    with _right(cluster, "get statefulsets"):
+        found = cluster.api.get(f"/apis/apps/v1/namespaces/{namespace}/statefulsets/{quote(name, safe='')}")
+    if found is None:
+        raise SourceGone(
+            f"namespace {cluster.namespace} has no StatefulSet {name!r}; name the claims with --claim or --selector"
+        )
+    if not (selected := claims_of_stateful_set(found, existing)).names:
+        raise SourceGone(
+            f"the volumeClaimTemplates of StatefulSet {name} have no claims; name the claims with --claim or --selector"
+        )
+    return selected
+
+
+def claims_of_stateful_set(found: Raw, existing: Iterable[str]) -> Selected:
+    """The claims of its replicas, even if they do not exist, and those that are left of other ordinals. By ordinal."""
+    first, replicas = at(found, "spec.ordinals.start") or 0, at(found, "spec.replicas")
+    running = range(first, first + (1 if replicas is None else replicas))
+    templates = at(found, "spec.volumeClaimTemplates") or ()
+    prefixes = [f"{at(each, 'metadata.name')}-{at(found, 'metadata.name')}" for each in templates]
+    ordinals = {f"{prefix}-{ordinal}": ordinal for prefix in prefixes for ordinal in running}
+    for name in existing:
+        prefix, _, ordinal = name.rpartition("-")
+        if prefix in prefixes and re.fullmatch("0|[1-9][0-9]*", ordinal):
+            ordinals[name] = int(ordinal)
+    idle = frozenset(name for name, each in ordinals.items() if running and each not in running)
+    asked = (quantity_bytes(str(at(each, "spec.resources.requests.storage") or 0)) for each in templates)
+    sizes = dict(zip(prefixes, map(size_gib, asked), strict=True))
+    names = sorted(ordinals, key=lambda name: (ordinals[name], name))
+    return Selected(names, idle, tuple((name, sizes[name.rpartition("-")[0]]) for name in names))
+
+
+def require_room(selected: Selected, planned_gib: Mapping[str, int]) -> None:
+    """Raises InvalidSpec if a template asks for more than the new volume has: its claim would get an empty volume."""
+    for name, least in selected.least_gib:
+        if planned_gib.get(name, least) < least:
+            raise InvalidSpec(
+                f"the StatefulSet creates the claim {name} with {least} GiB, but the restored volume would have"
+                f" {planned_gib[name]}. Add --size-gib {least}, or grow the claim first",
+                reason="ClaimIncompatible",
+            )
+
+
+def users_of(cluster: Cluster, claims: Collection[str]) -> list[User]:
+    """Returns the scheduled Pods that use one of these claims. Raises Forbidden."""
+    with _right(cluster, "list pods"):
+        found = [
+            User(at(pod, "metadata.name"), bool(at(pod, "metadata.ownerReferences")))
+            for pod in cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods")
+            if at(pod, "spec.nodeName")
+            if any(at(each, "persistentVolumeClaim.claimName") in claims for each in at(pod, "spec.volumes") or ())
+        ]
+    return sorted(found)
+
+
+def pod_problems(cluster: Cluster, claims: Collection[str], needing_pods: Iterable[str]) -> dict[str, str]:
+    """Returns why each Pod of these PVCs is not ready; empty for one that is. A PVC of `needing_pods` that no Pod
+    uses has an entry of its own. Raises Forbidden."""
+    found, unused = {}, set(needing_pods)
+    with _right(cluster, "list pods"):
+        for pod in cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods"):
+            used = {at(each, "persistentVolumeClaim.claimName") for each in at(pod, "spec.volumes") or ()}
+            is_leaving = at(pod, "metadata.deletionTimestamp") or at(pod, "status.phase") == "Failed"
+            if not used.isdisjoint(claims) and not is_leaving:
+                found[f"pod/{at(pod, 'metadata.name')}"] = _why_not_ready(pod)
+                unused -= used
+    return found | {f"pvc/{name}": "no Pod uses it" for name in sorted(unused)}
+
+
+def _why_not_ready(pod: Raw) -> str:
+    phase = at(pod, "status.phase") or "Pending"
+    failing = {each["type"]: each for each in at(pod, "status.conditions") or () if each["status"] != "True"}
+    if phase == "Succeeded" or (phase == "Running" and "Ready" not in failing):
+        return ""
+    containers = [*(at(pod, "status.initContainerStatuses") or ()), *(at(pod, "status.containerStatuses") or ())]
+    reasons = [
+        *(at(each, "state.waiting.reason") for each in containers),
+        *(it.get("reason") for it in failing.values()),
+    ]
+    return ", ".join([phase, *filter(None, reasons)][:2])
+
+
+@contextmanager
+def _right(cluster: Cluster, right: str) -> Iterator[None]:
+    try:
+        yield
+    except Forbidden as error:
+        raise Forbidden(
+            f"you need the right to {right} in namespace {cluster.namespace}. Kubernetes' role `view` has it;"
+            f" cinderbank's own roles do not ({error.message})"
+        ) from error

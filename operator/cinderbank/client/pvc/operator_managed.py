@@ -1,0 +1,123 @@
+"""Decides for which PVCs of a lost cluster a reserved volume is not enough, and what the user must know before the
+sync. Pure functions."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+
+from cinderbank import lineage
+from cinderbank.api.run_status import ClaimStatus
+from cinderbank.api.view import or_empty
+from cinderbank.bank.catalog.name_resolution import ORIGINAL_ENDED
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.client.advice import Problem, explained
+from cinderbank.client.pvc.swaps import ClaimRestore
+from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.spec_overrides import merged
+from cinderbank.restore.pvc_state import ClaimMode
+from cinderbank.runs.pvc.creator import Creator, CreatorKind, creator_of, owner_in
+from cinderbank.runs.pvc.metadata import ClaimMetadata
+
+
+def creator_in(restore: ClaimRestore) -> Creator | None:
+    """None until the restore has found its backup. An earlier operator reports only labels and annotations."""
+    claim = or_empty(restore.view.status.claim, ClaimStatus)
+    if claim.creator:
+        return Creator(claim.creator.kind, claim.creator.evidence, claim.creator.guessed)
+    metadata = ClaimMetadata(claim.metadata.labels, claim.metadata.annotations) if claim.metadata else None
+    return creator_of({}, metadata) if claim.name else None
+
+
+def needs_claim(planned: Planned) -> bool:
+    creator = None if planned.problem else creator_in(ClaimRestore(planned.dry_run))
+    return creator is not None and creator.kind is CreatorKind.CONTROLLER
+
+
+def creating(planned: Planned) -> Planned:
+    """The same plan in the mode Create. The modes plan alike as long as the PVC does not exist."""
+    target = {"persistentVolumeClaim": {"mode": ClaimMode.CREATE.value}}
+    return replace(planned, dry_run=merged(planned.dry_run, {"spec": {"target": target}}))
+
+
+def obstacle(planned: Planned, points: Iterable[Point], owners: Mapping[str, str]) -> Problem | None:
+    """Why a controller must not be given this PVC unasked. `points` are the backups that the user's options allow, and
+    `owners` has the owner of each PVC that exists in the namespace."""
+    claim, resolved = planned.row["claim"], planned.resolved
+    of_site = [each for each in points if each.key.site == resolved.site]
+    own = next((each for each in of_site if each.key.backup_id == resolved.backup_id), None)
+    owner = owner_in(own.tags) if own else ""
+    if early := sorted(name for name, its in owners.items() if name == claim or (owner and its == owner)):
+        return explained("ControllerStarted", f"its controller already has these PVCs here: {some(early)}")
+    in_runs = (each for each in of_site if own and each.claim == own.claim and each.at <= own.at and any(_run_of(each)))
+    last = max(in_runs, key=lambda each: each.at, default=own)
+    if later := sorted({it.claim[1] for it in of_site if own and last and it.claim and _outlives(it, own, last)}):
+        return explained("ClaimOutdated", f"these PVCs were backed up again after its last backup: {some(later)}")
+    return None
+
+
+def _outlives(other: Point, own: Point, last: Point) -> bool:
+    """True for a later run's backup of a PVC that may be of the same application. `last` is the last backup that a
+    policy made of the PVC of `own`, or else `own`."""
+    if other.at <= own.at or not other.claim or not own.claim or other.claim == own.claim:
+        return False
+    (policy, run), (own_policy, own_run) = _run_of(other), _run_of(last)
+    owner = owner_in(own.tags)
+    if (other.claim[0], policy) != (own.claim[0], own_policy) or (owner and owner != owner_in(other.tags)):
+        return False
+    return run > own_run if policy else other.at - own.at > ORIGINAL_ENDED
+
+
+def _run_of(point: Point) -> tuple[str, str]:
+    """Policy and run; empty without a policy. The repeat of a failed backup counts for the run that it repeats."""
+    policy = (lineage.run_of(point.tags, point.backup_name) or "").partition("/")[0]
+    run = point.tags.get(lineage.RUN_TAG, "").partition("-")[0]
+    return (policy, run) if run else ("", "")
+
+
+@dataclass(slots=True)
+class Outlook:
+    """Whether the applications will find their data. A label is NAMESPACE/CLAIM."""
+
+    problems: dict[str, Problem] = field(default_factory=dict)
+    doubtful: list[str] = field(default_factory=list)
+    has_controllers: bool = False
+    _notes: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+
+    def add(self, label: str, restore: ClaimRestore) -> None:
+        """Takes a plan or a restore whose PVC the application has not taken yet."""
+        if (creator := creator_in(restore)) is None:
+            return
+        is_reserved, why = restore.target.mode is ClaimMode.RESERVE, creator.evidence
+        if creator.kind is CreatorKind.UNKNOWN:
+            self.problems[label] = explained("ClaimCreatorUnknown", f"it is not known what created this PVC: {why}")
+        elif creator.kind is CreatorKind.CONTROLLER and is_reserved:
+            message = f"{restore.title} only reserves the volume, but the PVC points to a controller ({why})"
+            self.problems[label] = explained("ClaimOnlyReserved", message)
+        elif creator.kind is CreatorKind.POD:
+            self._notes["these PVCs were ephemeral, so only a Pod of the same name gets their data"].append(label)
+        elif creator.guessed:
+            done = "their volumes are only reserved" if is_reserved else "they are created with their labels"
+            self._notes[f"it is not known whether a controller looks for these PVCs ({why}); {done}"].append(label)
+            self.doubtful.append(label)
+        elif creator.kind is CreatorKind.CONTROLLER:
+            self._notes[f"these PVCs are created with their labels, for their controller to adopt ({why})"].append(
+                label
+            )
+            self.has_controllers = True
+
+    def notes(self) -> Iterator[str]:
+        return (f"{text}: {', '.join(labels)}" for text, labels in self._notes.items())
+
+    def verdict(self) -> str:
+        """What follows once every volume is restored."""
+        if unknown := sorted({*self.problems, *self.doubtful}):
+            return (
+                f"But it is not known whether the applications of these PVCs will find their data: {some(unknown)}."
+                " Check them as docs/databases.md describes before you sync."
+            )
+        if self.has_controllers:
+            return "The sync may begin, after any step that a controller needs to adopt its PVCs (docs/databases.md)."
+        return "The sync may begin."

@@ -1,0 +1,252 @@
+"""Makes the sets of VolumeRestores that swap the volumes of claims, and recognizes them again. Pure functions.
+
+A command keeps nothing on the user's machine. Each restore has a digest of what was asked for, the *order*, as a label.
+So the same command finds what it has begun:
+
+| the last set of the order | the same command |
+|---|---|
+| is at work | follows it |
+| lacks members | creates them if its plan agrees; else it cancels the set and begins anew |
+| is failing | waits for its end, and begins anew |
+| was completed within an hour, no command has said so, and the claims still have its volumes | says so |
+| has ended otherwise | begins anew |
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from hashlib import blake2b
+
+from cinderbank.api.run_status import ClaimStatus
+from cinderbank.api.view import EPOCH, VolumeRestore, or_empty, view
+from cinderbank.api.volume_restore import BankSource, ClaimTarget, SwapStatus, VolumeRestoreSpec
+from cinderbank.client.advice import is_ready
+from cinderbank.client.cluster import title
+from cinderbank.client.spec_overrides import merged, with_fields
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.model import API_VERSION, GROUP
+from cinderbank.restore.pvc_state import ClaimMode, Decision, SwapStage
+from cinderbank.runs.state import TERMINAL_PHASES
+
+ORDER_LABEL = f"{GROUP}/order"
+REPORTED_ANNOTATION = f"{GROUP}/reported"
+"""On one member of a set: a command has shown its result."""
+NEWS_FOR = timedelta(hours=1)
+
+
+def digest(*parts: object) -> str:
+    return blake2b(json.dumps(parts, sort_keys=True).encode(), digest_size=8).hexdigest()
+
+
+class ClaimRestore:
+    """A VolumeRestore, as far as its claim is concerned."""
+
+    def __init__(self, raw: Raw) -> None:
+        self.raw, self.view = raw, VolumeRestore(raw)
+        self.name, self.title = self.view.metadata.name, title(raw)
+        self.target = or_empty(self.view.spec.target.persistent_volume_claim, ClaimTarget)
+        self.claim = self.target.name
+        self.swap = or_empty(self.view.status.swap, SwapStatus)
+
+    @property
+    def undoes(self) -> str:
+        named = self.view.spec.source.undo_ref
+        return named.name if named else ""
+
+    @property
+    def is_swap(self) -> bool:
+        return self.target.mode is ClaimMode.REPLACE and not self.view.spec.dry_run
+
+    @property
+    def is_completed(self) -> bool:
+        return is_ready(self.raw)
+
+    @property
+    def has_ended(self) -> bool:
+        return self.is_completed or self.view.status.phase in TERMINAL_PHASES
+
+    @property
+    def is_committed(self) -> bool:
+        return self.swap.stage in (SwapStage.COMMITTED, SwapStage.CLOSED, SwapStage.STOPPED)
+
+    @property
+    def is_given_up(self) -> bool:
+        """True if it has failed, or is going to."""
+        outcome = self.view.status.outcome
+        if outcome and outcome.phase:
+            return outcome.phase != "Completed"
+        if self.swap.decision is Decision.REVERTING:
+            return True
+        return (self.view.spec.cancel or self.view.is_deleting) and not self.is_committed
+
+    @property
+    def age(self) -> tuple[datetime, datetime, str]:
+        created_at = self.view.metadata.creation_timestamp or EPOCH
+        return created_at, self.swap.at if self.swap.stage else created_at, self.name
+
+
+@dataclass(frozen=True, slots=True)
+class Swap:
+    """The existing members of one set. A restore without a set is one alone."""
+
+    members: Sequence[ClaimRestore]
+
+    @property
+    def name(self) -> str:
+        first = self.members[0]
+        return first.target.set.name if first.target.set else first.name
+
+    @property
+    def size(self) -> int:
+        return max(each.target.set.size if each.target.set else 1 for each in self.members)
+
+    @property
+    def order(self) -> str:
+        return self.members[0].view.metadata.labels.get(ORDER_LABEL, "")
+
+    @property
+    def claims(self) -> list[str]:
+        return [each.claim for each in self.members]
+
+    @property
+    def has_ended(self) -> bool:
+        return all(each.has_ended for each in self.members)
+
+    @property
+    def is_at_work(self) -> bool:
+        """True if the operator needs nothing more from a command."""
+        if any(each.is_committed for each in self.members):
+            return not self.has_ended
+        return len(self.members) >= self.size and not self.has_ended and not self.is_failing
+
+    @property
+    def is_failing(self) -> bool:
+        return any(each.is_given_up for each in self.members)
+
+    def agrees_with(self, specs: Mapping[str, Raw]) -> bool:
+        """True if its members are a part of the set with this spec for each claim."""
+        wanted = {claim: _essence(view(VolumeRestoreSpec, spec)) for claim, spec in specs.items()}
+        return self.size == len(specs) and all(wanted.get(it.claim) == _essence(it.view.spec) for it in self.members)
+
+
+def _essence(spec: VolumeRestoreSpec) -> tuple[object, ...]:
+    bank, undone = or_empty(spec.source.bank, BankSource), spec.source.undo_ref
+    old_volume = or_empty(spec.target.persistent_volume_claim, ClaimTarget).old_volume
+    return bank.site, bank.backup_id, undone and undone.name, old_volume
+
+
+class History:
+    """The restores into the claims of one namespace, the oldest first. Dry runs are left out."""
+
+    def __init__(self, restores: Iterable[Raw]) -> None:
+        found = (each for each in map(ClaimRestore, restores) if each.claim and not each.view.spec.dry_run)
+        self.by_name = {each.name: each for each in sorted(found, key=lambda each: each.age)}
+        self._by_claim: dict[str, list[ClaimRestore]] = defaultdict(list)
+        sets: dict[tuple[bool, str], list[ClaimRestore]] = defaultdict(list)
+        for each in self.by_name.values():
+            self._by_claim[each.claim].append(each)
+            if each.is_swap:
+                sets[(True, each.target.set.name) if each.target.set else (False, each.name)].append(each)
+        self.swaps = [Swap(sorted(members, key=lambda each: each.claim)) for members in sets.values()]
+
+    def into(self, claim: str) -> Sequence[ClaimRestore]:
+        return self._by_claim.get(claim, ())
+
+    def swap_of(self, name: str) -> Swap | None:
+        return next((swap for swap in self.swaps if any(each.name == name for each in swap.members)), None)
+
+    def new_volume(self, restore: ClaimRestore) -> str:
+        """The PersistentVolume that it gives to its claim."""
+        if undone := self.by_name.get(restore.undoes):
+            return undone.swap.old_volume
+        return or_empty(restore.view.status.claim, ClaimStatus).persistent_volume
+
+    def giver(self, claim: str, volume: str) -> ClaimRestore | None:
+        """The last completed restore that gave the claim this PersistentVolume."""
+        found = (each for each in reversed(self.into(claim)) if each.is_completed and self.new_volume(each) == volume)
+        return next(found, None) if volume else None
+
+    def at_work(self, claim: str) -> ClaimRestore | None:
+        """The restore that is going to give this claim a volume."""
+        return next((each for each in self.into(claim) if not each.has_ended and not each.is_given_up), None)
+
+    def require_free(self, claims: Iterable[str], own: Swap | None) -> None:
+        """Raises InvalidSpec if a restore is at work on one of the claims, other than those of `own`."""
+        if others := [it for claim in claims if (it := self.at_work(claim)) and not (own and it in own.members)]:
+            namespace = others[0].view.metadata.namespace
+            raise InvalidSpec(
+                f"another restore is at work on {', '.join(each.claim for each in others)}. Wait for it, or end it:"
+                f" `cinderbank cancel {' '.join(each.title for each in others)} -n {namespace}`",
+                reason="ClaimTaken",
+            )
+
+    def unfinished(self, order: str) -> Swap | None:
+        return next((each for each in reversed(self.swaps) if each.order == order and not each.has_ended), None)
+
+    def unreported(self, order: str, volumes: Mapping[str, str], now: datetime) -> Swap | None:
+        """See the table above. `volumes` has the present PersistentVolume of each claim."""
+        for swap in (each for each in reversed(self.swaps) if each.order == order):
+            ended_at = max(each.view.status.completed_at or now for each in swap.members)
+            is_reported = any(REPORTED_ANNOTATION in each.view.metadata.annotations for each in swap.members)
+            is_in_force = all(self.giver(each.claim, volumes.get(each.claim, "")) is each for each in swap.members)
+            if is_in_force and not is_reported and now - ended_at <= NEWS_FOR:
+                return swap
+        return None
+
+    def new_set_name(self, order: str, specs: Mapping[str, Raw]) -> str:
+        """A name that no set has. Two commands that see and want the same get the same, so only one set is made."""
+        return f"swap-{digest(order, specs, [each.name for each in self.swaps])}"
+
+
+def replacing(spec: Raw, claim: str, old_volume: str) -> Raw:
+    """Returns the spec with the mode Replace."""
+    target = {"persistentVolumeClaim": {"name": claim, "mode": ClaimMode.REPLACE.value, "oldVolume": old_volume}}
+    return merged(inheriting(spec), {"target": target})
+
+
+def inheriting(spec: Raw) -> Raw:
+    """Returns the spec with the reclaim policy Inherit, unless the user has set another."""
+    return merged({"target": {"persistentVolumeClaim": {"reclaimPolicy": "Inherit"}}}, spec)
+
+
+def members(set_name: str, order: str, specs: Mapping[str, Raw]) -> dict[str, Raw]:
+    """Returns the VolumeRestore to create for each claim and its spec."""
+    in_set = {"target": {"persistentVolumeClaim": {"set": {"name": set_name, "size": len(specs)}}}}
+    labels = {"metadata": {"labels": {ORDER_LABEL: order}}} if order else {}
+    return {claim: merged(named(claim, set_name, merged(spec, in_set)), labels) for claim, spec in specs.items()}
+
+
+def repeated(history: History, names: Collection[str], fields: Sequence[tuple[str, str]]) -> list[Raw]:
+    """Returns a new set for the set of each of these failed restores. Only those that are named get the `fields`. Raises
+    InvalidSpec."""
+    bodies: list[Raw] = []
+    for swap in (each for each in history.swaps if any(it.name in names for it in each.members)):
+        first = swap.members[0].title
+        if not swap.has_ended:
+            raise InvalidSpec(f"the set of {first} is repeated as a whole, and has not ended yet; try again later")
+        if len(swap.members) < swap.size:
+            raise InvalidSpec(
+                f"the set of {first} has only {len(swap.members)} of its {swap.size} VolumeRestores; run the `cinderbank"
+                " restore` command again instead"
+            )
+        specs = {
+            it.claim: with_fields(
+                VOLUME_RESTORE, merged(it.raw["spec"], {"cancel": None}), fields if it.name in names else ()
+            )
+            for it in swap.members
+            if not it.is_completed
+        }
+        bodies += members(history.new_set_name(swap.order, specs), swap.order, specs).values()
+    return bodies
+
+
+def named(claim: str, occasion: object, spec: Raw) -> Raw:
+    """Returns a VolumeRestore whose name follows from claim and occasion, so that it cannot be created twice."""
+    name = f"{re.sub('[^a-z0-9]+', '-', claim)[:50].strip('-')}-{digest(claim, occasion)[:10]}"
+    return {"apiVersion": API_VERSION, "kind": VOLUME_RESTORE, "metadata": {"name": name}, "spec": spec}

@@ -1,0 +1,1 @@
+"""Plans and starts restores for the CLI and the web UI."""

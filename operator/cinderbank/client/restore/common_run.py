@@ -1,0 +1,118 @@
+"""Finds the newest run that has a usable backup of every claim, and warns if backups are of different runs.
+
+Only dry runs ask the bank, so this needs neither VolumeBackups nor a catalogue. It begins with the newest backup of each
+claim, and takes each claim back in time that is ahead of the oldest.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from datetime import datetime, timedelta
+
+from cinderbank.api.view import or_empty
+from cinderbank.api.volume_restore import Plan
+from cinderbank.bank.catalog.name_resolution import SAME_RUN
+from cinderbank.bank.catalog.selector import PASSED_OVER
+from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.mixed_runs import RUNS_DIFFER
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import Warned
+
+MOST_STEPS = 16
+LONGEST_RUN = timedelta(hours=1)
+"""The search skips backups that are this much later than the oldest."""
+
+Planner = Callable[[Mapping[str, datetime | None]], list[Planned]]
+"""Plans the newest backup of each claim up to its time, or up to the user's if that is earlier or there is none. The
+label of a plan is its claim."""
+
+
+def run_of(planned: Planned) -> tuple[str, str]:
+    """Site and run. A backup that was made alone is a run of its own."""
+    return planned.resolved.site, or_empty(planned.restore.status.plan, Plan).run or planned.resolved.backup_id
+
+
+def of_one_run(newest: Sequence[Planned], planner: Planner) -> list[Planned]:
+    """`newest` has a possible plan for each claim. Raises InvalidSpec (NoCommonRun)."""
+    seen = {each.label: {run_of(each): each} for each in newest}
+    last = {each.label: each for each in newest}
+    for step in range(MOST_STEPS + 1):
+        if common := [run for run in seen[newest[0].label] if all(run in each for each in seen.values())]:
+            return [_passing_over(each, seen[each.label][common[0]]) for each in newest]
+        if step == MOST_STEPS:
+            break
+        oldest = min(last.values(), key=_taken_at)
+        earlier = planner({
+            claim: min(_just_before(each), _taken_at(oldest) + LONGEST_RUN)
+            for claim, each in last.items()
+            if run_of(each) != run_of(oldest)
+        })  # fmt: skip
+        if stuck := next((each for each in earlier if each.problem), None):
+            assert stuck.problem is not None
+            is_end = stuck.problem.reason == "NoBackupFits"
+            raise _no_common_run(newest, "" if is_end else f"claim {stuck.label}: {stuck.problem.message}")
+        for each in earlier:
+            last[each.label] = seen[each.label].setdefault(run_of(each), each)
+    raise _no_common_run(newest, f"it ended at {_shown(min(map(_taken_at, last.values())))}; --as-of begins earlier")
+
+
+def in_same_run(chosen: Sequence[Planned], others: Iterable[Planned], planner: Planner) -> list[Planned]:
+    """Returns a plan for those of the other claims that the chosen run has, too."""
+    run, until = run_of(chosen[0]), max(map(_taken_at, chosen)) + SAME_RUN
+    found = {each.label: each for each in others if not each.problem}
+    if later := [claim for claim, each in found.items() if run_of(each) != run and _taken_at(each) > until]:
+        found |= {each.label: each for each in planner(dict.fromkeys(later, until))}
+    return [each for each in found.values() if not each.problem and run_of(each) == run]
+
+
+def apart(plans: Sequence[Planned]) -> list[Warned]:
+    """Warns unless these snapshots were taken by one run, at about one time."""
+    if len({run_of(each) for each in plans}) > 1:
+        return [Warned(RUNS_DIFFER, f"the backups are of different runs, and may not fit together: {_runs(plans)}")]
+    if plans and (spread := max(map(_taken_at, plans)) - min(map(_taken_at, plans))) > SAME_RUN:
+        return [Warned("SnapshotsApart", f"the snapshots of this run are {spread.total_seconds():.0f} seconds apart")]
+    return []
+
+
+def _passing_over(newest: Planned, chosen: Planned) -> Planned:
+    if newest is chosen:
+        return chosen
+    message = (
+        f"the newer backup {newest.resolved.backup_id}, of {_shown(_taken_at(newest))}, is passed over: its run has no"
+        " usable backup of every claim. --mixed-runs takes it"
+    )
+    return chosen.noting([Warned(PASSED_OVER, message)])
+
+
+def _no_common_run(newest: Sequence[Planned], cut_short: str) -> InvalidSpec:
+    search = f" The search was not complete ({cut_short})." if cut_short else ""
+    return InvalidSpec(
+        f"no run has a usable backup of every claim. Their newest backups: {_runs(newest)}.{search} Add --mixed-runs to"
+        " take these, although their data may not fit together; or name fewer claims with --claim",
+        reason="NoCommonRun",
+    )
+
+
+def _runs(plans: Iterable[Planned]) -> str:
+    runs: dict[tuple[str, str], list[Planned]] = defaultdict(list)
+    for each in sorted(plans, key=_taken_at):
+        runs[run_of(each)].append(each)
+    return some([f"{some([it.label for it in own])} of {_shown(_taken_at(own[0]))}" for own in runs.values()], "; ")
+
+
+def some(names: Collection[str], between: str = ", ", most: int = 10) -> str:
+    """Joins the first names, and counts the others."""
+    return between.join([*names][:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
+
+
+def _taken_at(planned: Planned) -> datetime:
+    return planned.resolved.snapshot_at
+
+
+def _just_before(planned: Planned) -> datetime:
+    return _taken_at(planned).replace(microsecond=0) - timedelta(microseconds=1)
+
+
+def _shown(moment: datetime) -> str:
+    return f"{moment:%Y-%m-%dT%H:%M:%S}Z"

@@ -1,0 +1,207 @@
+"""Finds out what restores would do, before anything is created in the cloud.
+
+The operator makes the plan, as a VolumeRestore with spec.dryRun. So the user needs no access to the bank or the cloud,
+and the plan follows the same rules as the restore.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from typing import Any
+
+from cinderbank.api.bank_status import CatalogStatus
+from cinderbank.api.run_status import SourceVolume
+from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, VolumeRestore, or_empty, stored
+from cinderbank.api.volume_restore import BankSource, Placement, Plan, Quota, Resolved, Selector
+from cinderbank.bank.catalog.selector import Point, bounded, has_tags, is_in_time, passed_over
+from cinderbank.client.advice import Problem, explained, is_ready, problems
+from cinderbank.client.catalog.from_cluster import lacks_volumes, point_of
+from cinderbank.client.cluster import Cluster, new, title
+from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.facts import BackupSelector, Warned
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
+
+PATIENCE_SECONDS = 150.0
+"""Dry runs are given up if none of them changes for this long. The search and the check of chunks take a minute each at
+most."""
+
+
+@dataclass(frozen=True, slots=True)
+class Planned:
+    """The plan of one restore."""
+
+    label: str
+    dry_run: Raw
+    noted: tuple[Warned, ...] = ()
+    """Warnings about the choice of the backup that the command has, and the dry run cannot know."""
+
+    def noting(self, warnings: Iterable[Warned]) -> Planned:
+        return replace(self, noted=bounded((*self.noted, *warnings)))
+
+    @property
+    def restore(self) -> VolumeRestore:
+        return VolumeRestore(self.dry_run)
+
+    @property
+    def resolved(self) -> Resolved:
+        """The backup that was chosen. Its texts are empty if there is none."""
+        return or_empty(self.restore.status.resolved, Resolved)
+
+    @property
+    def volume(self) -> tuple[str, str]:
+        """Site and id of the backed-up volume. Only without a problem."""
+        return self.resolved.site, or_empty(self.restore.status.source, SourceVolume).id
+
+    @property
+    def cloud(self) -> str:
+        """Cloud, project and region. An earlier operator says less."""
+        status, named = self.restore.status, self.restore.spec.cloud_credentials_ref
+        return status.cloud or status.project or f"{named.cloud_name} in Secret {named.secret_name}"
+
+    @property
+    def problem(self) -> Problem | None:
+        """Why the restore is not possible now; None if it is."""
+        if is_ready(self.dry_run):
+            return None
+        return next(iter(problems(self.dry_run)), explained("NotSeen", "the operator has not finished the plan"))
+
+    @property
+    def warnings(self) -> list[str]:
+        planned = or_empty(self.restore.status.plan, Plan).warnings
+        return [*(each.message for each in self.noted), *(each.message for each in planned)]
+
+    @property
+    def row(self) -> dict[str, Any]:
+        """What the restore would do. Only without a problem."""
+        status, target, resolved = self.restore.status, self.restore.spec.target, self.resolved
+        source, placement = or_empty(status.source, SourceVolume), or_empty(status.placement, Placement)
+        claim, planned = target.persistent_volume_claim, or_empty(status.plan, Plan)
+        return {
+            "volume": source.name or source.id,
+            "site": resolved.site,
+            "snapshotAt": resolved.snapshot_at,
+            "backupID": resolved.backup_id,
+            "target": target.name or ("(generated)" if claim else source.name),
+            "claim": claim.name if claim else None,
+            "type": placement.volume_type or "(default)",
+            "zone": placement.availability_zone or "(default)",
+            "sizeBytes": planned.size_gib << 30,
+            "transferBytes": planned.bytes_to_move,
+            "cloud": self.cloud,
+        }
+
+    @property
+    def body(self) -> Raw:
+        """The VolumeRestore to create. It names the backup of the plan, even if a newer one exists by then, and
+        keeps the warnings about that choice."""
+        resolved = self.resolved
+        bank: Raw = {"bankRef": {"name": resolved.bank_name}, "backupID": resolved.backup_id, "site": resolved.site}
+        if warnings := bounded((*self.noted, *(Warned(each.reason, each.message) for each in resolved.warnings))):
+            bank["warnings"] = list(map(asdict, warnings))
+        spec = {name: value for name, value in self.dry_run["spec"].items() if name != "dryRun"}
+        return new(VOLUME_RESTORE, self.row["claim"] or self.row["target"] or "", {**spec, "source": {"bank": bank}})
+
+
+def plan(cluster: Cluster, specs: Mapping[str, Raw]) -> list[Planned]:
+    """Returns a plan for each label and spec of a VolumeRestore. Deletes its dry runs, also when it is interrupted."""
+    runs: list[Raw] = []
+    try:
+        for label, spec in specs.items():
+            runs.append(cluster.create(new(VOLUME_RESTORE, f"plan-{label}", {**spec, "dryRun": True})))
+        changed_at = time.monotonic()
+        for current in cluster.follow(runs):
+            if current != runs:
+                runs, changed_at = current, time.monotonic()
+            if _are_answered(runs) or time.monotonic() - changed_at > PATIENCE_SECONDS:
+                break
+        return list(map(Planned, specs, runs))
+    finally:
+        for raw in runs:
+            with suppress(CinderbankError):  # a dry run that stays holds nothing in the cloud
+                cluster.api.delete(cluster.path(raw), raw["metadata"]["uid"])
+
+
+def _are_answered(runs: Sequence[Raw]) -> bool:
+    seen = [bool(VolumeRestore(raw).status.observed_generation) for raw in runs]
+    if any(seen) and not all(seen):  # the operator runs, and has many to do
+        return False
+    return all(is_ready(raw) or any(map(_is_answer, problems(raw))) for raw in runs)
+
+
+def _is_answer(problem: Problem) -> bool:
+    return not problem.passes or problem.reason == "BackupNotCompleted"  # a backup may take hours
+
+
+def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:
+    """Adds a warning for each of these backups that the selector would have preferred. Only their VolumeBackups tell of
+    them: the bank has no trace."""
+    selector, resolved = (
+        or_empty(planned.restore.spec.source.bank, BankSource).selector,
+        planned.restore.status.resolved,
+    )
+    if not stored(selector) or resolved is None:
+        return planned
+    wanted, taken = Selector.read(stored(selector), "selector").to(BackupSelector), resolved.snapshot_at
+    return planned.noting(
+        passed_over(
+            (each, each.fault)
+            for each in lost
+            if each.at > taken and is_in_time(each, wanted) and has_tags(each, wanted)
+            if wanted.site in (None, each.key.site) and wanted.volume_id in (None, each.key.volume_id)
+            if each.volume == planned.volume or wanted.volume_name in (None, each.name)
+        )
+    )
+
+
+def quota_warning(plans: Sequence[Planned]) -> str | None:
+    """Each dry run compares only its own volume with the quota. This compares all of them together."""
+    found = [or_empty(each.restore.status.plan, Plan) for each in plans if each.problem is None]
+    if len(found) < 2:
+        return None
+    quota = or_empty(found[0].quota_left, Quota)
+    for left, needed, unit in (
+        (quota.gib, sum(each.size_gib for each in found), "GiB"),
+        (quota.volumes, len(found), "volumes"),
+    ):
+        if left is not None and left < needed:
+            return f"the restores need {needed} {unit}, and the quota has {left} left; some wait until it is raised"
+    return None
+
+
+def volumes_in(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str, str]]:
+    """Returns site and id of each volume in the catalogue of the bank, or with a completed VolumeBackup. That may be
+    newer than the catalogue, or lost: the plan then says that its volume cannot be restored.
+
+    Raises InvalidSpec if the catalogue is not complete, as volumes would be left out unnoticed.
+    """
+    name, catalog = bank["metadata"]["name"], or_empty(BackupBank(bank).status.catalog, CatalogStatus)
+    if not catalog.last_sync_time or catalog.pending or catalog.reason:
+        raise InvalidSpec(
+            f"the catalogue of {title(bank)} is not complete yet; `cinderbank describe {title(bank)}` shows its state."
+            " Try again later, or name the volumes"
+        )
+    if lacks_volumes(catalog):
+        raise InvalidSpec(
+            f"the catalogue of {title(bank)} leaves out {catalog.left_out} backups, so it may lack volumes. Run"
+            f" `cinderbank init --bank {name} --set catalog.everyVolume=true --set catalog.maxEntries=10000`, or name"
+            " the volumes"
+        )
+    points = (RecoveryPoint(raw).spec for raw in cluster.all(RECOVERY_POINT))
+    found = {(each.site, each.volume_id) for each in points if each.bank_ref.name == name}
+    for raw in cluster.all(VOLUME_BACKUP):
+        backup = VolumeBackup(raw)
+        if backup.spec.bank_ref.name == name and (is_ready(raw) or point_of(raw)):
+            found.add((backup.status.site or "", or_empty(backup.status.source, SourceVolume).id))
+    sites = sorted({each for each, _ in found})
+    if not sites or (site and site not in sites):
+        raise InvalidSpec(
+            f"the catalog of {title(bank)} has no backups{f' of site {site}' if site else ''}; it has backups of:"
+            f" {', '.join(sites) or 'none'}. It may lack those made after {catalog.last_sync_time:%Y-%m-%dT%H:%M:%SZ};"
+            f" `cinderbank bank ls --bank {name}` reads the bank itself"
+        )
+    if not site and len(sites) > 1:
+        raise InvalidSpec(f"choose a site with --site; {title(bank)} has backups of: {', '.join(sites)}")
+    return sorted(each for each in found if site in (None, each[0]))

@@ -1,0 +1,276 @@
+"""Finds the set of backups from which a server is restored."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+
+from cinderbank.api.recovery_point import shown_text
+from cinderbank.backup.server_metadata import AttachedVolume, Server
+from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog import divergence, name_resolution, selector
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.client.catalog import from_bank, from_cluster
+from cinderbank.client.cluster import Cluster
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.facts import BackupSelector, Warned
+from cinderbank.lineage import (
+    RESTORED_FROM,
+    SERVER_BOOT_TAG,
+    SERVER_DEVICE_TAG,
+    SERVER_ID_TAG,
+    SERVER_NAME_TAG,
+    origin_of,
+    owner_of,
+)
+
+MOST_MANIFESTS = 10_000
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """The backup of one volume of a server."""
+
+    site: str
+    backup_id: str
+    volume_id: str
+    snapshot_at: datetime
+    tags: Mapping[str, str]
+    server: Server
+    damaged: bool = False
+    metadata: Mapping[str, str] = field(default_factory=dict)
+    """Of the volume."""
+    bootable: bool = True
+    fingerprint: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ServerSet:
+    """The backups of one server that were made together."""
+
+    site: str
+    server: Server
+    snapshot_at: datetime
+    """Time of the last snapshot."""
+    members: tuple[Member, ...]
+    """In the order of the server's volumes, without damaged ones."""
+    missing: tuple[AttachedVolume, ...]
+    of_choice: tuple[Warned, ...] = ()
+    """What was passed over when this set was chosen."""
+    lineage: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """The metadata of each volume that has a backup in this set, even a damaged one."""
+
+    @property
+    def gap(self) -> str:
+        volumes = ", ".join(f"{each.volume_id} {each.device}".strip() for each in self.missing)
+        return f"the set of {self.snapshot_at:%Y-%m-%d %H:%M:%S}Z has no good backup of {volumes}"
+
+    @property
+    def has_boot_volume(self) -> bool:
+        return any(each.boot and each.volume_id == self.members[0].volume_id for each in self.server.volumes)
+
+    def warnings(self) -> Iterator[str]:
+        if self.missing:
+            yield f"INCOMPLETE: {self.gap}"
+        if excluded := [each.device or each.volume_id for each in self.server.volumes if each.excluded]:
+            yield f"its backup excluded {', '.join(excluded)}"
+        if self.server.image:
+            yield f"its root disk was not a volume, and has no backup; it came from the image {self.server.image}"
+        if len(self.members) > 1 and any(each.tags.get(TOGETHER_TAG) != "true" for each in self.members):
+            yield "its snapshots were not taken together; compare their times"
+        if any(each.tags.get(CONSISTENT_TAG) == "false" for each in self.members):
+            yield "a hook failed, so its applications may find their data as after a power failure"
+
+
+def choose(
+    members: Iterable[Member],
+    name: str,
+    wanted: BackupSelector,
+    *,
+    incomplete: bool = False,
+    among: Sequence[Point] = (),
+) -> tuple[ServerSet, list[str]]:
+    """Returns the newest complete set of the server with this name or id, and warnings. With `incomplete` the newest
+    set, whatever it lacks. Of `wanted` it uses site, tags and as_of. `among` are all backups, also those without a
+    server. Raises SourceGone, InvalidSpec, also if a key would open a newer backup."""
+    among = [each for each in among if wanted.site in (None, each.key.site) and selector.is_in_time(each, wanted)]
+    fitting = (
+        each for each in members if wanted.site in (None, each.site) and wanted.tags.items() <= each.tags.items()
+    )
+    sets = [each for each in _sets(fitting) if wanted.as_of is None or each.snapshot_at <= wanted.as_of]
+    servers = {
+        (each.site, each.server.id) for each in sets if name == each.server.name or name.lower() == each.server.id
+    }
+    if not servers:
+        if locked := next((each.unreadable for each in among if each.is_locked), None):
+            raise InvalidSpec(
+                f"no readable backup of a server {name!r} matches: {locked.message}", reason=locked.reason
+            )
+        others = ", ".join(sorted({each.server.name for each in sets})[:20]) or "none"
+        raise SourceGone(
+            _single_backups(name, among, wanted)
+            or f"no backup of a server {name!r} matches; servers with one that does: {others}"
+        )
+    sets.sort(key=lambda each: each.snapshot_at, reverse=True)
+    of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
+    for each in sets:
+        of[each.site, each.server.id].append(each)
+    line = name_resolution.joined(_holder(of[each]) for each in sorted(servers))
+    # A server that was renamed leaves the name to a related one that has it now.
+    bearers = [each for each in line if of[each.site, each.id][0].server.name == name]
+    line = [
+        each for each in line if each in bearers or not any(name_resolution.are_related(each, it) for it in bearers)
+    ]
+    servers = {(each.site, each.id) for each in line}
+    left, tried = list(line), list[ServerSet]()
+    while holder := name_resolution.current(left):
+        own = of[holder.site, holder.id]
+        if found := next((each for each in own if each.members and (incomplete or not each.missing)), None):
+            newer = [it for it in sets if (it.site, it.server.id) in servers and it.snapshot_at > found.snapshot_at]
+            warnings = selector.bounded(
+                (
+                    *selector.followed(holder, left, "server"),
+                    *_successors(holder, [own for key, own in of.items() if key not in servers]),
+                    *(_passed_set(each, found) for each in newer),
+                    *_passed_backups(found, newer, among, wanted),
+                )
+            )
+            return replace(found, of_choice=warnings), [*(each.message for each in warnings), *found.warnings()]
+        tried += own
+        left = [each for each in left if name_resolution.are_related(holder, each)]
+    if not tried:
+        listed = ", ".join(f"{server_id} at {site}" for site, server_id in sorted(servers)[:20])
+        message = f"several servers are called {name!r}; give its id or --site: {listed}"
+        rivals = name_resolution.not_replaced(line)
+        if rivals[1:] and all(name_resolution.are_related(rivals[0], each) for each in rivals[1:]):
+            message += (
+                f". {divergence.described(rivals, 'server')}. Choose with {divergence.options(rivals) or 'an id'}"
+            )
+        raise InvalidSpec(message)
+    raise InvalidSpec(
+        f"server {name!r} has no complete set: {tried[0].gap}; --allow-incomplete restores the other volumes"
+    )
+
+
+def _single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -> str:
+    """Names the newest good backup of each volume that the server had, for one that has no set. Empty if there is none."""
+    ours = (each for each in among if name in (each.tags.get(SERVER_NAME_TAG), each.tags.get(SERVER_ID_TAG)))
+    volumes = selector.by_volume(each for each in ours if not each.problem and selector.has_tags(each, wanted))
+    newest = [own[0] for own in volumes.values()][:20]
+    shown = []
+    for each in sorted(newest, key=lambda it: it.tags.get(SERVER_DEVICE_TAG, "")):
+        device = shown_text(each.tags.get(SERVER_DEVICE_TAG, "unknown device"), 45)
+        shown.append(f"{each.key.backup_id} ({device}{', boot' * (each.tags.get(SERVER_BOOT_TAG) == 'true')})")
+    if not shown:
+        return ""
+    return (
+        f"server {name!r} has no set, as its volumes were backed up one by one. Their newest backups are"
+        f" {', '.join(shown)}; give these ids instead of --server"
+    )
+
+
+def _holder(own: Sequence[ServerSet]) -> name_resolution.Holder:
+    """The server of these sets, which are the newest first. The oldest shows what it was created from."""
+    first = own[-1]
+    found = name_resolution.holder_of(first.site, first.server.id, [each.snapshot_at for each in own], first.lineage)
+    origins = {origin_of(*volume) for each in own for volume in each.lineage.items()}
+    origins |= {volume.volume_id for each in own for volume in each.missing}
+    owners = dict.fromkeys(filter(None, (owner_of(it.tags) for each in own for it in each.members)))
+    states = (
+        name_resolution.State(
+            it.snapshot_at, "" if it.missing else name_resolution.combined(m.fingerprint for m in it.members)
+        )
+        for it in own
+    )
+    return replace(found, origins=frozenset(origins), owners=tuple(owners), states=tuple(states))
+
+
+def _successors(holder: name_resolution.Holder, others: Iterable[Sequence[ServerSet]]) -> Iterator[Warned]:
+    for own in others:
+        other = _holder(own)
+        if name_resolution.have_diverged(other, holder):
+            text = divergence.described(name_resolution.joined((holder, other)), "server")
+            yield Warned(selector.DIVERGED, f"server {own[0].server.name!r} continues the same data. {text}")
+        elif name_resolution.succeeds(other, holder):
+            yield Warned(
+                selector.VOLUME_SUPERSEDED,
+                f"server {own[0].server.name!r} ({own[0].server.id} at {own[0].site}) has volumes that were restored"
+                f" from this one, and a set of {own[0].snapshot_at:%Y-%m-%d %H:%M:%S}Z",
+            )
+
+
+def _passed_set(newer: ServerSet, found: ServerSet) -> Warned:
+    replaced = (
+        f"server {found.server.id} has replaced {newer.server.id}, with a set of {newer.snapshot_at:%Y-%m-%d %H:%M:%S}Z"
+    )
+    return Warned(selector.PASSED_OVER, f"this is not its newest set: {newer.gap if newer.missing else replaced}")
+
+
+def _passed_backups(
+    found: ServerSet, newer: Sequence[ServerSet], among: Sequence[Point], wanted: BackupSelector
+) -> list[Warned]:
+    """Warns of newer backups that are in none of these sets: those of the server's volumes, and unreadable ones of
+    unknown volumes. Raises InvalidSpec if a key would open one."""
+    sets = (found, *newer)
+    ours = {(each.site, it.volume_id) for each in sets for it in each.server.volumes if not it.excluded}
+    ours |= {
+        each.volume for each in among if each.tags.get(SERVER_ID_TAG) == found.server.id and each.at > found.snapshot_at
+    }
+    ours |= {
+        each.volume
+        for each in among
+        if (each.key.site, each.metadata.get(RESTORED_FROM)) in ours
+        and each.tags.get(SERVER_NAME_TAG) == found.server.name
+    }
+    told, known = {it.backup_id for each in sets for it in each.members}, selector.by_volume(among)
+    passed = [
+        each
+        for each in among
+        if each.at > found.snapshot_at and each.key.backup_id not in told
+        if (each.volume in ours or each.volume not in known) and (each.unreadable or selector.has_tags(each, wanted))
+    ]
+    if locked := max((each for each in passed if each.is_locked), key=lambda each: each.rank, default=None):
+        raise selector.needs_key(locked, f"give --as-of {found.snapshot_at.isoformat()}")
+    return selector.passed_over((each, each.problem or "it is not part of a set of this server") for each in passed)
+
+
+def _sets(members: Iterable[Member]) -> Iterator[ServerSet]:
+    # Not grouped by server: a multi-attach volume has one backup in a run, which describes only one of its servers.
+    runs: dict[tuple[str, str], list[Member]] = defaultdict(list)
+    for member in members:
+        runs[member.site, member.server.set_id].append(member)
+    for (site, _), run in runs.items():
+        by_volume = {each.volume_id: each for each in run}
+        # Descriptions differ if a volume was attached while the backups were created. The longest one counts.
+        described = sorted((each.server for each in run), key=lambda it: (len(it.volumes), it.flavor is not None))
+        not_bootable = {each.volume_id for each in run if not each.bootable}
+        for server in {each.id: each.with_boot_volume(not_bootable) for each in described}.values():
+            present = [by_volume[each.volume_id] for each in server.volumes if each.volume_id in by_volume]
+            good = {each.volume_id: each for each in present if not each.damaged}
+            missing = tuple(each for each in server.volumes if each.volume_id not in good and not each.excluded)
+            if present:
+                taken_at = max(each.snapshot_at for each in present)
+                lineage = {each.volume_id: each.metadata for each in present}
+                yield ServerSet(site, server, taken_at, tuple(good.values()), missing, lineage=lineage)
+
+
+def members_of(listed: Iterable[from_bank.Listed]) -> list[Member]:
+    """The readable backups that describe a server."""
+    return [
+        Member(*point.key, point.at, point.tags, server, bool(point.fault), point.metadata, bootable, point.fingerprint)
+        for point, server, bootable in listed
+        if server and not point.unreadable
+    ]
+
+
+def members_in_cluster(cluster: Cluster, bank: str) -> list[Member]:
+    """Reads the RecoveryPoints of a BackupBank, and the VolumeBackups that do not have one yet."""
+    return members_of(from_cluster.in_cluster(cluster, bank))
+
+
+def members_in_bank(bank: StoredBank) -> list[Member]:
+    """Reads the manifests of the newest MOST_MANIFESTS backups. Unreadable ones are left out."""
+    return members_of(from_bank.in_bank(bank, MOST_MANIFESTS))

@@ -1,0 +1,62 @@
+"""Makes the objects that repeat failed or canceled backups and restores."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+
+from cinderbank.api.view import AnyKind, VolumeBackup
+from cinderbank.client.advice import has_failed
+from cinderbank.client.cluster import Cluster, new, title
+from cinderbank.client.pvc.swaps import ClaimRestore, History, repeated
+from cinderbank.client.restore.common_run import some
+from cinderbank.client.spec_overrides import merged, with_fields
+from cinderbank.errors import InvalidSpec
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
+from cinderbank.lineage import BATCH_TAG
+
+
+@dataclass(slots=True)
+class Repeats:
+    bodies: list[Raw] = field(default_factory=list)
+    """The objects to create."""
+    notes: list[str] = field(default_factory=list)
+    """What the user may not expect."""
+    claims: list[str] = field(default_factory=list)
+    """Those whose volumes are swapped."""
+
+
+def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str, str]] = ()) -> Repeats:
+    """Changes nothing. A restore that swaps volumes is repeated with its whole set. Raises InvalidSpec."""
+    found, swapping = Repeats(), set[str]()
+    for raw in runs:
+        run = AnyKind(raw)
+        if not has_failed(raw):
+            raise InvalidSpec(f"{title(raw)} is {run.status.phase}; only a Failed or Canceled object can be repeated")
+        if raw["kind"] == VOLUME_RESTORE and ClaimRestore(raw).is_swap:
+            swapping.add(run.metadata.name)
+            continue
+        spec = with_fields(raw["kind"], spec_alone(raw), fields)
+        if raw["kind"] == VOLUME_BACKUP:
+            cluster.require_writable([spec])
+        if raw["spec"].keys() & {"set", "server"}:
+            found.notes.append(
+                f"{title(raw)} is repeated as a single volume. To have its server or set, back up all volumes again."
+            )
+        is_same_volume = raw["kind"] == VOLUME_BACKUP and spec.get("source") == raw["spec"].get("source")
+        volume_name = VolumeBackup(raw).volume_name if is_same_volume else ""
+        found.bodies.append(new(raw["kind"], run.metadata.generate_name or run.metadata.name, spec, volume_name))
+    if swapping:
+        again = repeated(History(cluster.all(VOLUME_RESTORE)), swapping, fields)
+        found.claims = [ClaimRestore(each).claim for each in again]
+        found.notes.append(f"This swaps the volumes of {some(found.claims)}, and restarts their Pods.")
+        found.bodies += again
+    return found
+
+
+def spec_alone(raw: Raw) -> Raw:
+    """The spec of a repeat. A later snapshot must not complete the set of a server, or the run of one command."""
+    removed: Raw = {"cancel": None, "server": None, "set": None}
+    if raw["kind"] == VOLUME_BACKUP and BATCH_TAG in VolumeBackup(raw).spec.tags:
+        removed["tags"] = {BATCH_TAG: None}
+    return merged(raw["spec"], removed)

@@ -1,0 +1,1 @@
+"""Reconciles BackupBanks and BankChecks, with their RecoveryPoints and copies."""

@@ -1,0 +1,424 @@
+"""Copies every backup of a bank's site into another bank, as `BackupBank.spec.copyTo` says."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Container, Iterator
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any
+
+from cinderbank.api.backup_bank import BackupBankSpec, CopyTo, PlainCopy
+from cinderbank.api.bank_status import COPIED, BackupBankStatus, CopiesStatus
+from cinderbank.bank import layout
+from cinderbank.bank.bank import LOOK_SECONDS, StoredBank
+from cinderbank.bank.catalog.listing import Filter, begun_at, of_site
+from cinderbank.bank.format.records import SEAL_OK, SEAL_VOID, Cause
+from cinderbank.bank.layout import SealKey
+from cinderbank.bank.metadata import damage_reports, state
+from cinderbank.bank.metadata.copy_ids import MOST_IDS, copy_ids
+from cinderbank.bank.store.interface import ObjectStore, is_older
+from cinderbank.controllers.bank.reconciler import NEXT_SECONDS, NOT_STARTED, POLL_SECONDS, is_served, not_started
+from cinderbank.controllers.context.clients import Context, merged
+from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, SourceGone
+from cinderbank.facts import BackupId, Condition, JobAbsent, JobFailed, JobRunning, TransferSucceeded
+from cinderbank.kube.objects import BACKUP_BANK, Key, Raw, key_of
+from cinderbank.kube.paths import object_path
+from cinderbank.model import clipped, seconds_left
+from cinderbank.ports.jobs import CopyTransfer, Transfers
+from cinderbank.runs.retry import NO_TRANSFER_SLOT, Curve, jittered
+from cinderbank.runs.state import Timeouts
+from cinderbank.transfer.copy import refuse_wrong_pair
+
+log = logging.getLogger(__name__)
+
+
+# Compares a bank with the bank that gets its copies: finds missing copies, and copies that can be deleted.
+#
+# | in the first bank | in the other bank |
+# |---|---|
+# | a backup | it has a copy, or misses one |
+# | a tombstone older than KEPT_AFTER_DELETION | the copy is deleted, unless a backup of its volume has no copy yet |
+# | nothing | the copy stays |
+#
+# Only the content of the two banks matters, so a restart loses nothing.
+
+KEPT_AFTER_DELETION = timedelta(days=7)
+"""Copies are kept this long after their backup was deleted: time to notice a mistake or an attack. Must be shorter than
+the lifetime of a tombstone (30 days)."""
+
+
+@dataclass(frozen=True, slots=True)
+class Unwanted:
+    """A copy whose backup was deleted in the first bank."""
+
+    backup_id: BackupId
+    copy_id: BackupId
+
+
+def compare(
+    source: StoredBank, target: StoredBank, encrypted: set[BackupId], *, allow_plain: bool
+) -> tuple[list[SealKey], list[Unwanted]]:
+    """Compares the backups that the site of `source` has in both banks. Returns those without a copy, newest first, and
+    the copies that can be deleted.
+
+    In a bank with a key an unencrypted backup does not count as a copy, because anybody who can write to the bucket may
+    have put it there. It only counts if the bank accepts plain backups and `allow_plain` is true. `encrypted` remembers
+    the encrypted copies, so that each of their seals is read only once.
+    """
+    site = source.site
+    first, other = source.within(LOOK_SECONDS), target.within(LOOK_SECONDS)
+    keys = target.keys
+    counts_plain = keys is None or (allow_plain and keys.accepts_plain)
+    copies = {
+        key.backup_id: key.volume_id
+        for key in _backups(other, site, (SEAL_OK,))
+        if counts_plain or _is_encrypted(other, key, encrypted)
+    }
+    whole = copies.keys() - _damaged(other, site)
+    missing = [
+        key
+        for key in _backups(first, site, (SEAL_OK, state.SEAL_DAMAGED))
+        if not any(each in whole for each in copy_ids(key.backup_id))
+    ]
+    incomplete = {key.volume_id for key in missing}
+    now = source.now()
+    unwanted = [
+        Unwanted(backup_id, copy_id)
+        for backup_id, deleted_at in state.tombs(first, site)
+        if is_older(deleted_at, KEPT_AFTER_DELETION, now)
+        for copy_id in copy_ids(backup_id)
+        if copy_id in copies and copies[copy_id] not in incomplete
+    ]
+    return missing[::-1], unwanted
+
+
+def _damaged(store: ObjectStore, site: str) -> set[BackupId]:
+    """Returns the backups of a site that are known to be damaged: such a copy is made again, under its next id."""
+    damage = damage_reports.known_damage(store, here=site, skips_unreadable=True)
+    return {each.backup_id for each in damage.backups if each.site == site}
+
+
+def _backups(store: ObjectStore, site: str, states: Container[str]) -> Iterator[SealKey]:
+    """Yields backups whose seal is in one of these states, oldest first. Seals in state VOID have no second copy."""
+    second = layout.second(layout.folder(site, "seals"))
+    twice = {layout.first(row.key) for row in store.list_keys(second)}
+    for key in of_site(store, site, Filter(site)):
+        name = layout.seal(*key)
+        if name in twice or state.seal_state(store, key) in states:
+            yield key
+
+
+def _is_encrypted(store: ObjectStore, key: SealKey, known: set[BackupId]) -> bool:
+    if key.backup_id not in known:
+        try:
+            sealed = state.read_seal(store, *key)
+        except DataCorrupt:
+            return False
+        if sealed is None or not sealed.seal.encrypted:
+            return False
+        known.add(key.backup_id)
+    return True
+
+
+def transfer_of(source: StoredBank, target: StoredBank, key: SealKey, *, allow_plain: bool) -> CopyTransfer | None:
+    """Returns the transfer that creates this copy; None if the backup has been deleted since."""
+    sealed = state.committed(source.store, *key)
+    if sealed is None:
+        return None
+    damaged = _damaged(target.within(LOOK_SECONDS), key.site)
+    for copy_id in copy_ids(key.backup_id):
+        seal = state.seal_state(target.store, SealKey(key.site, copy_id, key.volume_id))
+        if seal != SEAL_VOID and copy_id not in damaged and not state.has_tomb(target.store, key.site, copy_id):
+            size_bytes = sealed.seal.size_bytes
+            return CopyTransfer(*key.session, copy_id, size_bytes, allow_plain)
+    raise SourceGone(
+        f"the bank at {target.store.where()} has lost {MOST_IDS} copies of backup {key.backup_id}: find out what"
+        " deletes objects in that bucket, such as a lifecycle rule; `cinderbank bank copy --new-id` creates another copy",
+        reason="SessionBroken",
+    )
+
+
+def delete_copy(source: StoredBank, target: StoredBank, copy: Unwanted) -> bool:
+    """Deletes a copy if the tombstone says that a user deleted its backup. Returns False if it must be called again."""
+    try:
+        tomb = state.read_tomb(source.store, source.site, copy.backup_id)
+        if tomb is None or tomb.volume_id is None or tomb.cause not in (Cause.DELETING, Cause.DELETED):
+            return True
+        # Version 0.1.0 also wrote a tombstone for a lost seal. Maintenance may have given that a cause since.
+        if state.was_voided(source.store, SealKey(source.site, copy.backup_id, tomb.volume_id)):
+            return True
+    except DataCorrupt:
+        return True
+    return target.delete(source.site, copy.copy_id)
+
+
+# The reconciler of spec.copyTo.
+#
+# It runs after the reconciler of the BackupBank. It makes one copy at a time, the newest backup first. It finds missing
+# copies by comparing both banks, so a restart loses only the delays after failures.
+
+COMPARE_EVERY = timedelta(minutes=5)
+RETRIES = Curve(10, 600)
+"""Delay of all copies after an error that may go away by itself, such as a bank that does not answer."""
+STALLS = Curve(300, 6 * 3600)
+"""Delay of a single copy after an error that a human must fix, such as a damaged backup. Other copies continue."""
+LONGEST_STALL = timedelta(hours=8)
+"""The longest delay of `STALLS` with its random part. A later time was written while the clock was wrong."""
+
+OPENING, STARTING, COPYING = "opening", "starting", "copying"
+"""Keys of failures that do not concern a single backup."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Pair:
+    """Both banks, and the transfer from one to the other."""
+
+    source: StoredBank
+    target: StoredBank
+    transfers: Transfers
+
+
+@dataclass(frozen=True, slots=True)
+class _Failure:
+    """The last failures in a row, and the time until which to wait."""
+
+    tries: int
+    until: datetime
+    reason: str
+    message: str
+
+
+@dataclass(slots=True)
+class _Progress:
+    """What is known about the copies of one bank."""
+
+    copy_to: CopyTo
+    compared_at: datetime | None = None
+    missing: list[SealKey] = field(default_factory=list)
+    unwanted: list[Unwanted] = field(default_factory=list)
+    current: SealKey | None = None
+    copied_at: datetime | None = None
+    encrypted: set[BackupId] = field(default_factory=set)
+    """Copies that are known to be encrypted."""
+    failures: dict[str, _Failure] = field(default_factory=dict)
+    """Failures by backup id, OPENING, STARTING or COPYING."""
+
+    @property
+    def allow_plain(self) -> bool:
+        return self.copy_to.plain_copy is PlainCopy.ALLOWED
+
+    def compare(self, pair: _Pair, now: datetime) -> None:
+        """Compares both banks, and drops failures that are obsolete."""
+        self.missing, self.unwanted = compare(pair.source, pair.target, self.encrypted, allow_plain=self.allow_plain)
+        self.compared_at = now
+        still_open: set[str] = {key.backup_id for key in self.missing}
+        still_open |= {copy.backup_id for copy in self.unwanted}
+        if still_open:
+            still_open.add(COPYING)
+        self.failures = {key: each for key, each in self.failures.items() if key in still_open}
+
+    def fail(self, key: str, error: CinderbankError | JobFailed, now: datetime) -> float:
+        """Stores a failure; returns the seconds until the next try."""
+        retryable = error.retryable if isinstance(error, JobFailed) else isinstance(error, Retryable)
+        before = self.failures.pop(key, None)
+        tries = 1 if before is None else before.tries + 1
+        seconds = jittered((RETRIES if retryable else STALLS).seconds(tries), f"{key}:{tries}")
+        self.failures[key] = _Failure(tries, now + timedelta(seconds=seconds), error.reason, error.message)
+        return seconds
+
+    def pause_seconds(self, key: str, now: datetime) -> float:
+        failure = self.failures.get(key)
+        return 0.0 if failure is None else seconds_left(failure.until, now, LONGEST_STALL)
+
+
+class CopyReconciler:
+    """Reconciles the copies of a BackupBank. `reconcile_bank` reconciles the BackupBank itself and is called first."""
+
+    def __init__(self, context: Context, reconcile_bank: Callable[[Key, Raw], float | None]) -> None:
+        self._context = context
+        self._reconcile_bank = reconcile_bank
+        self._progress: dict[str, _Progress] = {}
+
+    def reconcile(self, key: Key, raw: Raw) -> float | None:
+        """Runs one tick; returns the seconds until the next one. Raises what `reconcile_bank` raises."""
+        seconds = self._reconcile_bank(key, raw)
+        if not ((raw.get("spec") or {}).get("copyTo") or (raw.get("status") or {}).get("copies")):
+            return seconds
+        # Read again: reconcile_bank may have written the status.
+        found = self._context.api.get(object_path(BACKUP_BANK, key.namespace, key.name))
+        if found is None or key_of(found) != key or "deletionTimestamp" in found["metadata"]:
+            return seconds
+        copies = self._reconcile_copies(key, found)
+        return min((each for each in (seconds, copies) if each is not None), default=None)
+
+    def forget(self, key: Key) -> None:
+        """Frees what is stored about a BackupBank that is gone or has no spec.copyTo any more."""
+        if self._progress.pop(key.uid, None) is not None:
+            self._context.transfers.forget(key)
+
+    def _reconcile_copies(self, key: Key, raw: Raw) -> float | None:
+        copy_to = BackupBankSpec.read(raw.get("spec"), "spec").copy_to
+        status = BackupBankStatus.read(raw.get("status"), "status")
+        progress = self._progress.get(key.uid)
+        if progress is not None and progress.copy_to != copy_to:
+            self.forget(key)
+            progress = None
+        if copy_to is None:
+            self._context.transfers.forget(key)  # the operator before this one may have started a copy
+            self._write(raw, status, None, None)
+            return None
+        if not is_served(status):
+            return None  # its condition Ready says why
+        progress = progress or self._progress.setdefault(key.uid, _Progress(copy_to))
+        try:
+            pair = self._open(key, copy_to.name)
+        except CinderbankError as error:
+            progress.fail(OPENING, error, self._context.clock.now())
+            seconds = POLL_SECONDS
+        else:
+            progress.failures.pop(OPENING, None)
+            seconds = self._step(progress, pair)
+        self._write_progress(raw, status, progress)
+        return seconds
+
+    def _open(self, key: Key, target: str) -> _Pair:
+        """Opens both banks. Raises CinderbankError if one cannot be used, or if the copies would return to the first
+        bank: a deleted backup would then be created again from its copy."""
+        name, seen = target, {key.name}
+        while name and name not in seen:
+            seen.add(name)
+            raw = self._context.api.get(object_path(BACKUP_BANK, key.namespace, name)) or {}
+            name = ((raw.get("spec") or {}).get("copyTo") or {}).get("name", "")
+        if name == key.name:
+            raise InvalidSpec(
+                f"spec.copyTo of {' and '.join(sorted(seen))} leads back to {name}: remove one of them",
+                reason="CopyInCircle",
+            )
+        first, other = (self._context.open_bank(key.namespace, each) for each in (key.name, target))
+        transfers = self._context.transfers.of(key, self._context.job_access(first, target=other))
+        return _Pair(first.bank, other.bank, transfers)
+
+    def _step(self, progress: _Progress, pair: _Pair) -> float:
+        """Handles the end of a copy, and starts the next one."""
+        now = self._context.clock.now()
+        if self._is_running(progress, pair, now):
+            return POLL_SECONDS
+        if pause := progress.pause_seconds(COPYING, now):
+            return pause
+        try:
+            if progress.compared_at is None or not seconds_left(
+                progress.compared_at + COMPARE_EVERY, now, COMPARE_EVERY
+            ):
+                refuse_wrong_pair(pair.source.site, pair.source, pair.target)
+                progress.compare(pair, now)
+            return self._next(progress, pair, now)
+        except CinderbankError as error:
+            return progress.fail(COPYING, error, now)
+
+    def _is_running(self, progress: _Progress, pair: _Pair, now: datetime) -> bool:
+        facts, current = pair.transfers.observe(), progress.current
+        progress.failures.pop(STARTING, None)
+        if isinstance(facts, JobRunning):
+            if why := not_started(facts):
+                progress.failures[STARTING] = _Failure(1, now, NOT_STARTED, why)
+            patience = Timeouts().no_progress
+            if facts.moved_at is None or now - facts.moved_at < patience:
+                return True
+            facts = JobFailed("NoProgress", f"no data was transferred for {patience}", retryable=True)
+        if isinstance(facts, JobAbsent):
+            return False
+        pair.transfers.forget()
+        if current is None:  # started by the operator before this one
+            return False
+        progress.current = None
+        if isinstance(facts, TransferSucceeded):
+            log.info("backup %s was copied to bank %s", current.backup_id, progress.copy_to.name)
+            progress.copied_at = now.replace(microsecond=0)
+            progress.missing.remove(current)
+            progress.failures.pop(current.backup_id, None)
+            progress.failures.pop(COPYING, None)
+        else:
+            log.warning("backup %s was not copied: %s", current.backup_id, facts.message)
+            progress.fail(COPYING if facts.retryable else current.backup_id, facts, now)
+            progress.compared_at = None  # the backup may have been deleted in the meantime
+        return False
+
+    def _next(self, progress: _Progress, pair: _Pair, now: datetime) -> float:
+        """Starts the next copy; if there is none to start, deletes one that is no longer wanted."""
+        for key in [k for k in progress.missing if not progress.pause_seconds(k.backup_id, now)]:
+            try:
+                transfer = transfer_of(pair.source, pair.target, key, allow_plain=progress.allow_plain)
+                if transfer is None:
+                    progress.missing.remove(key)
+                    continue
+                pair.transfers.start(transfer)
+            except CinderbankError as error:
+                if error.reason == NO_TRANSFER_SLOT:
+                    return POLL_SECONDS  # a free slot triggers a tick of the bank
+                if isinstance(error, Retryable):
+                    raise
+                progress.fail(key.backup_id, error, now)
+                return NEXT_SECONDS
+            progress.current = key
+            return POLL_SECONDS
+        for copy in progress.unwanted:
+            if not progress.pause_seconds(copy.backup_id, now):
+                self._delete(progress, pair, copy, now)
+                return NEXT_SECONDS
+        assert progress.compared_at is not None
+        return max(NEXT_SECONDS, seconds_left(progress.compared_at + COMPARE_EVERY, now, COMPARE_EVERY))
+
+    def _delete(self, progress: _Progress, pair: _Pair, copy: Unwanted, now: datetime) -> None:
+        """Deletes a copy. A bank that cannot delete must not hold up new copies."""
+        try:
+            if delete_copy(pair.source, pair.target, copy):
+                log.info("copy %s of a deleted backup was deleted", copy.copy_id)
+                progress.unwanted.remove(copy)
+                progress.failures.pop(copy.backup_id, None)
+        except CinderbankError as error:
+            progress.fail(copy.backup_id, error, now)
+
+    def _write_progress(self, raw: Raw, status: BackupBankStatus, progress: _Progress) -> None:
+        bank = progress.copy_to.name
+        before = status.copies
+        if before is None or before.bank != bank:
+            before = CopiesStatus(bank=bank)
+        failure = next(reversed(progress.failures.values()), None)
+        changes: dict[str, Any] = {
+            "last_success_time": progress.copied_at or before.last_success_time,
+            "reason": None if failure is None else clipped(failure.reason, 64),
+            "message": None if failure is None else clipped(failure.message, 1024),
+        }
+        if progress.compared_at is not None:
+            oldest = progress.missing[-1].backup_id if progress.missing else None
+            changes |= {
+                "missing": len(progress.missing),
+                "oldest_missing_id": oldest,
+                "oldest_missing_time": oldest and begun_at(oldest).replace(microsecond=0),
+            }
+        after = before.model_copy(update=changes)
+        self._write(raw, status, after, condition(after))
+        if failure is not None and failure.reason != before.reason:
+            self._context.metrics.error(failure.reason)
+            message = f"copies to bank {bank}: {failure.message}"
+            self._context.events.say(raw, failure.reason, message, warning=True)
+
+    def _write(self, raw: Raw, status: BackupBankStatus, copies: CopiesStatus | None, copied: Condition | None) -> None:
+        found = () if copied is None else (copied,)
+        conditions = (
+            *(each for each in status.conditions or () if each.type != COPIED),
+            *merged(raw, found, self._context.clock.now()),
+        )
+        update = {"copies": copies, "conditions": conditions}
+        self._context.writer.write_if_worth_it(raw, status.model_copy(update=update).dump())
+
+
+def condition(copies: CopiesStatus) -> Condition:
+    if copies.missing == 0 and copies.reason is None:
+        return Condition(COPIED, "True", "Copied", f"bank {copies.bank} has a copy of every backup")
+    missing = "an unknown number of" if copies.missing is None else str(copies.missing)
+    message = f"{missing} backups have no copy in bank {copies.bank} yet"
+    if copies.message is not None:
+        message += f". Last error: {copies.message}"
+    return Condition(COPIED, "False", copies.reason or "Copying", message)

@@ -1,0 +1,547 @@
+"""Reconciles BackupBanks (validation, maintenance, RecoveryPoints) and BankChecks."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import asdict
+from datetime import UTC, datetime, timedelta
+from functools import cache, partial
+from hashlib import blake2b
+from typing import Any
+
+from cinderbank import facts
+from cinderbank.api.backup_bank import BackupBankSpec, ScheduledCheck, is_read_only
+from cinderbank.api.bank_check import (
+    BankCheckSpec,
+    BankCheckStatus,
+    damaged_of,
+    ended_conditions,
+    error_of,
+    progress_of,
+)
+from cinderbank.api.bank_conditions import ROLLED_BACK, SITE_SHARED, BankFound, BankVerdict, judge_bank
+from cinderbank.api.bank_status import (
+    COPIED,
+    BackupBankStatus,
+    Capabilities,
+    Counts,
+    EncryptionStatus,
+    MaintenanceStatus,
+)
+from cinderbank.api.recovery_point import BANK_LABEL
+from cinderbank.api.run_status import shown_bytes
+from cinderbank.bank.format.records import FORMAT_MAJOR
+from cinderbank.bank.verify.store_check import LONGEST_INTERVAL, OtherWriters
+from cinderbank.controllers.bank.lost_backups import Losses
+from cinderbank.controllers.bank.recovery_points import Catalogue, owner_reference
+from cinderbank.controllers.context.clients import Context, merged, read_cluster_uid, require_enough
+from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, Retryable, StoreFull, Unavailable
+from cinderbank.facts import BackupCount, JobAbsent, JobFailed, JobRunning, StoreCapabilities
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.objects import BANK_CHECK, Key, Raw
+from cinderbank.kube.paths import collection_path, object_path
+from cinderbank.kube.summaries import sync_request_of
+from cinderbank.model import API_VERSION, Condition, condition_of, parse_duration, seconds_left
+from cinderbank.ports.jobs import CheckEnded, CheckProgress, Checks, CollectionEnded, CollectionRequest, Collections
+from cinderbank.runs.conditions import blocked, reconciling, stalled
+
+log = logging.getLogger(__name__)
+
+
+# BackupBank: validated at an interval, maintained, and mirrored as RecoveryPoints. The status says whether it can be
+# used. There is no finalizer.
+
+ROLLED_BACK_DAYS = 7
+"""How long the condition RolledBack stays. A validation after the next backup finds no trace of the rollback."""
+COLLECTION_RETRY = timedelta(hours=1)
+"""Delay after a collection that failed or was incomplete, unless the interval is shorter."""
+POLL_SECONDS = 60.0
+"""The end of a job triggers a tick at once; this is the fallback."""
+NEXT_SECONDS = 1.0
+MAX_MESSAGE_CHARACTERS = 1024
+WORKING = reconciling("Checking", "The check is running")
+NOT_STARTED = "PodNotStarted"
+KEPT_CHECKS = 3
+"""Number of scheduled BankChecks that are kept for users to read."""
+
+
+class BankReconciler:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._cluster_uid = cache(partial(read_cluster_uid, context.api))
+        self._catalogue = Catalogue(context)
+        self._losses = Losses(context)
+        self._synced: set[str] = set()
+        """The uids of banks whose last tick between two validations synced RecoveryPoints."""
+
+    def forget(self, key: Key) -> None:
+        self._synced.discard(key.uid)
+        self._catalogue.forget(key)
+        self._losses.forget(key)
+
+    def reconcile(self, key: Key, raw: Raw) -> float | None:
+        """Runs one tick; returns the seconds until the next one. Validates the bank, unless the last successful
+        validation is recent and used the same spec; then does maintenance or syncs RecoveryPoints."""
+        if "deletionTimestamp" in raw["metadata"]:
+            return None
+        spec = BackupBankSpec.read(raw.get("spec"), "spec")
+        interval = parse_duration(spec.validation.interval, "spec.validation.interval")
+        if not is_read_only(spec):
+            interval = min(interval, LONGEST_INTERVAL)
+        before = BackupBankStatus.read(raw.get("status"), "status")
+        left_seconds = self._seconds_to_validation(raw, before, interval)
+        if left_seconds > 0:
+            # Only after a recent successful validation: never on a wrong bank.
+            return min(left_seconds, self._maintain_or_sync(key, raw, spec, before), self._follow(key, raw, spec))
+        found = self._validate(key, spec, before, _proven(raw, before))
+        verdict = judge_bank(found, before.bank_id, _is_true(before, SITE_SHARED))
+        self._context.writer.write_if_worth_it(raw, self._status(key, raw, before, verdict))
+        self._report_ready(raw, before, verdict)
+        self._report_warnings(raw, before, verdict)
+        seconds = interval.total_seconds()
+        if not verdict.is_served:
+            if verdict.conditions[0].reason == "BankIdMismatch":
+                seconds = min(seconds, self._follow(key, raw, spec, verdict.conditions[0].message))
+            # A change of its Secrets wakes an invalid one.
+            return seconds if isinstance(found, InvalidSpec) else min(seconds, self._context.retry_seconds)
+        generation = raw["metadata"].get("generation", 0)
+        dues = (
+            maintenance_due_seconds(spec, before, self._context.clock.now()),
+            self._catalogue.due_seconds(spec, before, generation, sync_request_of(raw)),
+        )
+        return min([seconds, self._follow(key, raw, spec), *map(_soon, dues)])
+
+    def _follow(self, key: Key, raw: Raw, spec: BackupBankSpec, why_gone: str = "") -> float:
+        """Compares the bank with its VolumeBackups, whatever spec.catalog selects or suspends."""
+        if spec.at is not None:
+            return float("inf")  # the past says nothing about what the bank has now
+        try:
+            interval = parse_duration(spec.catalog.interval, "spec.catalog.interval")
+        except InvalidSpec:  # the catalogue reports it, unless it is suspended
+            interval = parse_duration(spec.validation.interval, "spec.validation.interval")
+        return self._losses.follow(key, raw["metadata"].get("generation", 0), interval, why_gone, sync_request_of(raw))
+
+    def _maintain_or_sync(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
+        """Does one of the two per tick, as each writes the status that the tick has read. They take turns, as the sync
+        of RecoveryPoints may never run out of work."""
+        due = self._catalogue.due_seconds(spec, before, raw["metadata"].get("generation", 0), sync_request_of(raw))
+        maintenance_due = maintenance_due_seconds(spec, before, self._context.clock.now())
+        if due == 0.0 and not (maintenance_due == 0.0 and key.uid in self._synced):
+            self._synced.add(key.uid)
+            seconds = self._catalogue.sync(key, raw, spec, before)
+            return min(float("inf") if seconds is None else seconds, _soon(maintenance_due))
+        self._synced.discard(key.uid)
+        return min(_soon(due), self._maintain(key, raw, spec, before))
+
+    def _maintain(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
+        try:
+            seconds = maintain(self._context, key, raw, spec, before)
+        except CinderbankError as error:
+            log.warning("maintenance waits: %s", error.message)
+            return self._context.retry_seconds
+        return float("inf") if seconds is None else seconds
+
+    def _seconds_to_validation(self, raw: Raw, before: BackupBankStatus, interval: timedelta) -> float:
+        settled = before.observed_generation == raw["metadata"].get("generation")
+        if not settled or not is_served(before) or before.last_validation_time is None:
+            return 0.0
+        return seconds_left(before.last_validation_time + interval, self._context.clock.now(), interval)
+
+    def _validate(
+        self, key: Key, spec: BackupBankSpec, before: BackupBankStatus, proven: StoreCapabilities | None
+    ) -> BankFound | CinderbankError:
+        try:
+            require_enough(spec, self._context.transfer_slots)
+            # The id that we sign with tells writers apart that use the same site name (bank.health). BackupBanks of one
+            # cluster may, as namespaces can share a cloud; two clusters may not.
+            writer = self._cluster_uid() or key.uid
+            # It uses a new client, so that no cache hides a change.
+            return self._context.banks.validate(key.namespace, spec, before.bank_id, writer, before.encryption, proven)
+        except CinderbankError as error:
+            return error
+        except Exception as error:
+            # an unexpected error must also be shown on the BackupBank
+            log.exception("the validation of the bank failed")
+            return Unavailable(
+                f"the validation of the bank failed ({type(error).__name__}); see the operator's log",
+                reason="BankUnavailable",
+            )
+
+    def _status(self, key: Key, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> dict[str, Any]:
+        now, found = self._context.clock.now().replace(microsecond=0), verdict.found
+        kept = (each for each in before.conditions or () if _is_kept(each, verdict, now))
+        changes: dict[str, Any] = {
+            "observed_generation": raw["metadata"].get("generation", 0),
+            "conditions": (*merged(raw, verdict.conditions, now), *kept),
+            "last_validation_time": now,
+        }
+        if found is not None:
+            changes |= {
+                "bank_id": found.bank_id,
+                "writer_id": self._cluster_uid() or key.uid,
+                "concurrent_writers": _concurrent(before.concurrent_writers or (), found.others) or None,
+                "format_version": FORMAT_MAJOR,
+                "patches": found.has_patches,
+                "counts": _counts(found.counts, before.counts),
+                "site_counts": _counts(found.site_counts, before.site_counts),
+                "encryption": EncryptionStatus(
+                    encrypted=found.keys.encrypted,
+                    key_ids=list(found.keys.kek_ids[:64]),
+                    newest_data_key_id=found.keys.data_key_id,
+                    removed_key_ids=list(found.keys.removed_kek_ids[:64]),
+                ),
+            }
+            if found.capabilities is not None:
+                changes["capabilities"] = Capabilities(**asdict(found.capabilities))
+        return before.model_copy(update=changes).dump()
+
+    def _report_ready(self, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> None:
+        """Writes an Event and a log line when the condition Ready changes."""
+        ready = verdict.conditions[0]
+        if not verdict.ready:
+            self._context.metrics.error(ready.reason)
+        last = condition_of(before.conditions, "Ready")
+        if last is not None and (last.status, last.reason) == (ready.status, ready.reason):
+            return
+        level = logging.INFO if verdict.ready else logging.WARNING
+        log.log(level, "%s: %s", ready.reason, ready.message)
+        self._context.events.say(raw, ready.reason, ready.message, warning=not verdict.ready)
+
+    def _report_warnings(self, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> None:
+        """Writes an Event and a log line when a condition starts that does not stop the bank."""
+        for each in verdict.conditions[1:]:
+            if each.type in (SITE_SHARED, ROLLED_BACK) and not _is_true(before, each.type):
+                self._context.metrics.error(each.reason)
+                log.warning("%s: %s", each.reason, each.message)
+                self._context.events.say(raw, each.reason, each.message, warning=True)
+
+
+def is_served(before: BackupBankStatus) -> bool:
+    """Returns `BankVerdict.is_served` of the last validation."""
+    ready = condition_of(before.conditions, "Ready")
+    return ready is not None and (ready.status == "True" or ready.reason == StoreFull.default_reason)
+
+
+def _proven(raw: Raw, before: BackupBankStatus) -> StoreCapabilities | None:
+    """Returns the features of the store that were tested with the current spec; None if the store must be tested again."""
+    settled = before.observed_generation == raw["metadata"].get("generation")
+    if not settled or not is_served(before) or before.capabilities is None:
+        return None
+    return StoreCapabilities(**before.capabilities.model_dump(exclude={"range_reads"}))
+
+
+def _soon(due: float | None) -> float:
+    """Converts a due time to a delay of at least one second, which gives other objects their turn."""
+    return float("inf") if due is None else max(due, 1.0)
+
+
+def _counts(found: BackupCount, before: Counts | None) -> Counts:
+    """Builds the counts for the status. A value that this operator has not counted yet since its start stays as it was."""
+    stored = found.stored_bytes
+    if stored is None and before is not None:
+        stored = before.stored_bytes
+    return Counts(
+        backups=found.backups,
+        stored_bytes=stored,
+        stored=None if stored is None else shown_bytes(stored),
+        newest_backup_id=found.newest,
+        newest_snapshot_time=found.newest_snapshot_at,
+    )
+
+
+def _concurrent(before: Sequence[str], others: OtherWriters) -> tuple[str, ...]:
+    """Returns the clusters that were seen to run at the same time as this one, and whose markers are still kept."""
+    seen = dict.fromkeys((*before, *others.beside_us))
+    return tuple(each for each in seen if others.known is None or each in others.known)[:16]
+
+
+def _is_kept(each: Condition, verdict: BankVerdict, now: datetime) -> bool:
+    """Return True for a condition that this validation does not decide. A validation that failed says nothing about
+    other writers."""
+    if each.type == ROLLED_BACK:
+        is_new = any(found.type == ROLLED_BACK for found in verdict.conditions)
+        return not is_new and now - each.last_transition_time <= timedelta(days=ROLLED_BACK_DAYS)
+    return each.type == COPIED or (each.type == SITE_SHARED and verdict.found is None)
+
+
+def _is_true(status: BackupBankStatus, type_: str) -> bool:
+    found = condition_of(status.conditions, type_)
+    return found is not None and found.status == "True"
+
+
+# Maintenance: collections, which delete chunks that no backup needs, and scheduled BankChecks.
+
+
+def maintenance_due_seconds(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float | None:
+    """Returns the seconds until the next collection or check; None if maintenance is off."""
+    if spec.maintenance.suspend or is_read_only(spec):
+        return None
+    return min(_collection_due(spec, status, now), _check_due(spec, status, now))
+
+
+def _check_due(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float:
+    """Returns the seconds until the next check. Also 0.0 if status.nextCheckTime must be set: it is missing, or the
+    interval was shortened."""
+    next_at = status.next_check_time
+    return 0.0 if next_at is None else seconds_left(next_at, now, _check_interval(spec))
+
+
+def _check_interval(spec: BackupBankSpec) -> timedelta:
+    return parse_duration(spec.maintenance.check.interval, "spec.maintenance.check.interval")
+
+
+def _collection_due(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float:
+    before = status.maintenance
+    if before is None or before.last_run_time is None:
+        return 0.0
+    interval = parse_duration(spec.maintenance.interval, "spec.maintenance.interval")
+    if before.refused_reason is not None or not before.complete:
+        interval = min(interval, COLLECTION_RETRY)
+    return seconds_left(before.last_run_time + interval, now, interval)
+
+
+def maintain(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:
+    """Creates a check that is due; else starts a collection that is due, or stores the result of one that has ended.
+    Call it only for a bank that is Ready. Returns the seconds until the next call. Raises CinderbankError if the bank's
+    Secrets cannot be used."""
+    now = context.clock.now()
+    if maintenance_due_seconds(spec, status, now) is None:
+        return None
+    check_due = _check_due(spec, status, now)
+    if check_due == 0.0:
+        if status.next_check_time is not None and status.next_check_time <= now:
+            make_check(context.api, key, spec.maintenance.check, status.next_check_time)
+        next_at = now.replace(microsecond=0) + _check_interval(spec)
+        after = status.model_copy(update={"next_check_time": next_at})
+        context.writer.write_if_worth_it(raw, after.dump())
+        return NEXT_SECONDS
+    bank = context.open_bank(key.namespace, key.name)
+    collections: Collections = context.collections.of(key, context.job_access(bank))
+    job = collections.observe()
+    if isinstance(job, JobRunning):
+        _show_obstacle(context, raw, status, job)
+        return POLL_SECONDS
+    if not isinstance(job, JobAbsent):
+        _store_result(context, raw, status, job)
+        collections.forget()
+        return POLL_SECONDS
+    due = _collection_due(spec, status, now)
+    if due > 0:
+        return min(due, check_due)
+    try:
+        collections.start(CollectionRequest(spec.maintenance.max_delete_percent))
+    except CinderbankError as error:
+        if error.reason not in ("NoCollectionSlot", "CollectionRunning"):
+            _show_refusal(context, raw, status, error.reason, error.message)
+            raise
+    return POLL_SECONDS
+
+
+def not_started(job: JobRunning[Any]) -> str:
+    """Returns why the Pod of a job does not start; empty if nothing is known to prevent it."""
+    return job.obstacle and f"the Job has not started yet: {job.obstacle}"[:MAX_MESSAGE_CHARACTERS]
+
+
+def _show_obstacle(context: Context, raw: Raw, status: BackupBankStatus, job: JobRunning[Any]) -> None:
+    before, why = status.maintenance or MaintenanceStatus(), not_started(job)
+    if why or (before.refused_reason == NOT_STARTED and not job.waiting):
+        _show_refusal(context, raw, status, NOT_STARTED if why else "", why)
+
+
+def _show_refusal(context: Context, raw: Raw, status: BackupBankStatus, reason: str, message: str) -> None:
+    """Writes why no collection runs, and keeps the result of the last one."""
+    why = {"refused_reason": reason[:64] or None, "refused_message": message[:MAX_MESSAGE_CHARACTERS] or None}
+    after = (status.maintenance or MaintenanceStatus()).model_copy(update=why)
+    context.writer.write_if_worth_it(raw, status.model_copy(update={"maintenance": after}).dump())
+
+
+def _store_result(context: Context, raw: Raw, status: BackupBankStatus, job: CollectionEnded | JobFailed) -> None:
+    before, now = status.maintenance, context.clock.now().replace(microsecond=0)
+    if isinstance(job, JobFailed):
+        result = MaintenanceStatus(
+            last_run_time=now,
+            refused_reason=job.reason[:64],
+            refused_message=job.message[:MAX_MESSAGE_CHARACTERS],
+            complete=False,
+        )
+        reason, message = job.reason, job.message
+        is_new = before is None or before.refused_reason != reason or before.complete
+    else:
+        result = MaintenanceStatus(
+            last_run_time=now,
+            **{**asdict(job), "kept_message": (job.kept_message or "")[:MAX_MESSAGE_CHARACTERS] or None},
+        )
+        reason = "VolumesKept" if job.kept_volumes else ""
+        message = f"nothing was freed for {job.kept_volumes} volumes. {job.kept_message}"
+        is_new = before is None or before.kept_message != result.kept_message
+    context.writer.write_if_worth_it(raw, status.model_copy(update={"maintenance": result}).dump())
+    if reason:
+        context.metrics.error(reason)
+        if is_new:
+            context.events.say(raw, reason, message, warning=True)
+
+
+def make_check(api: KubeApi, key: Key, schedule: ScheduledCheck, at: datetime) -> None:
+    """Creates the BankCheck for this time, unless the last one is still running, and deletes old ones. Idempotent."""
+    path = collection_path(BANK_CHECK, key.namespace)
+    made = [
+        raw
+        for raw in api.list_all(path, f"{BANK_LABEL}={key.name}")
+        if any(owner["uid"] == key.uid for owner in raw["metadata"].get("ownerReferences", ()))
+    ]
+    made.sort(key=lambda raw: str(raw["metadata"]["name"]))
+    if any((raw.get("status") or {}).get("phase") not in ("Completed", "Failed") for raw in made):
+        return
+    spec: dict[str, Any] = {"bankRef": {"name": key.name}, "level": schedule.level.value}
+    if schedule.sample_percent is not None:
+        # Consecutive seeds read consecutive parts of the bank.
+        seed = max((raw["spec"].get("seed", 0) + 1 for raw in made), default=0) % 2**32
+        spec |= {"samplePercent": schedule.sample_percent, "seed": seed}
+    metadata = {
+        "namespace": key.namespace,
+        "name": f"{key.name[:48].rstrip('-.')}-{at.astimezone(UTC):%Y%m%d%H%M%S}",
+        "labels": {BANK_LABEL: key.name},
+        "ownerReferences": [owner_reference(key.name, key.uid)],
+    }
+    body = {"apiVersion": API_VERSION, "kind": BANK_CHECK, "metadata": metadata, "spec": spec}
+    with suppress(Conflict):
+        api.create(path, body)
+    for raw in made[: 1 - KEPT_CHECKS]:
+        old = raw["metadata"]
+        with suppress(Conflict):
+            api.delete(object_path(BANK_CHECK, key.namespace, old["name"]), old["uid"])
+
+
+# BankCheck: runs one job and writes its results to the status. A check that has ended never runs again.
+#
+# There is no finalizer: a deleted check leaves only its reports in the bank, which stay true.
+
+FIRST_RETRY_SECONDS = 15.0
+LONGEST_RETRY = timedelta(minutes=15)
+
+
+class CheckReconciler:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def reconcile(self, key: Key, raw: Raw) -> float | None:
+        """Runs one tick; returns the seconds until the next one. Raises InvalidSpec if the status cannot be read."""
+        before = BankCheckStatus.read(raw.get("status"), "status")
+        if "deletionTimestamp" in raw["metadata"] or before.phase in ("Completed", "Failed"):
+            self._context.checks.forget(key)
+            return None
+        spec = BankCheckSpec.read(raw.get("spec"), "spec")
+        try:
+            bank = self._context.open_bank(key.namespace, spec.bank_ref.name)
+            checks: Checks = self._context.checks.of(key, self._context.job_access(bank))
+        except CinderbankError as error:
+            return self._blocked(raw, before, error)
+        match checks.observe():
+            case JobAbsent():
+                return self._start(raw, before, spec, checks)
+            case JobRunning() as running:
+                self._write(
+                    raw,
+                    before,
+                    "Running",
+                    _working(before, bool(running.waiting), not_started(running)),
+                    running.progress,
+                )
+                return POLL_SECONDS
+            case CheckEnded() as ended:
+                self._ended(raw, before, ended)
+                checks.forget()
+                return None
+            case JobFailed() as failed:
+                return self._failed(raw, before, spec, checks, failed)
+
+    def _start(self, raw: Raw, before: BankCheckStatus, spec: BankCheckSpec, checks: Checks) -> float:
+        now = self._now()
+        if before.next_try_time and (seconds := seconds_left(before.next_try_time, now, LONGEST_RETRY)):
+            return seconds
+        given = (before.seed, spec.seed, seed_of(raw["metadata"]["uid"]))
+        seed = next(each for each in given if each is not None)
+        try:
+            checks.start(spec.to_request(seed))
+        except CinderbankError as error:
+            self._write(raw, before, "Pending", blocked(error))
+            return self._context.retry_seconds
+        self._write(
+            raw, before, "Running", _working(before, is_waiting=True),
+            seed=seed, attempts=(before.attempts or 0) + 1, started_time=before.started_time or now, next_try_time=None,
+        )  # fmt: skip
+        return POLL_SECONDS
+
+    def _ended(self, raw: Raw, before: BankCheckStatus, ended: CheckEnded) -> None:
+        conditions = ended_conditions(ended)
+        self._write(raw, before, "Completed", conditions, ended.progress, completed_time=self._now())
+        intact = conditions[1]
+        self._context.events.say(raw, intact.reason, intact.message, warning=intact.status != "True")
+
+    def _failed(
+        self, raw: Raw, before: BankCheckStatus, spec: BankCheckSpec, checks: Checks, failed: JobFailed
+    ) -> float | None:
+        now = self._now()
+        self._context.metrics.error(failed.reason)
+        if not failed.retryable:
+            conditions = stalled(failed.reason, failed.message)
+            self._write(raw, before, "Failed", conditions, completed_time=now, last_error=error_of(failed, now))
+            checks.forget()
+            self._context.events.say(raw, failed.reason, failed.message, warning=True)
+            return None
+        tried_at = before.next_try_time
+        if tried_at is not None and not seconds_left(tried_at, now, LONGEST_RETRY):
+            return self._start(raw, before, spec, checks)
+        if tried_at is None:
+            pause = timedelta(seconds=FIRST_RETRY_SECONDS * 2 ** min(before.attempts or 1, 8))
+            tried_at = now + min(LONGEST_RETRY, pause)
+        conditions = blocked(Retryable(failed.message, reason=failed.reason))
+        if failed.reason == NOT_STARTED:
+            conditions = stalled(failed.reason, failed.message)
+        self._write(raw, before, "Pending", conditions, next_try_time=tried_at, last_error=error_of(failed, now))
+        return (tried_at - now).total_seconds()
+
+    def _blocked(self, raw: Raw, before: BankCheckStatus, error: CinderbankError) -> float:
+        """Reports that the bank cannot be opened. The check starts by itself once the Secret or the BackupBank is
+        corrected."""
+        self._context.metrics.error(error.reason)
+        phase = "Running" if before.phase == "Running" else "Pending"
+        self._write(raw, before, phase, blocked(error))
+        return self._context.retry_seconds
+
+    def _now(self) -> datetime:
+        return self._context.clock.now().replace(microsecond=0)
+
+    def _write(
+        self,
+        raw: Raw,
+        before: BankCheckStatus,
+        phase: str,
+        conditions: Sequence[facts.Condition],
+        seen: CheckProgress | None = None,
+        **changes: Any,
+    ) -> None:
+        """Writes the status with these changes. Without `seen` the last progress stays."""
+        update = {
+            "observed_generation": raw["metadata"].get("generation", 0),
+            "phase": phase,
+            "conditions": merged(raw, conditions, self._context.clock.now()),
+            "progress": progress_of(seen) or before.progress,
+            "damaged": damaged_of(seen) or before.damaged,
+        }
+        self._context.writer.write_if_worth_it(raw, before.model_copy(update={**update, **changes}).dump())
+
+
+def _working(before: BankCheckStatus, is_waiting: bool, why: str = "") -> Sequence[facts.Condition]:
+    """The conditions of a check that has a job. Once a Pod has not started in time, it is Stalled until one does."""
+    last = before.last_error
+    if (is_waiting or why) and last is not None and last.reason == NOT_STARTED:
+        return stalled(NOT_STARTED, why or last.message)
+    return reconciling(NOT_STARTED, why) if why else WORKING
+
+
+def seed_of(uid: str) -> int:
+    """Derives a seed from the uid of an object: it stays the same after a restart and differs between objects."""
+    return int.from_bytes(blake2b(uid.encode(), digest_size=4).digest(), "little")

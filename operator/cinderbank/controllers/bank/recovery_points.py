@@ -1,0 +1,425 @@
+"""Keeps the RecoveryPoints of a BackupBank in sync with the backups in its bank."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from functools import partial
+from itertools import chain, islice
+from typing import Any
+
+from cinderbank.api.backup_bank import MAX_ENTRIES, BackupBankSpec
+from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus
+from cinderbank.api.recovery_point import (
+    BANK_LABEL,
+    DAMAGE_FOUND,
+    REVISION,
+    Plan,
+    PointState,
+    Present,
+    labels_of,
+    plan,
+    point_name,
+    shown_tags,
+    status_of,
+)
+from cinderbank.bank.bank import StoredCatalog
+from cinderbank.controllers.context.clients import Context
+from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
+from cinderbank.facts import BackupId, PointKey, VolumeId
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.objects import RECOVERY_POINT, Key, Raw, time_of
+from cinderbank.kube.paths import collection_path, object_path
+from cinderbank.kube.status_writer import apply_status
+from cinderbank.kube.summaries import sync_request_of
+from cinderbank.model import API_VERSION, clipped, parse_duration, seconds_left
+from cinderbank.ports.bank import Choice, Described, Newest, Unreadable
+from cinderbank.ports.clock import Clock
+
+log = logging.getLogger(__name__)
+
+
+# A sync lists the bank (one LIST request per 1000 seals) and the existing RecoveryPoints, and reads only backups that
+# have none. It works in slices, so that a bank with thousands of backups never blocks a worker thread for long. A
+# restart between two slices costs nothing, as the sync stores no state of its own.
+
+RETRY = timedelta(minutes=1)
+"""Delay after a failed sync, unless the interval is shorter."""
+SLICE = 200
+"""Maximum number of backups per slice, which takes some ten seconds."""
+SLICE_SECONDS = 20.0
+"""Maximum duration of a slice, without the listing of the bank, which has its own limit (bank.bank)."""
+UNREADABLE_AT_ONCE = 50
+"""Number of unreadable backups that are tried again per sync. If one of them can be read, the sync continues with more.
+"""
+NEXT_SLICE_SECONDS = 1.0
+BUSY_SECONDS = 0.7
+"""Delay while another bank is being synced. Shorter than the pause between two slices, so that each bank gets its turn.
+"""
+MAX_SKIPPED = 20_000
+"""Number of skipped backups that are remembered; any more are read again in each sync."""
+
+
+class Catalogue:
+    """Syncs the RecoveryPoints of BackupBanks that are Ready. Only one slice of a namespace runs at a time: this
+    limits its memory to one manifest and one page of objects, and a slow store delays no other namespace."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._syncing: dict[str, object] = {}
+        self._skipped: dict[str, _Skipped] = {}
+
+    def due_seconds(
+        self, spec: BackupBankSpec, status: BackupBankStatus, generation: int, request: str = ""
+    ) -> float | None:
+        """Returns the seconds until the next slice; None if the sync is suspended."""
+        if spec.catalog.suspend:
+            return None
+        before = status.catalog
+        if before is None or before.last_try_time is None:
+            return 0.0
+        if before.observed_generation != generation or request not in ("", before.observed_request):
+            return 0.0
+        interval = parse_duration(spec.catalog.interval, "spec.catalog.interval")
+        if before.reason is not None:
+            interval = min(interval, RETRY)
+        elif before.pending:
+            return 0.0
+        return seconds_left(before.last_try_time + interval, self._context.clock.now(), interval)
+
+    def sync(self, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:
+        """Runs one slice and writes its result to the status. Returns the seconds until the next slice. Raises what
+        writing the status raises."""
+        turn = object()
+        if self._syncing.setdefault(key.namespace, turn) is not turn:  # atomic
+            return BUSY_SECONDS
+        try:
+            catalog = self._try(key, raw, spec, status.catalog or CatalogStatus())
+        finally:
+            del self._syncing[key.namespace]
+        after = status.model_copy(update={"catalog": catalog})
+        self._context.writer.write_if_worth_it(raw, after.dump())
+        self._report_failure(raw, status.catalog, catalog)
+        due = self.due_seconds(spec, after, raw["metadata"].get("generation", 0))
+        return None if due is None else max(due, NEXT_SLICE_SECONDS)
+
+    def forget(self, key: Key) -> None:
+        self._skipped.pop(key.uid, None)
+
+    def _try(self, key: Key, raw: Raw, spec: BackupBankSpec, before: CatalogStatus) -> CatalogStatus:
+        now, generation = self._context.clock.now(), raw["metadata"].get("generation", 0)
+        tried: dict[str, Any] = {"observed_generation": generation, "last_try_time": now.replace(microsecond=0)}
+        tried["observed_request"] = sync_request_of(raw)
+        try:
+            skipped = self._skipped_of(key, generation)
+            choice = spec.catalog.to_choice(now)
+            tags = shown_tags(spec.catalog.tags)
+            bank = StoredCatalog(self._context.open_bank(key.namespace, key.name).bank)
+            points = KubeRecoveryPoints(self._context.api, key.namespace, key.name, key.uid, self._context.clock.now)
+            # With tags, all backups of each volume that lacks them would be read.
+            volumes = MAX_ENTRIES if spec.catalog.shows_every_volume and choice.limit and not tags else 0
+            one_slice = _Slice(bank, points, key.name, choice, tags, skipped, self._context.clock, volumes)
+            found = one_slice.run()
+        except CinderbankError as error:
+            failure: CinderbankError = error
+        except Exception as unexpected:
+            # an unexpected error must not stop the validation of the bank
+            log.exception("the sync of RecoveryPoints failed")
+            failure = Unavailable(
+                f"the sync failed ({type(unexpected).__name__}); see the operator's log", reason="CatalogFailed"
+            )
+        else:
+            for reason in one_slice.newly_unreadable:
+                self._context.metrics.error(reason)
+            tried["last_sync_time"] = before.last_sync_time if found.pending else tried["last_try_time"]
+            return found.model_copy(update=tried)
+        tried |= {"reason": failure.reason[:64], "message": clipped(failure.message, 1024)}
+        return before.model_copy(update=tried)
+
+    def _skipped_of(self, key: Key, generation: int) -> _Skipped:
+        """Returns the skipped backups. They are reset when the generation changes, as the selector may have changed."""
+        known = self._skipped.get(key.uid)
+        if known is None or known.generation != generation:
+            known = self._skipped[key.uid] = _Skipped(generation)
+        return known
+
+    def _report_failure(self, raw: Raw, before: CatalogStatus | None, after: CatalogStatus) -> None:
+        if after.reason is None:
+            return
+        self._context.metrics.error(after.reason)
+        if before is None or before.reason != after.reason:
+            log.warning("the sync of RecoveryPoints failed: %s", after.message)
+            self._context.events.say(raw, after.reason, after.message or "", warning=True)
+
+
+@dataclass(slots=True)
+class _Skipped:
+    """Backups that never get a RecoveryPoint because their tags do not match or their seal is VOID. This never changes
+    in the bank; without this memory each sync would read them again."""
+
+    generation: int
+    keys: set[PointKey] = field(default_factory=set)
+
+    def add(self, key: PointKey) -> None:
+        if len(self.keys) < MAX_SKIPPED:
+            self.keys.add(key)
+
+
+@dataclass(eq=False, repr=False)
+class _Slice:
+    """One slice of a sync: compares the bank with the RecoveryPoints and makes a limited number of changes."""
+
+    _bank: StoredCatalog
+    _points: KubeRecoveryPoints
+    _bank_name: str
+    _choice: Choice
+    _tags: Mapping[str, str]
+    _skipped: _Skipped
+    _clock: Clock
+    _most_volumes: int
+    """So many volumes get a RecoveryPoint whatever the limit of the choice."""
+
+    def __post_init__(self) -> None:
+        self._damaged: frozenset[PointKey] = frozenset()
+        self._shown: dict[PointKey, bool] = {}
+        """The backups that have a RecoveryPoint, and whether they may be readable."""
+        self._ends_at = self._clock.now()
+        self._created = self._taken = self._readable_again = 0
+        self.newly_unreadable: list[str] = []
+        """The reason of each."""
+
+    def run(self) -> CatalogStatus:
+        newest = self._bank.newest(self._choice, self._skipped.keys, self._clock.now())
+        self._skipped.keys &= newest.passed
+        present = list(self._points.present(self._tags))
+        self._shown = {it.key: it.state is not PointState.UNREADABLE for it in present if it.key and not it.deleting}
+        wanted = self._wanted(newest)
+        self._damaged = self._bank.damaged(frozenset(wanted))
+        made = plan(self._bank_name, wanted, present, self._damaged)
+        skipped_before = len(self._skipped.keys)
+        pending = self._carry_out(made)
+        if not pending:
+            self._try_unreadable(made)
+        skipped = len(self._skipped.keys) - skipped_before
+        older = newest.backups - len(wanted)
+        # Each skipped backup makes room for an older one, and so does an unreadable one that was to show its volume.
+        room = min(skipped + len(set(self._wanted(newest)).difference(wanted)), older)
+        left_out = older - room
+        if len(self._skipped.keys) >= MAX_SKIPPED and not self._created:
+            # Otherwise the same backups would be read forever.
+            left_out, pending, room = older + pending, 0, 0
+        still_unreadable = len(made.unreadable) - self._readable_again
+        again = still_unreadable if self._readable_again else 0
+        mirrored = made.kept + len(made.outdated) + len(made.unreadable) + self._created
+        volumes = [own for own in newest.of_volumes if not self._skipped.keys.issuperset(own)]
+        shown = {(key.site, key.volume_id) for key in wanted if key in self._shown}
+        return CatalogStatus(
+            backups=newest.backups - skipped,
+            volumes=len(volumes),
+            volumes_left_out=sum((own[0].site, own[0].volume_id) not in shown for own in volumes),
+            recovery_points=mirrored,
+            left_out=left_out,
+            pending=pending + room + again,
+            unreadable=still_unreadable + len(self.newly_unreadable),
+            names_taken=made.taken + self._taken,
+        )
+
+    def _wanted(self, newest: Newest) -> list[PointKey]:
+        """The backups that should have a RecoveryPoint: those of each volume down to a readable one, and the newest."""
+        found = []
+        for own in newest.of_volumes[: self._most_volumes]:
+            for key in own:
+                found.append(key)
+                if self._shown.get(key, True):
+                    break
+        return list(dict.fromkeys([*found, *newest.keys]))
+
+    def _carry_out(self, made: Plan) -> int:
+        """Makes changes until the slice is over, at least one. Returns the number of changes that are left."""
+        changes: Iterator[Callable[[], object]] = chain(
+            (partial(self._points.delete, each) for each in made.delete),
+            (partial(self._create, name, key) for name, key in made.create),
+            (partial(self._read_again, point, key) for point, key in made.outdated),
+        )
+        self._ends_at, done = self._clock.now() + timedelta(seconds=SLICE_SECONDS), 0
+        for change in islice(changes, SLICE):
+            change()
+            done += 1
+            if self._is_over():
+                break
+        return len(made.delete) + len(made.create) + len(made.outdated) - done
+
+    def _create(self, name: str, key: PointKey) -> None:
+        found = self._bank.look(key)
+        if found is None or not self._matches(found):
+            self._skipped.add(key)
+        elif not self._points.create(name, key, found, key in self._damaged):
+            self._taken += 1
+            self._skipped.add(key)  # otherwise the same names would be tried first forever
+        else:
+            self._created += 1
+            self._shown[key] = isinstance(found, Described)
+            if isinstance(found, Unreadable):
+                self.newly_unreadable.append(found.reason)
+
+    def _read_again(self, point: Present, key: PointKey) -> bool:
+        """Reads a backup again and updates its RecoveryPoint. Returns True if it can be read or is gone."""
+        found = self._bank.look(key)
+        if found is None or not self._matches(found):
+            self._points.delete(point)
+        else:
+            self._points.update(point, found, key in self._damaged)
+            self._shown[key] = isinstance(found, Described)
+        return not isinstance(found, Unreadable)
+
+    def _try_unreadable(self, made: Plan) -> None:
+        for point, key in made.unreadable[:UNREADABLE_AT_ONCE]:
+            if self._is_over():
+                break
+            self._readable_again += self._read_again(point, key)
+
+    def _is_over(self) -> bool:
+        return self._clock.now() >= self._ends_at
+
+    def _matches(self, found: Described | Unreadable) -> bool:
+        """True if the backup's tags, as its RecoveryPoint shows them, match the selector. An unreadable backup always
+        matches."""
+        if isinstance(found, Unreadable) or not self._tags:
+            return True
+        shown = shown_tags(found.about.tags)
+        return all(shown.get(name) == value for name, value in self._tags.items())
+
+
+# RecoveryPoints in the Kubernetes API: two requests create one, one request deletes one.
+#
+# Each has an owner reference to its BackupBank, so Kubernetes deletes it with the BackupBank. An object with our label
+# that this BackupBank does not own is counted in the status and never changed.
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class KubeRecoveryPoints:
+    """The RecoveryPoints of one BackupBank."""
+
+    _api: KubeApi
+    _namespace: str
+    _bank: str
+    _bank_uid: str
+    _now: Callable[[], datetime]
+
+    def present(self, tags: Mapping[str, str]) -> Iterator[Present]:
+        """Yields all RecoveryPoints with the label of this bank. `tags` decides `Present.chosen`."""
+        path = collection_path(RECOVERY_POINT, self._namespace)
+        try:
+            for raw in self._api.list_all(path, f"{BANK_LABEL}={self._bank}"):
+                yield present_of(raw, self._bank_uid, tags)
+        except SourceGone as error:  # the list took too long, or the CRD is not installed yet
+            raise Unavailable(error.message, reason="KubernetesUnavailable") from error
+
+    def create(self, name: str, key: PointKey, found: Described | Unreadable, degraded: bool) -> bool:
+        """Creates a RecoveryPoint and writes its status. Returns False if an object with that name exists already."""
+        body = {
+            "apiVersion": API_VERSION,
+            "kind": RECOVERY_POINT,
+            "metadata": {
+                "namespace": self._namespace,
+                "name": name,
+                "labels": labels_of(self._bank, key, found),
+                "ownerReferences": [owner_reference(self._bank, self._bank_uid)],
+            },
+            "spec": {
+                "bankRef": {"name": self._bank},
+                "backupID": key.backup_id,
+                "site": key.site,
+                "volumeID": key.volume_id,
+            },
+        }
+        try:
+            made = self._api.create(collection_path(RECOVERY_POINT, self._namespace), body)
+        except Conflict:
+            return False
+        self._write(made, found, degraded)
+        return True
+
+    def update(self, point: Present, found: Described | Unreadable, degraded: bool) -> None:
+        raw = self._api.get(object_path(RECOVERY_POINT, self._namespace, point.name))
+        if raw is not None and raw["metadata"]["uid"] == point.uid:
+            self._write(raw, found, degraded)
+
+    def delete(self, point: Present) -> None:
+        """Deletes exactly this object, by its uid. Idempotent."""
+        with suppress(Conflict):
+            self._api.delete(object_path(RECOVERY_POINT, self._namespace, point.name), point.uid)
+
+    def _write(self, raw: Mapping[str, Any], found: Described | Unreadable, degraded: bool) -> None:
+        """Writes the status. An object that was deleted or changed in the meantime is left to the next sync."""
+        metadata = raw["metadata"]
+        previous = (raw.get("status") or {}).get("conditions")
+        now = self._now().replace(microsecond=0)
+        generation = metadata.get("generation", 1)
+        status = status_of(found, degraded, previous, generation, now)
+        try:
+            apply_status(self._api, raw, status)
+        except (SourceGone, Conflict):
+            return
+        except InvalidSpec as error:
+            if isinstance(found, Unreadable):
+                raise
+            # One backup with unexpected content must never stop the RecoveryPoints of the others.
+            message = f"the API server rejects the content of its manifest: {error.message}"
+            self._write(raw, Unreadable("DataCorrupt", message), degraded)
+
+
+def forget_point(api: KubeApi, namespace: str, bank: str, key: PointKey) -> None:
+    """Deletes the RecoveryPoint of a backup that was just deleted. After an error, the next sync does it."""
+    path = object_path(RECOVERY_POINT, namespace, point_name(bank, key))
+    with suppress(CinderbankError):
+        if (raw := api.get(path)) and _key(raw.get("spec") or {}) == key:
+            api.delete(path, raw["metadata"]["uid"])
+
+
+def owner_reference(bank: str, uid: str) -> dict[str, Any]:
+    """Returns the reference with which Kubernetes deletes an object together with its BackupBank."""
+    return {"apiVersion": API_VERSION, "kind": "BackupBank", "name": bank, "uid": uid, "controller": True}
+
+
+def present_of(raw: Mapping[str, Any], bank_uid: str, tags: Mapping[str, str]) -> Present:
+    """Reads a RecoveryPoint. Anybody with the rights may have written its fields, so unexpected values are no error."""
+    metadata, status = raw["metadata"], raw.get("status") or {}
+    state = _state(status)
+    shown = status.get("tags") or {}
+    return Present(
+        name=metadata["name"],
+        uid=metadata["uid"],
+        ours=any(
+            owner.get("kind") == "BackupBank" and owner.get("uid") == bank_uid
+            for owner in metadata.get("ownerReferences") or ()
+        ),
+        key=_key(raw.get("spec") or {}),
+        state=state,
+        read_at=time_of(status.get("lastReadTime")),
+        deleting="deletionTimestamp" in metadata,
+        chosen=state in (PointState.UNREADABLE, PointState.UNSEEN)
+        or all(shown.get(name) == value for name, value in tags.items()),
+    )
+
+
+def _key(spec: Mapping[str, Any]) -> PointKey | None:
+    site, backup_id, volume_id = (spec.get(name) for name in ("site", "backupID", "volumeID"))
+    if not (isinstance(site, str) and isinstance(backup_id, str) and isinstance(volume_id, str)):
+        return None
+    return PointKey(site, BackupId(backup_id), VolumeId(volume_id))
+
+
+def _state(status: Mapping[str, Any]) -> PointState:
+    found = [each for each in status.get("conditions") or () if each.get("type") == "Ready"]
+    if not found or "lastReadTime" not in status:
+        return PointState.UNSEEN
+    if "snapshotTime" in status and ("lineage" not in status or status.get("revision") != REVISION):
+        return PointState.UNSEEN  # another version wrote it, and may have left out fields such as lockedUntil
+    if found[0].get("status") == "True":
+        return PointState.READABLE
+    degraded = found[0].get("reason") == DAMAGE_FOUND
+    return PointState.DEGRADED if degraded else PointState.UNREADABLE

@@ -1,0 +1,1 @@
+"""The clients, caches and indexes that reconcilers share."""

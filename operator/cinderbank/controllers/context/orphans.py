@@ -1,0 +1,178 @@
+"""Cleans up in the cloud for objects whose namespace was deleted before they were finished.
+
+Kubernetes deletes the Secrets of a namespace with everything else, so an operator that starts later cannot clean up, and a
+cloud may be down for days. A namespace does not wait for that: PATIENCE after its deletion, an object is released. What it
+may have left is kept as a ConfigMap in the operator's own namespace, and is deleted once any Secret opens its project.
+In the bank nothing is deleted: maintenance ends the session of a backup that nobody continues.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from datetime import datetime, timedelta
+from functools import partial
+
+from cinderbank.api.view import VolumeRestore
+from cinderbank.errors import CinderbankError, Conflict, Permanent
+from cinderbank.facts import BackupId
+from cinderbank.kube.client import KubeApi, is_leaving
+from cinderbank.kube.objects import VOLUME_BACKUP, Raw
+from cinderbank.kube.paths import namespace_path
+from cinderbank.kube.pvc.client import KubeClaims
+from cinderbank.kube.status_writer import KubeEvents
+from cinderbank.lineage import CREATED_EMPTY
+from cinderbank.model import GROUP
+from cinderbank.ports.clock import Clock
+from cinderbank.ports.cloud import Cinder, Glance
+from cinderbank.restore.pvc_state import ClaimMode, SwapStage
+from cinderbank.runs import intents
+from cinderbank.runs.rules import still_there
+from cinderbank.runs.transport.device import OFFERED
+
+log = logging.getLogger(__name__)
+
+PATIENCE = timedelta(minutes=15)
+INTERVAL_SECONDS = 600.0
+LABEL = f"{GROUP}/left-in-cloud"
+
+
+class LeftInCloud:
+    """`projects` returns the clients of each project that a Secret has opened; `count` is called with the number of objects
+    that may have left something."""
+
+    def __init__(
+        self,
+        api: KubeApi,
+        namespace: str,
+        events: KubeEvents,
+        clock: Clock,
+        projects: Callable[[], Mapping[str, tuple[Cinder, Glance]]],
+        count: Callable[[int], None],
+    ) -> None:
+        self._api = api
+        self._namespace = namespace
+        self._path = f"{namespace_path(namespace)}/configmaps"
+        self._events = events
+        self._clock = clock
+        self._projects = projects
+        self._count = count
+
+    def keep(self, raw: Raw) -> None:
+        """Keeps and reports what a VolumeBackup or VolumeRestore may have left. Idempotent. Raises Unavailable."""
+        metadata, status = raw["metadata"], raw.get("status") or {}
+        outcome = status.get("outcome") or {}
+        is_claimed = raw["kind"] != VOLUME_BACKUP and not outcome.get("final") and self._leave_claim(VolumeRestore(raw))
+        steps = {str(each.get("step")) for each in status.get("intents") or ()}
+        if outcome.get("final"):  # it is cleaned up, but an unanswered request may still create something
+            steps = {each for each in steps if each.startswith(intents.LOST)}
+        if {each.removeprefix(intents.LOST) for each in steps}.isdisjoint(intents.MADE_IN_CLOUD):
+            return
+        uid, backup_id, volume = metadata["uid"], BackupId(str(status.get("backupID"))), ""
+        if raw["kind"] == VOLUME_BACKUP:
+            tag, images = f"{intents.BACKUP_TAG}={backup_id}", intents.image_name(backup_id)
+        else:
+            name = CREATED_EMPTY if status.get("empty") else intents.RESTORE_TAG
+            tag, images = f"{name}={uid}", intents.restore_image_name(uid)
+            if raw["spec"].get("drill"):
+                images += f" {intents.drill_image_name(uid)}"
+                volume = intents.drill_volume_name(uid)
+            elif outcome.get("phase") == "Completed" or is_claimed:
+                tag = ""  # the restored volume is the user's
+        seen = [" ".join((each["kind"], each["id"], each.get("name", ""))) for each in status.get("temporaries") or ()]
+        data = {
+            "object": f"{raw['kind']} {metadata['namespace']}/{metadata['name']}",
+            "project": status.get("project", ""),
+            "resources": ", ".join(seen),
+            "tag": tag,
+            "volume": volume,
+            "images": images,
+            "since": self._clock.now().isoformat(),
+        }
+        self._keep(f"left-{uid}", data)
+        if nodes_project := status.get("nodesProject"):  # its volume may have been moved there
+            self._keep(f"left-{uid}-nodes", {**data, "project": nodes_project})
+
+    def _leave_claim(self, restore: VolumeRestore) -> bool:
+        """Releases the claim of a swap, and takes a reservation back: a later namespace of this name would get the
+        volume. Returns True if the volume must stay, because a claim has it or may need it."""
+        asked, swap, about = restore.spec.target.persistent_volume_claim, restore.status.swap, restore.metadata
+        if asked is None or asked.mode in (None, ClaimMode.CREATE):
+            return False
+        claims = KubeClaims(self._api, about.namespace, None)
+        try:
+            claim = claims.find_claim(asked.name)
+            if claim and swap and claim.is_held and claim.uid == swap.claim_uid:
+                claims.hold_claim(claim, is_held=False)
+            is_swapping = swap is not None and swap.stage != SwapStage.RESERVED
+            is_needed = is_swapping and not is_leaving(self._api.get(namespace_path(about.namespace)))
+            if swap and restore.status.claim and is_swapping and not is_needed:
+                names = filter(None, (restore.status.claim.persistent_volume, swap.old_volume))
+                for kept in map(claims.find_persistent_volume, names):
+                    if kept and kept.is_reopened and kept.names_claim(about.namespace, asked.name):
+                        claims.close_volume(kept, about.uid)
+            volume = claims.find_persistent_volume(intents.persistent_volume_name(about.uid))
+            if volume is None or volume.restore_uid != about.uid:
+                return False
+            if volume.claim_uid or is_needed:
+                return True
+            claims.delete_persistent_volume(volume.name, volume.uid)
+        except Permanent as error:  # the namespace must end all the same
+            log.warning("the claim %s and its reserved volume stay as they are: %s", asked.name, error.message)
+            return True
+        return False
+
+    def _keep(self, name: str, data: Mapping[str, str]) -> None:
+        tag, images = data["tag"], data["images"]
+        about = {"name": name, "namespace": self._namespace, "labels": {LABEL: "true"}}
+        message = (
+            f"{data['object']} was deleted with its namespace before its clean-up in the cloud was done. Project:"
+            f" {data['project']}. Left, perhaps: {data['resources']}; volumes and snapshots with metadata {tag or '(none)'};"
+            f" images named {images}. They are deleted when an object of any namespace uses this project"
+        )
+        try:
+            made = self._api.create(
+                self._path, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": about, "data": data}
+            )
+            self._events.say(made, "LeftInCloud", message, warning=True)
+        except Conflict:
+            return  # an earlier tick has kept it
+        except Permanent as error:  # the namespace must end all the same
+            message += f". This is not remembered: {error.message}"
+        log.warning("%s", message)
+
+    def clean(self) -> float:
+        """Deletes what it can; returns the seconds until the next call. Raises what requests to the API server raise."""
+        kept, projects = list(self._api.list_all(self._path, f"{LABEL}=true")), self._projects()
+        self._count(len(kept))
+        for each in kept:
+            if each["data"]["project"] in projects:
+                try:
+                    self._clean(each, *projects[each["data"]["project"]])
+                except CinderbankError as error:
+                    log.info("what %s has left in the cloud stays for now: %s", each["data"]["object"], error.message)
+        return INTERVAL_SECONDS
+
+    def _clean(self, kept: Raw, cinder: Cinder, glance: Glance) -> None:
+        data = kept["data"]
+        key, _, value = data["tag"].partition("=")
+        late = datetime.fromisoformat(data["since"]) + timedelta(seconds=intents.LATE_SECONDS)
+        # A copy that somebody made may have our tag, too: see restore/drill.py.
+        volumes = [
+            each
+            for each in (cinder.volumes_tagged(key, value) if key else ())
+            if each.created_at and each.created_at < late and data["volume"] in ("", each.name)
+        ]
+        snapshots = cinder.snapshots_tagged(key, value) if key else ()
+        images = still_there(image for name in data["images"].split() for image in glance.images_named(name))
+        deletes = [partial(glance.delete_image, each.id) for each in images]
+        deletes += [partial(cinder.withdraw_offer, each.id) for each in volumes if each.status == OFFERED]
+        deletes += [partial(cinder.delete_volume, each.id) for each in volumes]
+        deletes += [partial(cinder.delete_snapshot, each.id) for each in snapshots if not volumes]
+        for delete in deletes:
+            with suppress(Conflict, Permanent):  # another one of them still uses it, or somebody protects it
+                delete()
+        if not (volumes or snapshots or images) and self._clock.now() > late:
+            self._api.delete(f"{self._path}/{kept['metadata']['name']}", kept["metadata"]["uid"])
+            log.info("nothing of %s is left in the cloud", data["object"])

@@ -1,0 +1,105 @@
+"""Knows from the watch which VolumeRestores have a claim as their target, and wakes those that wait for each other.
+
+It may be out of date. That delays a swap, and never hurries one: stages only move forward.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from cinderbank.api.view import VolumeRestore
+from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw
+from cinderbank.restore.pvc_state import ClaimMode, Peer, SwapSet, SwapStage
+
+_Group = tuple[str, str, str]
+"""Namespace, `claim` or `set`, and its name."""
+
+
+@dataclass(eq=False, repr=False)
+class ClaimRestores:
+    """Thread-safe."""
+
+    _wake: Callable[[Key], None] = lambda key: None
+    _peers: dict[Key, tuple[Peer, int]] = field(default_factory=dict, init=False)
+    """With the resourceVersion, as a list may bring an older version than the watch."""
+    _groups: dict[_Group, set[Key]] = field(default_factory=dict, init=False)
+    _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
+
+    def see(self, key: Key, raw: Raw) -> None:
+        """Takes an object of any kind."""
+        peer = _peer(key, raw) if key.kind == VOLUME_RESTORE else None
+        if peer is None:
+            return
+        version = int(raw["metadata"]["resourceVersion"])
+        with self._lock:
+            before, known_version = self._peers.get(key, (None, 0))
+            if version < known_version:
+                return
+            self._peers[key] = peer, version
+            for group in _groups_of(key, peer):
+                self._groups.setdefault(group, set()).add(key)
+            if peer != before:
+                self._wake_others(key, peer)
+
+    def forget(self, key: Key) -> None:
+        with self._lock:
+            if key not in self._peers:
+                return
+            peer, _ = self._peers.pop(key)
+            self._wake_others(key, peer)
+            for group in _groups_of(key, peer):
+                self._groups[group].discard(key)
+                if not self._groups[group]:
+                    del self._groups[group]
+
+    def of_claim(self, namespace: str, claim: str) -> dict[Key, Peer]:
+        """The restores into the claim of this name, finished ones too."""
+        with self._lock:
+            return {each: self._peers[each][0] for each in self._groups.get((namespace, "claim", claim), ())}
+
+    def peers(self, namespace: str, claim: str, set_name: str) -> list[Peer]:
+        """The restores with this claim, and those with this set."""
+        with self._lock:
+            groups = (
+                self._groups.get(each, ()) for each in ((namespace, "claim", claim), (namespace, "set", set_name))
+            )
+            return sorted((self._peers[each][0] for each in set().union(*groups)), key=lambda each: each.name)
+
+    def count_swapping(self) -> int:
+        """The number of restores that may have deleted their claim, and have not ended."""
+        with self._lock:
+            stages = [peer.stage for peer, _ in self._peers.values() if not peer.outcome]
+        return sum(stage not in (None, SwapStage.RESERVED) for stage in stages)
+
+    def _others(self, key: Key, peer: Peer) -> set[Key]:
+        return {each for group in _groups_of(key, peer) for each in self._groups[group] if each != key}
+
+    def _wake_others(self, key: Key, peer: Peer) -> None:
+        for each in self._others(key, peer):
+            if not self._peers[each][0].outcome:
+                self._wake(each)
+
+
+def _groups_of(key: Key, peer: Peer) -> list[_Group]:
+    return [(key.namespace, "claim", peer.claim), *([(key.namespace, "set", peer.set.name)] if peer.set else ())]
+
+
+def _peer(key: Key, raw: Raw) -> Peer | None:
+    found = VolumeRestore(raw)
+    claim, status = found.spec.target.persistent_volume_claim, found.status
+    if claim is None or found.spec.dry_run:
+        return None
+    return Peer(
+        name=key.name,
+        uid=key.uid,
+        created=raw["metadata"].get("creationTimestamp", ""),
+        claim=claim.name,
+        mode=claim.mode or ClaimMode.CREATE,
+        set=SwapSet(claim.set.name, claim.set.size) if claim.set else None,
+        stage=status.swap.stage if status.swap else None,
+        outcome=status.outcome.phase if status.outcome else "",
+        is_final=bool(status.outcome and status.outcome.final),
+        decision=status.swap.decision if status.swap else None,
+    )

@@ -1,0 +1,168 @@
+"""Knows the members of all sets from the watch, and wakes them when another member has moved on.
+
+It may be out of date. That delays a set, but never makes a snapshot count as consistent: see backup/set_rules.py.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+
+from cinderbank.api.volume_backup import SetStatus
+from cinderbank.backup.sets import Member, SetMemory, Stage
+from cinderbank.errors import InvalidSpec, OverQuota
+from cinderbank.kube.objects import Key, Raw
+from cinderbank.policy.volume_selection import POLICY_LABEL, RUN_LABEL
+from cinderbank.runs import intents
+from cinderbank.runs.quota_steps import QUOTA_TOO_SMALL
+
+STUCK_FAILURES = 3
+STUCK_BACK_OFF = timedelta(seconds=15)
+"""An application is not kept frozen for a retry that is further away."""
+
+
+@dataclass(slots=True, eq=False)
+class _Set:
+    project: str
+    """Namespace and credentials."""
+    run: tuple[str, str] | None
+    order: tuple[str, str]
+    members: dict[Key, Member] = field(default_factory=dict)
+
+    def is_in(self, *stages: Stage | None) -> bool:
+        return any(each.stage in stages and each.is_active for each in self.members.values())
+
+    def has_begun(self) -> bool:
+        return any(each.leader for each in self.members.values()) and not self.is_in(Stage.WAITING_FOR_QUOTA)
+
+
+class SetIndex:
+    """Thread-safe."""
+
+    def __init__(self, wake: Callable[[Key], None]) -> None:
+        self._wake = wake
+        self._sets: dict[tuple[str, str], _Set] = {}
+        self._unfinished: set[_Set] = set()
+        self._seen: dict[Key, tuple[tuple[str, str], int]] = {}
+        """The set and the resourceVersion of each member. A list may bring an older version than the watch."""
+        self._lock = threading.Lock()
+
+    def see(self, key: Key, raw: Raw) -> None:
+        """Stores the state of a VolumeBackup with spec.set or spec.hooks."""
+        metadata, spec, member = raw["metadata"], raw["spec"], _member(raw)
+        version, labels = int(metadata["resourceVersion"]), metadata.get("labels") or {}
+        project = _text(key.namespace, spec.get("cloudCredentialsRef"))
+        name = _text((spec.get("set") or {}).get("name", key.uid), spec.get("hooks") or [])
+        run = (labels.get(POLICY_LABEL, ""), labels[RUN_LABEL]) if RUN_LABEL in labels else None
+        with self._lock:
+            if key in self._seen and version < self._seen[key][1]:
+                return
+            self._seen[key] = (project, name), version
+            new = _Set(project, run, (metadata.get("creationTimestamp", ""), name))
+            ours = self._sets.setdefault((project, name), new)
+            before, ours.members[key] = ours.members.get(key), member
+            if member != before:
+                self._changed(ours, key, member)
+
+    def forget(self, key: Key) -> None:
+        with self._lock:
+            if key not in self._seen:
+                return
+            name, _ = self._seen.pop(key)
+            ours = self._sets[name]
+            self._changed(ours, key, ours.members.pop(key))
+            if not ours.members:
+                del self._sets[name]
+
+    def _changed(self, ours: _Set, key: Key, member: Member) -> None:
+        self._unfinished.discard(ours)
+        if not all(each.is_finished for each in ours.members.values()):
+            self._unfinished.add(ours)
+        # A leader concerns all members. Any other member concerns only the leader, or the one that will lead.
+        new = [each for each, of in ours.members.items() if not of.leader and of.is_active]
+        next_leader = min(new, key=lambda each: each.name, default=None)
+        for each, of in ours.members.items():
+            listens = not of.is_finished and (of.stage is not Stage.DONE or of.is_ending)
+            if each != key and listens and (member.leads or of.leads or each == next_leader):
+                self._wake(each)
+
+    def members(self, key: Key) -> Sequence[Member]:
+        with self._lock:
+            return sorted(self._set_of(key).members.values(), key=lambda each: each.name)
+
+    def ahead(self, key: Key, queued: Mapping[Key, int]) -> Sequence[Member]:
+        """The unfinished backups that are older or have begun. A released interface: `Reservations` orders them now."""
+        with self._lock:
+            ours = self._set_of(key)
+            others = (each for each in self._unfinished if each.project == ours.project and each is not ours)
+            first = (each for each in others if each.order < ours.order or each.has_begun())
+            plain = [Member(each.name, size_gib=gib) for each, gib in queued.items() if each not in self._seen]
+            return plain + [member for each in first for member in each.members.values() if not member.is_finished]
+
+    def run_is_snapshotting(self, key: Key) -> bool:
+        with self._lock:
+            ours = self._set_of(key)
+            return ours.run is not None and any(
+                each.is_in(None, Stage.FREEZING, Stage.SNAPSHOTTING) and not each.is_in(Stage.WAITING_FOR_QUOTA)
+                for each in self._unfinished
+                if (each.project, each.run) == (ours.project, ours.run) and each is not ours
+            )
+
+    def _set_of(self, key: Key) -> _Set:
+        return self._sets[self._seen[key][0]]
+
+
+@dataclass(frozen=True, slots=True)
+class SetOf:
+    """Implements `Sets` for one backup that the index has seen."""
+
+    index: SetIndex
+    key: Key
+    at_once: int = 1
+    queued: Callable[[], Mapping[Key, int]] = dict
+
+    def ahead(self) -> Sequence[Member]:
+        return self.index.ahead(self.key, self.queued())
+
+    def members(self) -> Sequence[Member]:
+        return self.index.members(self.key)
+
+    def run_is_snapshotting(self) -> bool:
+        return self.index.run_is_snapshotting(self.key)
+
+
+def _text(*values: object) -> str:
+    return sys.intern(json.dumps(values, sort_keys=True))
+
+
+def _member(raw: Raw) -> Member:
+    metadata, status = raw["metadata"], raw.get("status") or {}
+    failures, error, memory = status.get("failures", 0), status.get("lastError") or {}, None
+    if "set" in status:
+        with suppress(InvalidSpec):  # its own tick reports that
+            memory = SetStatus.read(status["set"], "status.set").to(SetMemory)
+    if error.get("reason") == QUOTA_TOO_SMALL:
+        failures = 0  # that is about the whole set, so another leader would not help
+    is_lasting = not error.get("retryable") or error.get("reason") == OverQuota.default_reason
+    with suppress(KeyError, TypeError, ValueError):
+        back_off = datetime.fromisoformat(status["nextTryTime"]) - datetime.fromisoformat(error["time"])
+        is_lasting = is_lasting or back_off > STUCK_BACK_OFF
+    if failures:  # each unanswered request is waited for, and that resets the count of failures
+        lost = (each for each in status.get("intents") or () if each.get("step") == intents.LOST + intents.SNAPSHOT)
+        is_lasting = is_lasting or any(each.get("tries", 0) > 1 for each in lost)
+    return Member(
+        name=metadata["name"],
+        backup_id=status.get("backupID", ""),
+        size_gib=(status.get("source") or {}).get("sizeGiB", 0),
+        has_snapshot="snapshotTime" in status,
+        is_ending="outcome" in status or "deletionTimestamp" in metadata or bool(raw["spec"].get("cancel")),
+        is_finished=bool((status.get("outcome") or {}).get("final")),
+        is_stuck=failures >= (1 if is_lasting else STUCK_FAILURES),
+        set=memory,
+        volume_type=(status.get("source") or {}).get("volumeType", ""),
+    )

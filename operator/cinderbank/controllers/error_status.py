@@ -1,0 +1,77 @@
+"""Writes into the status of an object that its ticks fail, so that it does not keep looking well.
+
+A reconciler reports the errors that it expects. This is for those that escape it: a spec or status that cannot be read,
+or a bug. Only the conditions Ready, Reconciling and Stalled change, and the next tick that works writes them anew.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from cinderbank.controllers.context.clients import Context
+from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, Retryable, SourceGone
+from cinderbank.kube.objects import BACKUP_BANK, Key, Raw, key_of
+from cinderbank.kube.paths import object_path
+from cinderbank.kube.summaries import known_of
+from cinderbank.kube.work_queue import Work
+from cinderbank.logs import redact
+from cinderbank.model import merge_conditions
+from cinderbank.runs.conditions import blocked
+from cinderbank.runs.retry import as_cinderbank_error
+
+log = logging.getLogger(__name__)
+
+OUTAGE = timedelta(seconds=20)
+"""An error that may pass by itself is shown when it has lasted this long."""
+
+
+class FailingTicks:
+    """A key is never worked on by two threads at once, so this needs no lock."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._since: dict[Key, datetime] = {}
+
+    def forget(self, key: Key) -> None:
+        self._since.pop(key, None)
+
+    def run(self, work: Work, key: Key, raw: Raw) -> float | None:
+        """Returns what `work` does. Raises its error unless the status now shows it."""
+        try:
+            seconds = work(key, raw)
+        except (Conflict, SourceGone):
+            raise
+        except Exception as raised:
+            error, now = as_cinderbank_error(raised), self._context.clock.now()
+            is_new = now - self._since.setdefault(key, now) < OUTAGE
+            if (is_new and isinstance(error, Retryable | Forbidden)) or not self._show(key, error):
+                raise
+            self._context.metrics.error(error.reason)
+            log.warning("%s: %s: %s", key, error.reason, error.message, exc_info=isinstance(error, BrokenInvariant))
+            # Not the queue's back-off: a bank is validated before it fails again, and that success would reset it.
+            return self._context.retry_seconds
+        self.forget(key)
+        return seconds
+
+    def _show(self, key: Key, error: CinderbankError) -> bool:
+        context = self._context
+        message = redact(f"the operator cannot work on this object, so its status may be old: {error.message}")
+        ready, *others = (replace(each, message=each.message and message) for each in blocked(error))
+        try:
+            raw = context.api.get(object_path(key.kind, key.namespace, key.name))  # the tick may have written to it
+            if raw is None or key_of(raw) != key or known_of(raw).finished:  # a final result stays true
+                return False
+            status = raw.get("status") or {}
+            before, generation = status.get("conditions") or [], raw["metadata"].get("generation", 0)
+            was_refusing = any((each.get("type"), each.get("status")) == ("Ready", "False") for each in before)
+            if key.kind == BACKUP_BANK and not was_refusing:  # False would stop its backups, which may well work
+                ready = replace(ready, status="Unknown")
+            new = [each.dump() for each in merge_conditions((ready, *others), before, generation, context.clock.now())]
+            conditions = {each.get("type"): each for each in (*before, *new)}
+            context.events.say(raw, error.reason, message, warning=True)
+            context.writer.write_if_worth_it(raw, {**status, "conditions": [*conditions.values()]})
+        except CinderbankError:
+            return False
+        return True

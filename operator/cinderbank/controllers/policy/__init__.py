@@ -1,0 +1,1 @@
+"""Reconciles VolumeBackupPolicies. The decisions are in `cinderbank.policy`."""

@@ -1,0 +1,545 @@
+"""Builds the status of a VolumeBackupPolicy: its conditions, and its lists of volumes cut to a length that fits."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+
+from cinderbank import facts
+from cinderbank.api.compat import DrillCounts, VerifyStatus
+from cinderbank.api.volume_backup_policy import (
+    MAX_LISTED,
+    MOST_RELEASED,
+    EarlierBackups,
+    GoneVolume,
+    Judgement,
+    PolicyVolume,
+    RetentionStatus,
+    Unprotected,
+    VolumeBackupPolicySpec,
+    VolumeBackupPolicyStatus,
+)
+from cinderbank.controllers.context.clients import merged
+from cinderbank.controllers.policy.objects import Standing
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import Condition, VolumeFacts, VolumeId
+from cinderbank.kube.inventory import Project
+from cinderbank.kube.objects import Key, Raw
+from cinderbank.kube.summaries import is_late
+from cinderbank.lineage import NOT_OWNER
+from cinderbank.model import clipped, condition_of
+from cinderbank.policy.adoption import Left
+from cinderbank.policy.coverage import Coverage
+from cinderbank.policy.health import backups_succeeded, consistent, not_covered
+from cinderbank.policy.retention import RpoVerdict, Verdict, Why, counted_from, judge_rpo
+from cinderbank.policy.schedule import RunMemory
+from cinderbank.policy.volume_selection import MOST_CLAIMS, Child, ChildState, Selection, newest_good
+from cinderbank.runs.conditions import blocked, ready, retrying, stalled
+
+# Conditions of a policy, for users, kubectl, Argo CD and Flux.
+#
+# No message contains an age or the current time, or the status would be written again and again.
+#
+# | situation | Ready | Reconciling | Stalled | kstatus says |
+# |---|---|---|---|---|
+# | on schedule, suspended | True | False | False | Current |
+# | a run is active | True | False | False | Current |
+# | a backup failed once or is lost; hooks failed (the reason says so) | True | False | False | Current |
+# | cloud, bank, Secret or claims cannot be read | False | True | False | InProgress |
+# | invalid schedule or time zone; a read-only bank; no or too many volumes selected; a volume lost; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
+
+NO_STATUS_LIMIT = timedelta(minutes=10)
+NOTHING_SELECTED = (
+    "the selector matches no volume of the project; compare spec.selector with the output of `openstack"
+    " volume list --long` or `openstack server list --long`, using the credentials of"
+    " spec.template.spec.cloudCredentialsRef"
+)
+NOT_ONE_MOMENT = (
+    "the volumes of the group are backed up from snapshots that are taken close together, not at one moment; add"
+    " spec.template.spec.hooks that freeze the application (docs/servers.md)"
+)
+TOO_MANY_CLAIMS = (
+    f"more than {MOST_CLAIMS} PersistentVolumeClaims have the labels of spec.selector: only the"
+    " first by name are used; select them by more labels, and create several policies"
+)
+
+
+def volumes_selected(spec: VolumeBackupPolicySpec, selection: Selection, left_out: int) -> tuple[Condition, ...]:
+    """Returns Ready, Reconciling and Stalled of a policy whose volumes could be listed."""
+    count, absent = len(selection.volumes), selection.absent
+    if selection.claims_cut:
+        return stalled("TooManyClaims", TOO_MANY_CLAIMS)
+    if count == 0:
+        return stalled("NothingSelected", NOTHING_SELECTED)
+    if count > spec.max_volumes:
+        return stalled(
+            "TooManyVolumes",
+            f"{count} volumes are selected and spec.maxVolumes is {spec.max_volumes}: {count - spec.max_volumes} of"
+            " them are not backed up (volumes with backups of this policy come first, then the first by id);"
+            " increase spec.maxVolumes, narrow spec.selector, or create several policies",
+        )
+    parts = [f"{count} volumes are selected"]
+    if absent:
+        parts.append(f"not found in the project: {', '.join(absent[:5])}{', ...' if len(absent) > 5 else ''}")
+    if bare := [each.id for each in selection.servers if not each.volume_ids]:
+        parts.append(f"{len(bare)} selected servers have no volume and are not backed up, such as {bare[0]}")
+    if left_out:
+        parts.append(f"skipped in the last run because an earlier backup is cleaning up or still running: {left_out}")
+    if spec.suspend:
+        return ready("Suspended", "; ".join((*parts, "the schedule is suspended")))
+    return ready("OnSchedule", "; ".join(parts))
+
+
+def backups_refused(count: int, first: CinderbankError) -> Condition:
+    """Returns the condition BackupsMade for a run in which the API server rejected backups. It stays until the next run
+    ends."""
+    message = (
+        f"{count} VolumeBackups of the last run were rejected and not created; the first: {first.reason}:"
+        f" {first.message[:500]}; correct this, then set a new spec.trigger to run again"
+    )
+    return Condition("BackupsMade", "False", first.reason, message)
+
+
+def rpo_met(verdict: RpoVerdict | None) -> Condition:
+    if verdict is None:
+        return Condition("RPOMet", "False", "NothingSelected", NOTHING_SELECTED)
+    worst = f"{verdict.worst.id} ({verdict.worst.name[:100]})" if verdict.worst.name else ""
+    worst = worst or verdict.worst.id
+    point = _time(verdict.worst_point_at)
+    if verdict.met:
+        return Condition("RPOMet", "True", "YoungEnough", f"the oldest recovery point is of {worst}: {point}")
+    return Condition(
+        "RPOMet",
+        "False",
+        "TooOld",
+        f"{verdict.late} volumes have no recent enough good backup (of a server, or with hooks: in a complete run);"
+        f" the oldest recovery point is of {worst}: {point}."
+        " `kubectl get vbk -l cinderbank.io/policy=NAME` shows the backups and their errors",
+    )
+
+
+def retention_applied(verdicts: Sequence[Verdict], *, dry_run: bool, unjudged: Sequence[Child] = ()) -> Condition:
+    going = sum(1 for each in verdicts if not each.kept)
+    later = sum(1 for each in verdicts if Why.DELETES_LIMITED in each.why)
+    broken = {each.child.volume_id for each in verdicts if Why.NEWEST_FAILED in each.why}
+    if dry_run:
+        message = f"{going + later} VolumeBackups would be deleted; set spec.retention.dryRun to false to delete them"
+        return Condition("RetentionApplied", "False", "DryRun", message)
+    if later:
+        message = f"{later} more VolumeBackups are to be deleted than spec.retention.maxDeletesPerRun allows; later runs delete them"
+        return Condition("RetentionApplied", "False", "DeletesLimited", message)
+    if broken:
+        message = f"the last backup of {len(broken)} volumes failed, so their older ones are kept; correct the cause of the failure"
+        return Condition("RetentionApplied", "False", "NewestFailed", message)
+    if unjudged and not any(Why.NO_RULE in each.why for each in verdicts):
+        message = (
+            f"the rules are not applied to {len(unjudged)} VolumeBackups of volumes that are gone or not selected, such"
+            f" as {min(each.name for each in unjudged)}; delete them, or set their spec.hold to keep them"
+        )
+        return Condition("RetentionApplied", "False", "VolumesNotSelected", message)
+    return Condition("RetentionApplied", "True", "Applied", "no VolumeBackup is left that the rules do not keep")
+
+
+def backups_lost(names: Sequence[str]) -> Condition:
+    message = (
+        f"Completed, but missing from the bank, damaged, or not readable with its keys: {', '.join(names[:5])}."
+        " `cinderbank bank check BACKUP_ID --level full` shows what is lost, and withdraws the report of damage"
+        " if the backup is intact; delete the VolumeBackups whose data is lost"
+    )
+    return Condition("RetentionApplied", "False", "BackupLost", message)
+
+
+def runs_missed(memory: RunMemory, count: int) -> str:
+    last = memory.last_missed_at
+    until = "" if last is None else f", the last before or at {_time(last)}"
+    return f"{count} scheduled runs were missed{until}"
+
+
+def clock_was_ahead(until: datetime) -> str:
+    return (
+        f"the schedule had been evaluated up to {_time(until)}, which is far in the future: the operator's clock"
+        " was wrong, or is wrong now; the schedule is evaluated from now on again"
+    )
+
+
+def _time(at: datetime | None) -> str:
+    return "none" if at is None else at.strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyState:
+    """A policy and its backups at the start of a tick."""
+
+    key: Key
+    raw: Raw
+    before: VolumeBackupPolicyStatus
+    children: Sequence[Child]
+    since: datetime
+    """When the policy was created."""
+    now: datetime
+    rpo: timedelta | None
+
+
+@dataclass(frozen=True, slots=True)
+class Tick(PolicyState):
+    """A policy whose spec is valid."""
+
+    spec: VolumeBackupPolicySpec
+    project: Project
+    bank_refusal: CinderbankError | None = None
+    """Set if its bank is read-only. The policy then creates and deletes no backups, and does everything else."""
+
+
+@dataclass(frozen=True, slots=True)
+class Checks:
+    """The state of spec.verify after a tick."""
+
+    status: VerifyStatus | None
+    checked: facts.Condition
+    is_running: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Recalled:
+    """What the bank has of a policy beside its VolumeBackups."""
+
+    left: Left | None = None
+    """None until the bank is searched."""
+    is_reading: bool = False
+    """True if the next tick continues the search."""
+    is_alone: bool = False
+    """True if no other cluster can count on the adopted backups."""
+    adopted: int = 0
+    error: CinderbankError | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """What a tick has done, for the status."""
+
+    memory: RunMemory
+    next_at: datetime
+    left_out: int | None = None
+    """Number of volumes that a run which ended at this tick has skipped; None if no run has ended."""
+    not_made: facts.Condition | None = None
+    """The condition BackupsMade, if a run ended at this tick and could not create all its backups."""
+    verdicts: tuple[Verdict, ...] | None = None
+    """The decisions of retention; None if it did not run, because a run is active or the rules are invalid."""
+    lost: Sequence[str] = ()
+    """Names of Completed backups that the bank does not have, or has damaged."""
+    retention_error: CinderbankError | None = None
+    more: bool = False
+    """True if there is more to delete."""
+    unprotected: Sequence[VolumeFacts] | None = None
+    drilled: facts.Condition | None = None
+    """The condition Drilled; None without spec.drill."""
+    coverage: Coverage = field(default_factory=Coverage)
+    repeat_at: datetime | None = None
+    was_repeat: bool = False
+    """True if the run that ended at this tick was a repeat."""
+    drills: DrillCounts | None = None
+    checks: Checks | None = None
+    recalled: Recalled | None = None
+    gone: Mapping[VolumeId, datetime] | None = None
+    """Since when each volume is gone whose backups will expire. Both are None if retention did not get so far."""
+    not_owned: Mapping[str, str] = field(default_factory=dict)
+    """Why backups that no rule keeps stay for their owner, by name."""
+
+
+def build_status(
+    tick: Tick, outcome: Outcome, selection: Selection, standing: Standing | None = None
+) -> tuple[VolumeBackupPolicyStatus, datetime | None]:
+    """Returns the status, and when RPOMet turns False without a new backup."""
+    standing = standing or Standing(tick.children, newest_good(tick.children))
+    before, newest = tick.before, newest_good(standing.children)
+    volumes, coverage = selection.volumes, outcome.coverage
+    conditions = _health(tick, outcome, selection, standing)
+    unseen = (VolumeFacts(volume_id, claim, "", 0) for volume_id, claim in selection.unseen.items())
+    owed = [*volumes, *coverage.lost, *unseen] if volumes else []
+    met, turns_at = _rpo(tick, owed, standing)
+    if met is not None:
+        conditions.append(met)
+    retention = _retention(tick, outcome, conditions)
+    if outcome.drilled is not None:
+        conditions.append(outcome.drilled)
+    if outcome.checks is not None:
+        conditions.append(outcome.checks.checked)
+    ends = [before.last_success_time, *(child.ended_at for child in newest.values())]
+    status = before.model_copy(
+        update={
+            "observed_generation": tick.raw["metadata"].get("generation", 0),
+            "conditions": merged(tick.raw, conditions, tick.now),
+            "next_run_time": outcome.next_at,
+            "next_repeat_time": outcome.repeat_at,
+            "last_success_time": max((each for each in ends if each is not None), default=None),
+            "volumes_selected": len(volumes),
+            "volumes_covered": sum(volume.id in newest for volume in volumes),
+            "volumes": _worst_first(volumes, newest),
+            "oldest_recovery_point": _oldest(tick, owed, standing.points),
+            "lost_volumes": _worst_first(coverage.lost, newest) or None,
+            "released_volume_ids": tuple(sorted(coverage.released)[:MOST_RELEASED]) or None,
+            "observed_selector": tick.spec.volumes.digest(),
+            "drills": outcome.drills,
+            "verify": outcome.checks and outcome.checks.status,
+            "retention": retention,
+            **_past(outcome),
+            "unprotected": _unprotected(outcome.unprotected),
+        }
+    )
+    return status.remembering(outcome.memory), turns_at
+
+
+def _past(outcome: Outcome) -> dict[str, object]:
+    """Returns the fields about earlier backups and gone volumes, as far as this tick knows them."""
+    found: dict[str, object] = {}
+    if outcome.gone is not None:
+        gone = (GoneVolume(volume_id=each, since_time=at) for each, at in sorted(outcome.gone.items()))
+        found["gone_volumes"] = tuple(gone) or None
+    if outcome.recalled is not None and (left := outcome.recalled.left) is not None:
+        times = [each.point_at.replace(microsecond=0) for each in left.ours]
+        earlier = EarlierBackups(
+            count=len(left.ours),
+            volumes=len({each.volume_id for each in left.ours}),
+            oldest_time=min(times, default=None),
+            newest_time=max(times, default=None),
+            unproven=left.unproven,
+        )
+        found["earlier_backups"] = earlier if left.ours or left.unproven else None
+    return found
+
+
+def _health(tick: Tick, outcome: Outcome, selection: Selection, standing: Standing) -> list[Condition]:
+    """Returns Ready, Reconciling and Stalled, by the worst finding, and the conditions about the last backups."""
+    selected = {each.id for each in selection.volumes}
+    succeeded, needs_person = backups_succeeded(standing.children, selected, outcome.repeat_at)
+    others = [succeeded, *([consistent(standing.children, selected)] if tick.spec.template.spec.hooks else [])]
+    not_made, group = outcome.not_made, tick.spec.group
+    if outcome.left_out is None or outcome.was_repeat:
+        not_made = not_made or _previous(tick.before, "BackupsMade")
+    silent = [c.name for c in tick.children if c.no_status_since and tick.now - c.no_status_since > NO_STATUS_LIMIT]
+    found: tuple[Condition, ...]
+    usual = volumes_selected(tick.spec, selection, outcome.left_out or 0)
+    if not_made is not None and selected:
+        found = (*stalled(not_made.reason, not_made.message), not_made)
+    elif silent:
+        message = f"the status of {len(silent)} VolumeBackups was never written; see the Events of {min(silent)}"
+        found = stalled("BackupsNotStarted", message)
+    elif not selection.claims_cut and (gap := not_covered(selection, outcome.coverage)):
+        found = stalled(*gap)
+    elif usual[0].status != "True":
+        found = usual
+    elif standing.error is not None:
+        found = blocked(standing.error)
+    elif needs_person:
+        found = stalled(succeeded.reason, succeeded.message)
+    elif group is not None and group.consistency != "Preferred" and not tick.spec.template.spec.hooks:
+        found = stalled("NotOneMoment", f"spec.group.consistency is {group.consistency}, but {NOT_ONE_MOMENT}")
+    elif bad := [each for each in others if each.status == "False"]:
+        found = ready(bad[0].reason, f"{bad[0].message}. {usual[0].message}")
+    else:
+        found = usual
+    found = found if tick.bank_refusal is None else blocked(tick.bank_refusal)
+    if group is None:
+        return [*found, *others]
+    moment = replace(others[-1], type="OneMoment")
+    if not tick.spec.template.spec.hooks:
+        moment = Condition("OneMoment", "False", "NotOneMoment", NOT_ONE_MOMENT)
+    return [*found, *others, moment]
+
+
+def _rpo(
+    about: PolicyState, volumes: Sequence[VolumeFacts], standing: Standing
+) -> tuple[Condition | None, datetime | None]:
+    """Returns RPOMet, which is True only if each volume can be restored, and when it turns False."""
+    if about.rpo is None:
+        return None, None
+    verdict = judge_rpo(about.rpo, volumes, standing.points, about.now, about.since)
+    if verdict is None or not verdict.met:
+        return rpo_met(verdict), None if verdict is None else verdict.turns_at
+    found, without = rpo_met(verdict), {each.id for each in volumes} - standing.points.keys()
+    if lost := sorted(c.name for c in standing.children if c.state is ChildState.LOST and c.volume_id in without):
+        found = Condition("RPOMet", "False", "BackupLost", backups_lost(lost).message)
+        if standing.error is not None:  # the backups may be whole, so nobody must be told to delete them
+            found = Condition("RPOMet", "False", standing.error.reason, standing.error.message)
+    elif without:
+        message = (
+            f"{len(without)} of {len(volumes)} volumes wait for their first complete backup, such as {min(without)}"
+        )
+        found = Condition("RPOMet", "Unknown", "NoBackupYet", message)
+    elif not standing.is_proven:
+        found = Condition("RPOMet", "Unknown", "NotConfirmed", "the bank has not confirmed the newest backups yet")
+    return found, verdict.turns_at
+
+
+def _oldest(about: PolicyState, volumes: Sequence[VolumeFacts], points: Mapping[VolumeId, Child]) -> datetime | None:
+    return min((counted_from(each, points.get(each.id), about.since) for each in volumes), default=None)
+
+
+def remembered_volumes(about: PolicyState) -> list[VolumeFacts]:
+    """Returns the volumes of a policy that cannot list them: those in its status and, if that list is cut, its last run."""
+    before = about.before
+    found = {
+        each.volume_id: VolumeFacts(VolumeId(each.volume_id), each.name or "", "", 0, created_at=each.created_time)
+        for each in (*before.volumes, *(before.lost_volumes or ()))
+    }
+    if before.volumes_selected > len(before.volumes):
+        for child in about.children:
+            if child.run_at == before.last_run_at:
+                found.setdefault(child.volume_id, VolumeFacts(child.volume_id, "", "", 0))
+    return list(found.values())
+
+
+def blocked_status(
+    about: PolicyState, error: CinderbankError, *, human: bool, standing: Standing | None = None
+) -> tuple[VolumeBackupPolicyStatus, datetime | None]:
+    """Returns the status of a policy that cannot work now, and when RPOMet turns False without a new backup.
+    RetentionApplied is left out, as it may no longer be true. RPOMet is judged by what is known, as it matters most
+    during an outage."""
+    before, known = about.before, remembered_volumes(about)
+    standing = standing or Standing(about.children, newest_good(about.children))
+    conditions = [*(stalled(error.reason, error.message) if human else retrying(error))]
+    # An outage of the cloud does not change these.
+    for type_ in ("BackupsMade", "Drilled", "Checked"):
+        if (previous := _previous(before, type_)) is not None:
+            conditions.append(previous)
+    met, turns_at = _rpo(about, known, standing) if known else _rpo_without_volumes(about)
+    if met is not None:
+        conditions.append(met)
+    changes = {
+        "observed_generation": about.raw["metadata"].get("generation", 0),
+        "conditions": merged(about.raw, conditions, about.now),
+        "oldest_recovery_point": _oldest(about, known, standing.points),
+    }
+    return before.model_copy(update=changes), turns_at
+
+
+def failed_status(raw: Raw, error: CinderbankError, now: datetime) -> Raw:
+    """Returns the status of a policy whose tick has raised `error`. Only the conditions change, as the rest may be what
+    has failed; none stays True."""
+    before = VolumeBackupPolicyStatus.readable(raw.get("status"))
+    conditions = {each.type: each for each in blocked(error)}
+    doubt = "the work on the policy fails; condition Ready says why"
+    for each in before.conditions or ():
+        unknown = Condition(each.type, "Unknown", "NotConfirmed", doubt)
+        conditions.setdefault(each.type, each.to(Condition) if each.status == "False" else unknown)
+    if "RPOMet" in conditions and conditions["RPOMet"].status != "False" and is_late(raw, now):
+        conditions["RPOMet"] = Condition("RPOMet", "False", "TooOld", f"no recent backup is known: {doubt}")
+    return {
+        **(raw.get("status") or {}),
+        "observedGeneration": raw["metadata"].get("generation", 0),
+        "conditions": [each.dump() for each in merged(raw, conditions.values(), now)],
+    }
+
+
+def _rpo_without_volumes(about: PolicyState) -> tuple[facts.Condition | None, datetime | None]:
+    if about.rpo is None:
+        return None, None
+    if (previous := _previous(about.before, "RPOMet")) is not None and previous.status == "False":
+        return previous, None
+    if about.now - about.since > about.rpo:
+        message = "the volumes could not be listed since the policy was created; condition Ready says why"
+        return Condition("RPOMet", "False", "TooOld", message), None
+    return None, about.since + about.rpo
+
+
+def _retention(tick: Tick, outcome: Outcome, conditions: list[facts.Condition]) -> RetentionStatus | None:
+    """Returns the retention status and adds the condition RetentionApplied. While a run is active both stay as they
+    were."""
+    if outcome.retention_error is not None:
+        error = outcome.retention_error
+        conditions.append(Condition("RetentionApplied", "False", error.reason, error.message))
+    elif outcome.lost and not tick.spec.retention.dry_run:
+        conditions.append(backups_lost(outcome.lost))
+    elif outcome.not_owned:
+        conditions.append(_not_owned(outcome.not_owned, tick))
+    elif outcome.verdicts is not None:
+        dry_run = tick.spec.retention.dry_run
+        judged = {each.child.volume_id for each in outcome.verdicts}.union(outcome.coverage.lines, outcome.gone or ())
+        others = (each for each in tick.children if each.volume_id not in judged)
+        unjudged = [each for each in others if each.state is ChildState.GOOD and not each.hold]
+        applied = retention_applied(outcome.verdicts, dry_run=dry_run, unjudged=unjudged)
+        conditions.append(_with_earlier(applied, tick, outcome) if applied.status == "True" else applied)
+    elif (previous := _previous(tick.before, "RetentionApplied")) is not None:
+        conditions.append(previous)
+    if outcome.verdicts is None:
+        return tick.before.retention or RetentionStatus(kept=0, to_delete=0)
+    kept = sum(1 for each in outcome.verdicts if each.kept)
+    return RetentionStatus(
+        kept=kept,
+        to_delete=len(outcome.verdicts) - kept,
+        preview=tuple(_judgement(each) for each in outcome.verdicts[:MAX_LISTED]),
+    )
+
+
+def _not_owned(refusals: Mapping[str, str], tick: Tick) -> Condition:
+    name = max(refusals)
+    message = f"{len(refusals)} backups stay although no rule keeps them, such as {name}: {refusals[name]}"
+    if tick.spec.retention.adopt != "Prune":
+        message += ". If this namespace replaces their owner, set spec.retention.adopt to Prune"
+    return Condition("RetentionApplied", "False", NOT_OWNER, message)
+
+
+def _with_earlier(applied: Condition, tick: Tick, outcome: Outcome) -> Condition:
+    """Returns `applied`, which is True, unless the bank has backups of the policy that the rules do not reach."""
+    recalled, adopt = outcome.recalled, tick.spec.retention.adopt
+    verdicts = outcome.verdicts or ()
+    if recalled is None or not tick.spec.retention.has_rules:
+        return applied
+    if recalled.error is not None:
+        return Condition(applied.type, "False", recalled.error.reason, recalled.error.message)
+    if recalled.left is None:
+        return Condition(applied.type, "Unknown", "SearchingBank", "the bank is searched for earlier backups")
+    if count := len(recalled.left.ours):
+        message = (
+            f"{count} backups of this policy in the bank have no VolumeBackup, so the rules do not apply to them; "
+        )
+        if adopt is None:
+            message += "spec.retention.adopt makes VolumeBackups of them"
+        elif recalled.adopted:
+            message += "they are being adopted"
+        else:
+            message += "other VolumeBackups have their names. `cinderbank bank delete` deletes a backup"
+        return Condition(applied.type, "False", "EarlierBackups", message)
+    if count := sum(Why.ADOPTED in each.why for each in verdicts):
+        until = "whoever made them has missed a scheduled run"
+        if adopt != "Prune":
+            until = "spec.retention.adopt is Prune; before that, set spec.hold on those that were held"
+        return Condition(applied.type, "False", "AdoptedKept", f"{count} adopted backups are kept until {until}")
+    if count := recalled.left.unproven:
+        message = (
+            f"{count} backups in the bank may be of this policy, but do not show it, so they stay;"
+            " `cinderbank bank ls` lists them, and `cinderbank bank delete` deletes one"
+        )
+        return Condition(applied.type, "False", "EarlierBackups", message)
+    return applied
+
+
+def _previous(before: VolumeBackupPolicyStatus, type_: str) -> facts.Condition | None:
+    found = condition_of(before.conditions, type_)
+    return None if found is None else found.to(facts.Condition)
+
+
+def _judgement(verdict: Verdict) -> Judgement:
+    child, why = verdict.child, tuple(map(str, verdict.why))
+    return Judgement(name=child.name, recovery_point=child.point_at, kept=verdict.kept, why=why)
+
+
+def _worst_first(volumes: Sequence[VolumeFacts], newest: dict[VolumeId, Child]) -> tuple[PolicyVolume, ...]:
+    points = {volume.id: newest[volume.id].point_at for volume in volumes if volume.id in newest}
+    without = sorted((each for each in volumes if each.id not in points), key=lambda each: each.id)
+    others = sorted((each for each in volumes if each.id in points), key=lambda each: (points[each.id], each.id))
+    return tuple(_volume(volume, points.get(volume.id)) for volume in [*without, *others][:MAX_LISTED])
+
+
+def _volume(volume: VolumeFacts, point_at: datetime | None) -> PolicyVolume:
+    name = clipped(volume.name, 255) or None
+    created_at = volume.created_at if point_at is None else None
+    return PolicyVolume(volume_id=volume.id, name=name, recovery_point=point_at, created_time=created_at)
+
+
+def _unprotected(found: Sequence[VolumeFacts] | None) -> Unprotected | None:
+    if found is None:
+        return None
+    listed = sorted(found, key=lambda volume: volume.id)[:MAX_LISTED]
+    return Unprotected(count=len(found), volumes=tuple(_volume(each, None) for each in listed))

@@ -1,0 +1,1 @@
+"""Reconciles PVCs: the volume populator."""

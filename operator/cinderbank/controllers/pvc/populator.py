@@ -1,0 +1,292 @@
+"""Fills the PersistentVolumeClaims whose dataSourceRef names a VolumeBackupPolicy. restore/pvc/populator.py has the rules.
+
+Only claims that wait are remembered, and each tick reads its objects again. The restore has the uid of its claim as its
+name, so a late view or a restart creates no second one. It has no labels: neither a policy nor a GitOps tool takes it
+for one of its own.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import threading
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Any
+from urllib.parse import quote
+
+from cinderbank.api.view import VolumeBackupPolicy, VolumeRestore, or_empty, stored
+from cinderbank.api.volume_backup_policy import PolicyRestore
+from cinderbank.controllers.context.clients import Context
+from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone
+from cinderbank.facts import Warned
+from cinderbank.kube.objects import CLAIM, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
+from cinderbank.kube.paths import claim_path, collection_path, object_path
+from cinderbank.kube.pvc.client import claim_facts
+from cinderbank.kube.pvc.driver_options import PROVISIONERS
+from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
+from cinderbank.model import API_VERSION, GROUP, kubernetes_time
+from cinderbank.policy.volume_selection import trigger_digest
+from cinderbank.restore.pvc.populator import WATCHED_SECONDS, Claim, Filler, Observed, Provisioning, decide
+from cinderbank.restore.pvc_state import ClaimMode
+from cinderbank.runs import intents
+from cinderbank.runs.pvc.interface import CSI_DRIVER, ReclaimPolicy
+from cinderbank.runs.stall import QUEUES
+from cinderbank.runs.state import Phase
+
+log = logging.getLogger(__name__)
+
+CLAIM_LIST = f"{CLAIM}List"
+"""The kind of the keys whose work is `Populator.poll`."""
+POLL_SECONDS = 120.0
+CONFLICT_SECONDS = 1.0
+ASKED = f"{GROUP}/fill-digest"
+ATTEMPT = f"{GROUP}/fill-attempt"
+PROVISIONER = "volume.kubernetes.io/storage-provisioner"
+"""Kubernetes sets it on a claim when it is time to provision."""
+
+
+@dataclass(slots=True)
+class _Waiting:
+    policy: str = ""
+    version: str = ""
+    attempt: int = 1
+    """The number of its next restore. A restart between two restores only shortens the delays."""
+
+
+class Populator:
+    """Thread-safe, and has no thread: `wake` requests the work of a key. `is_watched` is true for a namespace whose
+    claims reach `see` by a watch."""
+
+    def __init__(self, context: Context, wake: Callable[[Key], None], is_watched: Callable[[str], bool]) -> None:
+        self._context = context
+        self._wake = wake
+        self._is_watched = is_watched
+        self._waiting: dict[str, dict[Key, _Waiting]] = {}
+        """By namespace, as are the policies."""
+        self._policies: dict[str, dict[Key, int]] = {}
+        self._lock = threading.RLock()
+
+    # What changes.
+
+    def see(self, raw: Raw) -> None:
+        """Takes an object of any kind, also one that is gone. Sends no request."""
+        key = key_of(raw)
+        with self._lock:
+            if key.kind == CLAIM:
+                self._see_claim(key, raw)
+            elif key.kind == VOLUME_RESTORE:
+                self._see_restore(key, VolumeRestore(raw))
+            elif key.kind == VOLUME_BACKUP_POLICY:
+                self._see_policy(key, VolumeBackupPolicy(raw).metadata.generation)
+
+    def forget(self, key: Key) -> None:
+        with self._lock:
+            for index in (self._waiting, self._policies):
+                if index.get(key.namespace, {}).pop(key, None) is not None and not index[key.namespace]:
+                    del index[key.namespace]
+
+    def poll(self, namespace: str) -> float | None:
+        """Lists the claims of a namespace that has a policy and no watch. Returns the seconds until the next call."""
+        if namespace not in self._policies:
+            return None
+        if not self._is_watched(namespace):
+            try:
+                for raw in self._context.api.list_all(claim_path(namespace)):
+                    self.see({**raw, "kind": CLAIM})
+            except (Forbidden, SourceGone) as error:
+                log.debug("the claims of namespace %s cannot be listed: %s", namespace, error.message)
+        return POLL_SECONDS
+
+    def _see_claim(self, key: Key, raw: Raw) -> None:
+        claim = claim_of(raw)
+        if claim is None or not (claim.waits or self._knows(key)):
+            return
+        known, version = self._remember(key), raw["metadata"]["resourceVersion"]
+        if known.version != version:
+            known.policy, known.version = claim.policy, version
+            self._wake(key)
+
+    def _see_restore(self, key: Key, restore: VolumeRestore) -> None:
+        claim = _owner(key, restore)
+        if claim is not None and (self._knows(claim) or restore.status.phase != Phase.COMPLETED):
+            self._wake(claim)
+
+    def _see_policy(self, key: Key, generation: int) -> None:
+        policies = self._policies.setdefault(key.namespace, {})
+        if policies.get(key) == generation:
+            return
+        policies[key] = generation
+        self._wake(Key(CLAIM_LIST, key.namespace, "", ""))
+        for claim, known in self._waiting.get(key.namespace, {}).items():
+            if known.policy == key.name:
+                self._wake(claim)
+
+    def _knows(self, key: Key) -> bool:
+        return key in self._waiting.get(key.namespace, ())
+
+    def _remember(self, key: Key) -> _Waiting:
+        with self._lock:
+            return self._waiting.setdefault(key.namespace, {}).setdefault(key, _Waiting())
+
+    # One tick for one claim.
+
+    def reconcile(self, key: Key) -> float | None:
+        """Returns the seconds until the next tick. Raises what requests to the API server raise."""
+        api = self._context.api
+        # The restores are read before the claim: if one has completed, the claim is seen with its volume.
+        peers = self._context.claim_restores.of_claim(key.namespace, key.name).values()
+        # One that has completed may clean up for years: Glance keeps an image that has a clone.
+        going = (each for each in peers if not each.is_final and each.outcome != Phase.COMPLETED)
+        others = sorted(each.name for each in going if each.name != key.uid)
+        restore = api.get(object_path(VOLUME_RESTORE, key.namespace, key.uid))
+        raw = api.get(claim_path(key.namespace, key.name))
+        claim = claim_of(raw) if raw is not None and raw["metadata"]["uid"] == key.uid else None
+        if raw is None or claim is None:
+            self.forget(key)  # Kubernetes deletes its restore
+            return None
+        known = self._remember(key)
+        known.policy = claim.policy
+        filler = None if restore is None else _filler(key, VolumeRestore(restore))
+        seen, spec = Observed(self._context.clock.now(), claim, filler, others=tuple(others)), None
+        if claim.waits and (policy := api.get(object_path(VOLUME_BACKUP_POLICY, key.namespace, claim.policy))):
+            spec = restore_spec(key, VolumeBackupPolicy(policy))
+            seen = replace(seen, asked=_digest(spec))
+        if claim.waits and filler is None:
+            seen = replace(seen, provisioning=self._provisioning(claim, raw))
+        decision = decide(seen)
+        for note in decision.notes:
+            self._say(key, note.reason, note.message, warning=note.is_warning)
+        try:
+            if decision.creates and spec is not None:
+                self._create(key, claim, spec, known.attempt)
+            elif decision.deletes and restore is not None:
+                # Only as it was read: it may have begun to bind since.
+                uid, version = restore["metadata"]["uid"], restore["metadata"]["resourceVersion"]
+                api.delete(object_path(VOLUME_RESTORE, key.namespace, key.uid), uid, version)
+                known.attempt = decision.next_attempt
+        except Conflict:
+            return CONFLICT_SECONDS
+        except (Forbidden, InvalidSpec, SourceGone) as error:  # a quota, a webhook, or a CRD of an earlier release
+            message = f"the API server refuses a request for VolumeRestore {key.uid}; it is repeated: {error.message}"
+            self._say(key, "RestoreRefused", message, warning=True)
+            return WATCHED_SECONDS
+        if decision.seconds is None:
+            self.forget(key)
+        return decision.seconds
+
+    def _provisioning(self, claim: Claim, raw: Raw) -> Provisioning | None:
+        if not claim.storage_class:
+            return Provisioning(CSI_DRIVER)
+        path = f"/apis/storage.k8s.io/v1/storageclasses/{quote(claim.storage_class, safe='')}"
+        with suppress(Forbidden):  # with the rights of an earlier release
+            found = self._context.api.get(path)
+            if found is None:
+                return None
+            return Provisioning(_driver(found["provisioner"]), found.get("volumeBindingMode") == "WaitForFirstConsumer")
+        return Provisioning(_driver(claim_facts(raw).annotations.get(PROVISIONER, "")))
+
+    def _create(self, key: Key, claim: Claim, spec: Raw, attempt: int) -> None:
+        metadata = {
+            "namespace": key.namespace,
+            "name": key.uid,
+            "annotations": {ASKED: _digest(spec), ATTEMPT: str(attempt)},
+            "ownerReferences": [{"apiVersion": "v1", "kind": CLAIM, "name": key.name, "uid": key.uid}],
+        }
+        body = {"apiVersion": API_VERSION, "kind": VOLUME_RESTORE, "metadata": metadata, "spec": spec}
+        self._context.api.create(collection_path(VOLUME_RESTORE, key.namespace), body)
+        message = f"VolumeRestore {key.uid} fills the claim, as VolumeBackupPolicy {claim.policy} says"
+        self._say(key, "Filling", message, warning=False)
+
+    def _say(self, key: Key, reason: str, message: str, *, warning: bool) -> None:
+        metadata = {"namespace": key.namespace, "name": key.name, "uid": key.uid}
+        about = {"apiVersion": "v1", "kind": CLAIM, "metadata": metadata}
+        self._context.events.say(about, reason, message, warning=warning)
+
+
+def claim_of(raw: Mapping[str, Any]) -> Claim | None:
+    """Reads a v1 PersistentVolumeClaim. None unless its dataSourceRef names a policy."""
+    source = (raw.get("spec") or {}).get("dataSourceRef") or {}
+    if (source.get("apiGroup"), source.get("kind")) != (GROUP, VOLUME_BACKUP_POLICY):
+        return None
+    found, namespace = claim_facts(raw), source.get("namespace") or ""
+    return Claim(
+        name=found.name,
+        policy=source["name"],
+        other_namespace="" if namespace == found.namespace else namespace,
+        volume_name=found.volume_name,
+        is_deleting=found.deleting,
+        storage_class=found.storage_class,
+        has_node=bool(found.selected_node),
+    )
+
+
+def restore_spec(claim: Key, policy: VolumeBackupPolicy) -> Raw:
+    """The spec of the restore that fills a claim. Nothing else of the policy need be valid."""
+    template, asked = policy.spec.template.spec, or_empty(policy.spec.restore, PolicyRestore)
+    tags = {CLAIM_NAMESPACE_TAG: claim.namespace, CLAIM_NAME_TAG: claim.name}
+    bank = {
+        "bankRef": {"name": (asked.bank_ref or template.bank_ref).name},
+        # As it is stored: a time that cannot be read must not mean the present.
+        "selector": _given(tags=tags, site=asked.site, asOf=stored(asked).get("asOf")),
+    }
+    target = {"name": claim.name, "mode": str(ClaimMode.RESERVE), "reclaimPolicy": str(ReclaimPolicy.INHERIT)}
+    return _given(
+        source={"bank": bank | _given(emptyIfNone=dict(stored(asked.empty_if_none)))},
+        cloudCredentialsRef=dict(stored(template.cloud_credentials_ref)),
+        target={"persistentVolumeClaim": target},
+        mappings=dict(stored(asked.mappings)),
+    )
+
+
+def _driver(provisioner: str) -> str:
+    return CSI_DRIVER if provisioner in PROVISIONERS else provisioner
+
+
+def _given(**fields: object) -> Raw:
+    return {name: value for name, value in fields.items() if value}
+
+
+def _digest(spec: Raw) -> str:
+    return trigger_digest(json.dumps(spec, sort_keys=True))
+
+
+def _owner(key: Key, restore: VolumeRestore) -> Key | None:
+    """The claim for which a restore was created here."""
+    owners = stored(restore.metadata).get("ownerReferences") or ()
+    name = next((each["name"] for each in owners if (each["kind"], each["uid"]) == (CLAIM, key.name)), None)
+    return (
+        None if name is None or ASKED not in restore.metadata.annotations else Key(CLAIM, key.namespace, name, key.name)
+    )
+
+
+def _filler(claim: Key, restore: VolumeRestore) -> Filler:
+    metadata, status, outcome = restore.metadata, restore.status, restore.status.outcome
+    attempt, stalled = metadata.annotations.get(ATTEMPT, ""), restore.condition("Stalled")
+    problem = None
+    if restore.holds("Stalled"):
+        problem = Warned(stalled.reason, stalled.message)
+    elif outcome is None and status.failures and (error := status.last_error) and error.reason not in QUEUES:
+        problem = Warned(error.reason, error.message)
+    resolved = status.resolved
+    warnings = (each for part in (resolved, status.placement) if part is not None for each in part.warnings)
+    content = "an empty volume, as the bank has no backup of it" if status.is_empty else "its volume"
+    if resolved is not None and not status.is_empty:
+        content = (
+            f"the data of {kubernetes_time(resolved.snapshot_at)}: backup {resolved.backup_id} of site {resolved.site}"
+        )
+    return Filler(
+        name=metadata.name,
+        is_ours=_owner(Key(VOLUME_RESTORE, claim.namespace, metadata.name, metadata.uid), restore) == claim,
+        asked=metadata.annotations.get(ASKED, ""),
+        attempt=int(attempt) if attempt.isdecimal() and len(attempt) < 10 else 1,
+        persistent_volume=intents.persistent_volume_name(metadata.uid),
+        is_binding=status.swap is not None or any(each.step == intents.PERSISTENT_VOLUME for each in status.intents),
+        is_deleting=restore.is_deleting,
+        outcome=outcome.phase if outcome else "",
+        ended_at=outcome.at if outcome and outcome.final else None,
+        problem=problem,
+        warnings=tuple(Warned(each.reason, each.message) for each in warnings),
+        content=content,
+    )

@@ -1,0 +1,1 @@
+"""Reconciles VolumeBackups and VolumeRestores."""

@@ -1,0 +1,583 @@
+"""Reconciles VolumeBackups and VolumeRestores: opens their cloud and bank, and runs one tick."""
+
+from __future__ import annotations
+
+import logging
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Any, ClassVar, cast
+
+from cinderbank.api.compat import has_ranges_as_objects
+from cinderbank.api.run_status import RunStatus
+from cinderbank.api.view import VolumeBackup, VolumeRestore
+from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
+from cinderbank.api.volume_restore import LostRanges, VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.backup.freeze_hooks import holds_freeze
+from cinderbank.backup.quota import backup_standings
+from cinderbank.backup.reconcile import BACKUP, has_turn, is_committed
+from cinderbank.backup.set_rules import SetContext
+from cinderbank.backup.sets import Stage
+from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy
+from cinderbank.bank.layout import is_backup_id, is_site, is_uuid
+from cinderbank.controllers.backup_origins import earlier_of, home_of, maker_tags
+from cinderbank.controllers.bank.recovery_points import forget_point
+from cinderbank.controllers.context.clients import Cloud, Context, OpenBank, claims_refusal, sharing_transfers
+from cinderbank.controllers.context.orphans import PATIENCE
+from cinderbank.controllers.context.set_index import SetOf
+from cinderbank.controllers.ownership import Ownership, asks_to_adopt
+from cinderbank.controllers.runs.devices import KubeDevices
+from cinderbank.controllers.runs.unavailable_bank import ClosedBank, works_without_bank
+from cinderbank.errors import (
+    AuthRefused,
+    BrokenInvariant,
+    CinderbankError,
+    Conflict,
+    Forbidden,
+    InvalidSpec,
+    Permanent,
+    SourceGone,
+    Unavailable,
+)
+from cinderbank.facts import BackupId, Named, PointKey, VolumeId
+from cinderbank.kube.client import is_torn_down
+from cinderbank.kube.hooks import PodHooks
+from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw
+from cinderbank.kube.paths import object_path
+from cinderbank.kube.pvc.client import KubeClaims, VolumeHandles
+from cinderbank.kube.status_writer import KubeRecords
+from cinderbank.kube.work_queue import LONGEST_RETRY_SECONDS
+from cinderbank.lineage import NOT_OWNER
+from cinderbank.model import FINALIZER
+from cinderbank.policy.adoption import Home
+from cinderbank.ports.bank import Bank
+from cinderbank.restore.pvc_state import Undone
+from cinderbank.restore.quota import restore_standings
+from cinderbank.restore.reconcile import RESTORE
+from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreRequest, SwapContext
+from cinderbank.runs import intents
+from cinderbank.runs.reconcile import Kind, TickResult, tick, tick_blocked
+from cinderbank.runs.retry import NO_TRANSFER_SLOT
+from cinderbank.runs.state import Identity, M, Memory, Phase, Record, Transport
+from cinderbank.runs.steps import Idle, Offline, Records, TickContext
+
+log = logging.getLogger(__name__)
+
+SILENT_STEPS = frozenset({"", "Wait", "Idle"})
+CLEAN_UP_TURN = timedelta(minutes=5)
+"""A clean-up that takes longer does not delay the next backup any more."""
+REFUSAL_SHOWN = timedelta(minutes=2)
+
+
+class Reconciler(ABC):
+    """The reconciler of one kind: VolumeBackup or VolumeRestore."""
+
+    kind: ClassVar[Kind[Any]]
+    spec: ClassVar[type[VolumeBackupSpec] | type[VolumeRestoreSpec]]
+    status: ClassVar[type[RunStatus]]
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._handles = VolumeHandles()
+        # A key is never worked on by two threads at once, so what is kept by uid needs no lock.
+        self._processed: dict[str, int] = {}
+        self._reached: dict[str, bool] = {}
+        """The objects whose cloud could be opened at the last tick, and whether their bank could."""
+        self._opened: dict[str, tuple[Cloud, OpenBank | None]] = {}
+        """Cloud and bank of each object that is worked on, by uid: its Secrets may be deleted with it."""
+        self._opened_nodes: dict[str, Cloud] = {}
+
+    def forget(self, key: Key) -> None:
+        self._opened.pop(key.uid, None)
+        self._opened_nodes.pop(key.uid, None)
+        self._processed.pop(key.uid, None)
+        self._reached.pop(key.uid, None)
+        self._leave(key)
+
+    def _leave(self, key: Key) -> None:
+        self._context.turns.quota.forget(key, self._context.clock.now())
+        self._context.turns.leave(key)
+
+    def see(self, key: Key, raw: Raw) -> None:
+        """Puts a new object into its line before any tick, so that the order does not depend on which tick is first."""
+        with suppress(InvalidSpec):  # its tick reports that
+            spec, memory = self.spec.read(raw.get("spec"), "spec"), self.status.remembered(raw.get("status"))
+            if not self._context.turns.quota.knows(key):  # otherwise its last tick knew more than the watch
+                self._reserve(key, raw, self.request(key, spec, Named(BackupId(""), ""), lambda: False), memory)
+            self._line_up(key, raw, memory)
+
+    def _reserve(self, key: Key, raw: Raw, request: Any, memory: Any, project: str = "") -> None:
+        """Tells the other runs of the project what this one holds of the quota, and what it still needs."""
+        quota, now = self._context.turns.quota, self._context.clock.now()
+        if memory.outcome is not None and memory.outcome.final:
+            quota.forget(key, now)
+            return
+        standings = backup_standings if key.kind == VOLUME_BACKUP else restore_standings
+        found = standings(request, memory, now, project or memory.project or "")
+        quota.see(key, found, now, raw["metadata"].get("creationTimestamp", ""))
+
+    def _line_up(self, key: Key, raw: Raw, memory: Memory, raised: CinderbankError | None = None) -> None:
+        """A backup keeps its turn while it has resources in the cloud, a restore until its data has left the bank. Any
+        other object lets the next one pass while it has an error. A Conflict of a status write does not count."""
+        outcome = memory.outcome
+        has_created = has_turn(memory) if isinstance(memory, BackupMemory) else intents.has_created(memory)
+        recorded = memory.last_error if memory.failures else None
+        error = recorded if raised is None or isinstance(raised, Conflict) else raised
+        stays = error is None or error.reason == NO_TRANSFER_SLOT
+        if not isinstance(memory, BackupMemory):
+            last = intents.WRITTEN if memory.transport is Transport.DEVICE else intents.VOLUME
+            reads_nothing = memory.source is None and memory.claim is not None
+            stays = stays and outcome is None and not (reads_nothing or intents.made_something(memory, last))
+        elif outcome is not None:
+            stays = has_created and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEAN_UP_TURN
+        elif is_in_set(raw) and (memory.set is None or memory.set.stage is not Stage.DONE):
+            stays = False  # it may wait for the quota of those behind it
+        else:
+            stays = stays or has_created
+        if stays:
+            self._context.turns.enter(key, raw, has_turn=has_created)
+            if is_committed(memory) and memory.transport is Transport.DEVICE:
+                self._context.turns.detaches(key)
+        else:
+            self._context.turns.leave(key)
+
+    @abstractmethod
+    def named(self, namespace: str, spec: Any, memory: Any) -> Named:
+        """Returns the bank, and for a restore also the backup. Raises CinderbankError if it cannot be found now."""
+
+    @abstractmethod
+    def request(self, key: Key, spec: Any, named: Named, torn_down: Callable[[], bool]) -> Any:
+        """Returns the request of the user. `torn_down` tells whether the namespace or the CRD is being deleted.
+        Deleting one is no request to delete backups or volumes, so these are kept. It is called only if deleting the
+        object would delete them."""
+
+    def recalled(self, key: Key, raw: Raw, spec: Any, memory: Any) -> dict[str, Any]:
+        """Returns the fields of the request that are not in the spec. The bank is open. Raises CinderbankError."""
+        return {}
+
+    def reconcile(self, key: Key, raw: Raw) -> float | None:
+        """Runs one tick; returns the seconds until the next one. Raises InvalidSpec if the status has a value that we
+        must know and cannot read."""
+        started_at = time.monotonic()
+        identity = identity_of(raw)
+        if identity.deleting and not identity.has_finalizer:
+            self.forget(key)
+            return None
+        with suppress(Forbidden):  # without the right to read the namespace, clean up as usual
+            if identity.deleting and self._is_torn_down(key, raw, PATIENCE):
+                self._context.left.keep(raw)
+                self.records(key, raw).remove_finalizer()
+                return None
+        try:
+            memory: Any = self.status.remembered(raw.get("status"))
+            spec = self.spec.read(raw.get("spec"), "spec")
+        except InvalidSpec:
+            self._leave(key)
+            raise
+
+        def request() -> Any:
+            return self.request(key, spec, named, lambda: identity.deleting and self._is_torn_down(key, raw))
+
+        records = self.records(key, raw)
+        named = Named(memory.backup_id or BackupId(""), "")
+        if not identity.deleting and self._rests(raw, Record(identity, request(), memory)):
+            self.forget(key)
+            return None
+        try:
+            named = self.named(key.namespace, spec, memory)
+            world = self._world(key, raw, spec, named.bank_name, records, memory)
+            recalled = self.recalled(key, raw, spec, memory)
+        except CinderbankError as error:
+            self._reached.pop(key.uid, None)
+            offline = Offline(records, self._context.clock)
+            record = Record(identity, request(), memory)
+            result = tick_blocked(self.kind, record, offline, error)
+            self._reserve(key, raw, record.request, result.memory)
+            self._line_up(key, raw, result.memory, error)
+            self._measure(key, memory, result, started_at)
+            return blocked_seconds(result, self._context.retry_seconds)
+        memory = replace(
+            memory, project=memory.project or world.project, cloud=memory.cloud or world.whereabouts or None
+        )
+        has_bank = not isinstance(world.bank, ClosedBank)
+        record = Record(identity, replace(request(), **recalled), self._resumed(key, memory, has_bank))
+        result = tick(self.kind, record, world)
+        if result.step == "DeleteFromBank" and result.error is None and memory.source:
+            deleted = PointKey(memory.site, memory.backup_id, memory.source.id)
+            forget_point(self._context.api, key.namespace, named.bank_name, deleted)
+        after = result.memory.last_error
+        self._reserve(key, raw, record.request, result.memory, world.project)
+        self._line_up(key, raw, result.memory, result.error)
+        refused = after is not None and after != memory.last_error and after.reason == AuthRefused.default_reason
+        if refused and result.step == "ForgetTransfer":
+            # A job could not log in. Without its token the operator logs in again, under the limits of LogIns.
+            self._opened[key.uid][0].connection.session.invalidate()
+        self._measure(key, memory, result, started_at)
+        return (
+            next_seconds(result)
+            if has_bank or not named.bank_name
+            else blocked_seconds(result, self._context.retry_seconds)
+        )
+
+    def _resumed(self, key: Key, memory: M, has_bank: bool = True) -> M:
+        """Returns the memory without its back-off if cloud and bank could not be opened before. The back-off is meant
+        for those that answer with errors. A missing Secret or BackupBank says nothing about them, and neither does a
+        restart of the operator, which often is the fix."""
+        if self._reached.get(key.uid) == has_bank:
+            return memory
+        self._reached[key.uid] = has_bank
+        return replace(memory, next_try_at=None)
+
+    def _is_torn_down(self, key: Key, raw: Raw, least: timedelta = timedelta.min) -> bool:
+        """True if the namespace or the CRD is being deleted, and the object has been deleting for `least` or longer."""
+        deleting_for = self._context.clock.now() - datetime.fromisoformat(raw["metadata"]["deletionTimestamp"])
+        return deleting_for >= least and is_torn_down(self._context.api, key.kind, key.namespace, deleting_for)
+
+    def _rests(self, raw: Raw, record: Record) -> bool:
+        """True if the object is in a final state, cleaned up, and has not changed since. Thousands of such objects must
+        cost nothing."""
+        identity, memory = record.identity, record.memory
+        if memory.outcome is None or not memory.outcome.final:
+            return False
+        blind = self.kind.observation(identity, record.request, memory, self._context.clock.now(), is_offline=True)
+        is_seen = raw["status"].get("observedGeneration") == identity.generation
+        return is_seen and isinstance(self.kind.next_step(blind), Idle)
+
+    def records(self, key: Key, raw: Raw) -> Records:
+        context = self._context
+        return KubeRecords(
+            raw,
+            api=context.api,
+            writer=context.writer,
+            events=context.events,
+            status=self.status,
+            now=context.clock.now,
+        )
+
+    def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory) -> TickContext:
+        """Opens the cloud and the bank. Raises CinderbankError with a reason if something is missing. A run that is
+        ending, or has an application to thaw, uses the cloud that it had opened before, and no bank if it has to."""
+        context, credentials = self._context, spec.cloud_credentials_ref
+        is_deleted = "deletionTimestamp" in raw["metadata"]
+        is_ending = (is_deleted or bool(spec.cancel)) if memory.outcome is None else not memory.outcome.final
+        cloud, bank = self._opened.get(key.uid, (None, None))
+        try:
+            cloud = context.clouds.open(key.namespace, credentials.secret_name, credentials.cloud_name)
+        except CinderbankError:
+            if not (is_ending or holds_freeze(memory)) or cloud is None:
+                raise
+        try:
+            if not bank_name:
+                raise BrokenInvariant("an undo has no bank")
+            bank = context.open_bank(key.namespace, bank_name)
+        except CinderbankError as error:
+            if not (is_ending and is_deleted and bank):  # a BackupBank is deleted with its namespace
+                if bank_name and not works_without_bank(memory, is_ending=is_ending):
+                    raise
+                bank, closed = None, cast(Bank, ClosedBank(error))
+        self._opened[key.uid] = cloud, bank
+        at_once = sharing_transfers(bank.spec.limits, context.transfer_slots) if bank else context.transfer_slots
+        refusal = claims_refusal(cloud, context.csi_auth_urls)
+        build = self.context_type(key, spec)
+        if is_in_set(raw):
+            context.sets.see(key, raw)  # the watch may not have brought its last status yet
+            sets = SetOf(context.sets, key)
+            build = partial(SetContext, sets=sets, hooks=PodHooks(context.api, key.namespace))
+        nodes = credentials.nodes_cloud_name
+        open_nodes = partial(self._open_nodes, key, credentials.secret_name, nodes, is_ending) if nodes else None
+        return build(
+            cinder=cloud.cinder,
+            glance=cloud.glance,
+            bank=bank.bank if bank else closed,
+            transfers=context.transfers.of(key, context.job_access(bank, cloud) if bank else None),
+            records=records,
+            clock=context.clock,
+            identities=context.identities,
+            site=bank.spec.site if bank else memory.site or "",
+            claims=KubeClaims(
+                context.api, key.namespace, refusal, self._handles, cross_az_attach=context.devices.cross_az_attach
+            ),
+            nova=lambda: cloud.nova,
+            key_manager=cloud.key_manager,
+            project=cloud.project,
+            whereabouts=cloud.whereabouts,
+            is_bank_read_only=bank is not None and bank.bank.read_only,
+            try_bank=lambda: bank.bank.try_writing() if bank else None,
+            devices=KubeDevices(context, key, cloud, open_nodes),
+            ask_quota=partial(context.turns.quota.ask, key),
+            take_turn=lambda: context.turns.take(key, raw, at_once),
+            count_runs=lambda: min(context.turns.count(key, raw), at_once),
+        )
+
+    def context_type(self, key: Key, spec: Any) -> Callable[..., TickContext]:
+        return TickContext
+
+    def _open_nodes(self, key: Key, secret_name: str, cloud_name: str, is_ending: bool) -> Cloud:
+        """Opens the project of the nodes, as `_world` opens the object's own."""
+        try:
+            self._opened_nodes[key.uid] = self._context.clouds.open(key.namespace, secret_name, cloud_name)
+        except CinderbankError:
+            if not is_ending or key.uid not in self._opened_nodes:
+                raise
+        return self._opened_nodes[key.uid]
+
+    def _measure(self, key: Key, before: Memory, result: TickResult, started_at: float) -> None:
+        """Turns the result of a tick into counts and a log line."""
+        seconds = time.monotonic() - started_at
+        error = result.error
+        outcome = "ok" if error is None else "failed" if isinstance(error, Permanent) else "retryable"
+        self._context.metrics.ticks.labels(key.kind, outcome).inc()
+        self._context.metrics.tick_seconds.labels(key.kind).observe(seconds)
+        if error is not None and not isinstance(error, Conflict):
+            self._context.metrics.error(error.reason)
+        self._count_bytes(key, result)
+        after = result.memory
+        if before.completed_at is None and after.completed_at is not None:
+            self._processed.pop(key.uid, None)
+            if after.outcome is not None:
+                started = after.started_at or after.completed_at
+                length = (after.completed_at - started).total_seconds()
+                self._context.metrics.durations[key.kind].labels(after.outcome.phase.value).observe(length)
+        self._log(before, result, seconds)
+
+    def _count_bytes(self, key: Key, result: TickResult) -> None:
+        progress = result.report.progress
+        if progress is None:
+            return
+        known = self._processed.get(key.uid, 0)
+        self._processed[key.uid] = progress.bytes_processed
+        # a new attempt starts at 0 again, and its bytes count again
+        grown = progress.bytes_processed - (known if progress.bytes_processed >= known else 0)
+        if grown:
+            self._context.metrics.bytes.labels("backup" if key.kind == VOLUME_BACKUP else "restore").inc(grown)
+
+    def _log(self, before: Memory, result: TickResult, seconds: float) -> None:
+        fields = {
+            "backupID": result.memory.backup_id or "",
+            "step": result.step,
+            "phase": result.report.phase.value,
+            "seconds": f"{seconds:.3f}",
+        }
+        extra = {"fields": {name: value for name, value in fields.items() if value}}
+        if isinstance(result.error, Conflict):  # somebody else changed the object: the next tick reads it again
+            log.debug("%s: %s", result.step, result.error.message, extra=extra)
+        elif result.error is not None:
+            extra["fields"]["reason"] = result.error.reason
+            # the same error of a thousand objects every minute would hide new ones
+            is_repeated = before.last_error is not None and before.last_error.message == result.error.message
+            level = logging.DEBUG if is_repeated or result.error.reason == NO_TRANSFER_SLOT else logging.WARNING
+            bug = result.error if isinstance(result.error, BrokenInvariant) else None
+            log.log(level, "%s: %s", result.step or "blocked", result.error.message, extra=extra, exc_info=bug)
+        elif result.step in SILENT_STEPS:
+            log.debug("%s", result.step or "nothing to do", extra=extra)
+        else:
+            log.info("%s", result.step, extra=extra)
+
+
+class BackupReconciler(Reconciler):
+    kind = BACKUP
+    spec = VolumeBackupSpec
+    status = VolumeBackupStatus
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self._homes: dict[str, Home | None] = {}
+
+    def forget(self, key: Key) -> None:
+        self._homes.pop(key.uid, None)
+        super().forget(key)
+
+    def recalled(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> dict[str, Any]:
+        bank = self._opened[key.uid][1]
+        if bank is not None and self._keeps_for_its_owner(key, raw, spec, memory):
+            return {"deletion_policy": DeletionPolicy.RETAIN}
+        is_ending = memory.outcome is not None or spec.cancel or "deletionTimestamp" in raw["metadata"]
+        if bank is None or is_ending or spec.backup_id or holds_freeze(memory):
+            return {}
+        if key.uid not in self._homes:
+            self._homes[key.uid] = home_of(self._context, key.namespace)
+        home = self._homes[key.uid]
+        if memory.backup_id is not None:
+            return {"maker_tags": maker_tags(raw, home)}
+        return {"earlier": earlier_of(self._context, bank.bank, raw, spec.to_request(key.name), home)}
+
+    def _keeps_for_its_owner(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> bool:
+        """True if only the object may go, although it asks to delete its backup. An Event says why. For a deletion by
+        `cinderbank delete` it first raises that for REFUSAL_SHOWN, so that the command can report it."""
+        backup, context = VolumeBackup(raw), self._context
+        if not (backup.is_deleting and spec.deletion_policy is DeletionPolicy.DELETE and is_committed(memory)):
+            return False
+        if spec.hold or memory.ignores_delete or memory.backup_id is None or intents.is_done(memory, intents.FREE):
+            return False
+        if self._is_torn_down(key, raw):
+            return False  # `request` keeps the backup
+        if not (why := Ownership(context, key.namespace, spec.bank_ref.name).refusal_for(backup, memory.backup_id)):
+            return False
+        message = f"backup {memory.backup_id} stays in the bank: {why}"
+        shown = backup.condition("Stalled")
+        is_shown = shown.reason == NOT_OWNER and abs(context.clock.now() - shown.last_transition_time) >= REFUSAL_SHOWN
+        if asks_to_adopt(backup) and not is_shown:
+            raise InvalidSpec(message, reason=NOT_OWNER)
+        log.warning("%s", message)
+        context.events.say(raw, NOT_OWNER, message, warning=True)
+        return True
+
+    def named(self, namespace: str, spec: VolumeBackupSpec, memory: BackupMemory) -> Named:
+        return Named(BackupId(""), spec.bank_ref.name)
+
+    def request(self, key: Key, spec: VolumeBackupSpec, named: Named, torn_down: Callable[[], bool]) -> BackupRequest:
+        request = spec.to_request(key.name)
+        if request.deletion_policy is DeletionPolicy.DELETE and torn_down():
+            log.warning("the namespace or the CRD is being deleted: the backup stays in the bank")
+            return replace(request, deletion_policy=DeletionPolicy.RETAIN)
+        return request
+
+
+class RestoreReconciler(Reconciler):
+    kind = RESTORE
+    spec = VolumeRestoreSpec
+    status = VolumeRestoreStatus
+
+    def reconcile(self, key: Key, raw: Raw) -> float | None:
+        if has_ranges_as_objects(raw):
+            lost = LostRanges.read(raw["status"]["lost"], "status.lost").dump()
+            patch = {"metadata": {"resourceVersion": raw["metadata"]["resourceVersion"]}, "status": {"lost": lost}}
+            raw = self._context.api.merge_patch(f"{object_path(key.kind, key.namespace, key.name)}/status", patch)
+        self._context.claim_restores.see(key, raw)  # the watch may not have brought its last status yet
+        return super().reconcile(key, raw)
+
+    def context_type(self, key: Key, spec: VolumeRestoreSpec) -> Callable[..., TickContext]:
+        claim = spec.target.persistent_volume_claim
+        if claim is None:
+            return TickContext
+        peers = partial(
+            self._context.claim_restores.peers, key.namespace, claim.name, claim.set.name if claim.set else ""
+        )
+        return partial(SwapContext, peers=peers, find_undone=partial(self._find_undone, key.namespace))
+
+    def _find_undone(self, namespace: str, name: str) -> Undone | None:
+        found = VolumeRestore(self._context.api.get(object_path(VOLUME_RESTORE, namespace, name)))
+        if found.status.outcome is None or found.status.swap is None:
+            return None
+        return Undone(name, found.metadata.uid, found.status.swap.old_volume)
+
+    def named(self, namespace: str, spec: VolumeRestoreSpec, memory: RestoreMemory) -> Named:
+        resolved = memory.resolved
+        if resolved is not None:  # stays valid, whatever happens to the object that named it
+            return Named(resolved.backup_id, resolved.bank_name, resolved.site)
+        source, api = spec.source, self._context.api
+        if source.undo_ref is not None:
+            return Named(BackupId(""), "")
+        if source.bank is not None:
+            return source.bank.to_domain()
+        if source.recovery_point_ref is not None:
+            name = source.recovery_point_ref.name
+            raw = api.get(object_path(RECOVERY_POINT, namespace, name))
+            if raw is None:
+                raise SourceGone(
+                    f"RecoveryPoint {namespace}/{name} does not exist: the catalogue of its bank has not found"
+                    " that backup yet or keeps only newer ones, or the backup was deleted. Name another one,"
+                    " or restore with source.bank",
+                    reason="RecoveryPointNotFound",
+                )
+            return of_recovery_point(raw, f"{namespace}/{name}")
+        assert source.backup_ref is not None  # the CRD requires exactly one source
+        name = source.backup_ref.name
+        raw = api.get(object_path(VOLUME_BACKUP, namespace, name))
+        if raw is None:
+            raise SourceGone(
+                f"VolumeBackup {namespace}/{name} does not exist; name another one, or restore with"
+                " source.bank and the id of the backup",
+                reason="BackupNotFound",
+            )
+        return of_volume_backup(raw, f"{namespace}/{name}")
+
+    def request(self, key: Key, spec: VolumeRestoreSpec, named: Named, torn_down: Callable[[], bool]) -> RestoreRequest:
+        request = spec.to_request(named.backup_id, named.bank_name)
+        request = replace(request, site=named.site, volume_id=named.volume_id)
+        if request.on_delete is OnDelete.DELETE and torn_down():
+            log.warning("the namespace or the CRD is being deleted: the restored volume is kept")
+            return replace(request, on_delete=OnDelete.DETACH)
+        return request
+
+
+def is_in_set(raw: Raw) -> bool:
+    """True for a VolumeBackup with spec.set or spec.hooks."""
+    spec = raw.get("spec") or {}
+    return bool(spec.get("set") or spec.get("hooks"))
+
+
+def identity_of(raw: Mapping[str, Any]) -> Identity:
+    metadata = raw["metadata"]
+    return Identity(
+        namespace=metadata["namespace"],
+        name=metadata["name"],
+        uid=metadata["uid"],
+        generation=metadata.get("generation", 0),
+        deleting="deletionTimestamp" in metadata,
+        has_finalizer=FINALIZER in (metadata.get("finalizers") or ()),
+    )
+
+
+def next_seconds(result: TickResult) -> float | None:
+    """Returns the delay that the tick asks for. After a bug of ours it is the longest one, as a quick retry does not
+    help."""
+    if isinstance(result.error, BrokenInvariant):
+        return LONGEST_RETRY_SECONDS
+    return result.requeue_after_seconds
+
+
+def blocked_seconds(result: TickResult, longest: float) -> float:
+    """Returns the delay for an object that cannot reach its cloud or bank: at most `longest`, as nothing tells when they
+    are back. An object with an invalid Secret or BackupBank waits longer, because a change of these wakes it."""
+    seconds = next_seconds(result)
+    if seconds is not None and isinstance(result.error, InvalidSpec) and result.report.phase is not Phase.DELETING:
+        return seconds
+    return longest if seconds is None else min(seconds, longest)
+
+
+# Reads the backup that another object names for a restore. Others can write these objects, so each value is checked.
+
+
+def of_volume_backup(raw: Mapping[str, Any], where: str) -> Named:
+    """Raises Unavailable (BackupNotCompleted), InvalidSpec."""
+    status = raw.get("status") or {}
+    backup_id, phase = status.get("backupID"), status.get("phase")
+    if phase == Phase.CLEANING_UP:  # a clean-up that is stuck must not hold up a restore
+        phase = (status.get("outcome") or {}).get("phase", phase)
+    if phase in (Phase.FAILED, Phase.CANCELED):
+        raise InvalidSpec(
+            f"VolumeBackup {where} is {phase}, which never changes; restore another backup", reason="BackupNotCompleted"
+        )
+    if phase != Phase.COMPLETED or not isinstance(backup_id, str):
+        raise Unavailable(
+            f"VolumeBackup {where} is {phase or 'not started'}, not Completed", reason="BackupNotCompleted"
+        )
+    site = _site(status.get("site"), f"VolumeBackup {where}: status.site")
+    return Named(BackupId(backup_id), raw["spec"]["bankRef"]["name"], site)
+
+
+def of_recovery_point(raw: Mapping[str, Any], where: str) -> Named:
+    """Raises InvalidSpec."""
+    spec = raw.get("spec") or {}
+    backup_id, volume_id = spec.get("backupID"), spec.get("volumeID")
+    reference = spec.get("bankRef")
+    bank = reference.get("name") if isinstance(reference, Mapping) else None
+    if not isinstance(backup_id, str) or not is_backup_id(backup_id):
+        raise InvalidSpec(f"RecoveryPoint {where}: spec.backupID is not a backup id")
+    if not isinstance(volume_id, str) or not is_uuid(volume_id):
+        raise InvalidSpec(f"RecoveryPoint {where}: spec.volumeID is not a volume id")
+    if not isinstance(bank, str):
+        raise InvalidSpec(f"RecoveryPoint {where}: spec.bankRef.name is missing")
+    site = _site(spec.get("site"), f"RecoveryPoint {where}: spec.site")
+    return Named(BackupId(backup_id), bank, site, VolumeId(volume_id))
+
+
+def _site(found: object, what: str) -> str:
+    if not isinstance(found, str) or not is_site(found):
+        raise InvalidSpec(f"{what} is not the name of a site")
+    return found

@@ -1,0 +1,33 @@
+"""Lets a run finish its work in the cloud while its BackupBank cannot be opened."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import NoReturn
+
+from cinderbank.backup.freeze_hooks import holds_freeze
+from cinderbank.errors import CinderbankError
+from cinderbank.restore.handover import has_left_bank
+from cinderbank.restore.steps import RestoreMemory
+from cinderbank.runs.state import Memory
+
+
+@dataclass(frozen=True, slots=True)
+class ClosedBank:
+    """In place of a `ports.Bank`: each method raises why it cannot be opened."""
+
+    error: CinderbankError
+
+    def __getattr__(self, name: str) -> Callable[..., NoReturn]:
+        def refuse(*given: object, **named: object) -> NoReturn:
+            raise self.error
+
+        return refuse
+
+
+def works_without_bank(memory: Memory, *, is_ending: bool) -> bool:
+    """True for a run that is ending or has an application to thaw, and for a restore that has read all its data."""
+    if is_ending or holds_freeze(memory):
+        return True
+    return isinstance(memory, RestoreMemory) and (has_left_bank(memory) or bool(memory.is_empty))

@@ -1,0 +1,430 @@
+"""The file systems of a backup and their files. Paths and names are bytes, as Linux has them.
+
+A kernel hides some I/O errors: it skips the block of a folder that it cannot read, and tar fills a file up with zeros.
+So whatever was read while the disk had an error counts as failed.
+"""
+
+from __future__ import annotations
+
+import io
+import logging
+import os
+import re
+import stat
+import tarfile
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import dataclass
+from decimal import Decimal
+from functools import partial
+from pathlib import Path
+from posixpath import basename, join
+from typing import IO
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.errors import CinderbankError, SourceGone, Unsupported
+from cinderbank.file_restore.archive import PIECE_BYTES, Member, attribute_field, name_of, raw_of, shown
+from cinderbank.file_restore.guestfish import (
+    MOST_LINE_BYTES,
+    CommandFailed,
+    Guestfish,
+    GuestfishError,
+    as_list,
+    quoted,
+    require_program,
+)
+from cinderbank.nbd.server import served
+from cinderbank.process import private_folder
+
+log = logging.getLogger(__name__)
+
+MEMORY_MIB = 768
+KVM_DEVICE = "/dev/kvm"
+KVM_START_SECONDS = 60.0
+"""Includes the time in which libguestfs builds its appliance, at the first start."""
+EMULATED_START_SECONDS = 600.0
+ENCRYPTED = ("crypto_LUKS", "BitLocker")
+NO_FILES = ("", "swap", "LVM2_member", "linux_raid_member", "zfs_member", "ceph_bluestore", *ENCRYPTED)
+"""What blkid says of a device that cannot be mounted."""
+INSTEAD = "Restore the volume, and open it in a server"
+_ATTRIBUTE = re.compile(rb"^\s*attrname: (user\..*)$", re.MULTILINE)
+_FIELD = re.compile(rb"^\s*st_(\w+): (-?\d+)$", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class FileSystem:
+    """A whole volume, a partition or a logical volume."""
+
+    name: str
+    """Such as sda2, or vg/root."""
+    type: str
+    """Empty if it is not known."""
+    label: str
+    size_bytes: int
+
+    @property
+    def has_files(self) -> bool:
+        return self.type not in NO_FILES
+
+    @property
+    def caveat(self) -> str:
+        """What the reader of its files must know; mostly nothing."""
+        if self.type != "ntfs":
+            return ""
+        return (
+            "The journal of NTFS is not replayed, so files that changed just before the snapshot may be old or missing."
+            " For those, restore the volume."
+        )
+
+    def __str__(self) -> str:
+        return f"{self.name} ({self.type or 'unknown'}, {self.size_bytes >> 20} MiB)"
+
+
+@dataclass(frozen=True, slots=True)
+class File:
+    name: bytes
+    mode: int
+    size_bytes: int
+    uid: int
+    gid: int
+    modified_ns: int
+    target: bytes | None = None
+    """Of a symbolic link."""
+
+    @property
+    def kind(self) -> str:
+        return {stat.S_IFREG: "file", stat.S_IFDIR: "folder", stat.S_IFLNK: "link"}.get(
+            stat.S_IFMT(self.mode), "special"
+        )
+
+
+@contextmanager
+def opened(bank: StoredBank, reader: BackupReader) -> Iterator[Volume]:
+    """Start the virtual machine, which takes seconds with KVM, and half a minute without. Raises InvalidSpec
+    (GuestfishMissing), Unsupported (FileSystemEncrypted), GuestfishError, and what `served` raises."""
+    about = reader.manifest.description
+    if about.encryption is not None or about.content_format == "luks":
+        raise Unsupported(f"backup {about.backup_id} is a LUKS container. {INSTEAD}", reason="FileSystemEncrypted")
+    require_program()
+    with ExitStack() as stack:
+        folder, errors = stack.enter_context(private_folder()), list[CinderbankError]()
+        stack.enter_context(
+            served(bank, reader, folder / "disk", lambda error: errors.append(error) if not errors else None)
+        )
+        try:
+            fish = stack.enter_context(closing(_started(folder, errors)))
+        except GuestfishError as error:
+            raise (
+                errors[0]
+                if errors
+                else GuestfishError(
+                    f"libguestfs cannot start: {error.message}. `libguestfs-test-tool` shows why (docs/files.md)",
+                    reason="GuestfishFailed",
+                )
+            ) from None
+        yield Volume(fish, errors)
+
+
+def _started(folder: Path, errors: Sequence[CinderbankError]) -> Guestfish:
+    """On some hosts, mostly with nested virtualization, KVM can be opened but its guest hangs or crashes."""
+    if os.access(KVM_DEVICE, os.R_OK | os.W_OK) and "force_tcg" not in os.environ.get(
+        "LIBGUESTFS_BACKEND_SETTINGS", ""
+    ):
+        try:
+            return _launch(folder, KVM_START_SECONDS, emulates=False)
+        except GuestfishError as error:
+            if errors:
+                raise
+            log.warning(
+                "libguestfs did not start with KVM: %s. Trying again without KVM; set"
+                " LIBGUESTFS_BACKEND_SETTINGS=force_tcg to skip the first attempt",
+                error.message,
+            )
+    return _launch(folder, EMULATED_START_SECONDS, emulates=True)
+
+
+def _launch(folder: Path, within_seconds: float, *, emulates: bool) -> Guestfish:
+    """Leaves no process behind if it raises."""
+    with ExitStack() as stack:
+        fish = stack.enter_context(closing(Guestfish(folder, emulates=emulates)))
+        ask = partial(fish.ask, silence_seconds=within_seconds)
+        ask("set-memsize", str(MEMORY_MIB))
+        # readonly puts an overlay on the disk, into which the journal is replayed.
+        server = b"server:" + as_list([b"unix:" + bytes(folder / "disk")])
+        ask("add-drive", "", "format:raw", "protocol:nbd", server, "readonly:true")
+        ask("run")
+        stack.pop_all()
+        return fish
+
+
+class Volume:
+    """NOT thread-safe. Each method raises GuestfishError, and the error of the bank if the disk had one meanwhile."""
+
+    def __init__(self, fish: Guestfish, errors: list[CinderbankError]) -> None:
+        self._fish, self._errors = fish, errors
+        self.mounted: FileSystem | None = None
+        self.file_systems = self._look()
+        # A search for file systems also reads the ends of devices, where a loss may not matter.
+        self._doubt = next(iter(errors), None)
+
+    @property
+    def is_usable(self) -> bool:
+        """False after the virtual machine has ended, or a stream of members was left before its end."""
+        return self._fish.is_usable
+
+    def _look(self) -> list[FileSystem]:
+        partitions, found = self._lines("list-partitions"), []
+        for device in (*(partitions or self._lines("list-devices")), *self._lines("lvs")):
+            kind = label = b""
+            with suppress(CommandFailed):
+                kind = self._fish.ask("vfs-type", device).strip()
+                label = self._fish.ask("vfs-label", device).removesuffix(b"\n")
+            with suppress(CommandFailed):  # a logical volume with extents on another volume
+                size_bytes = int(self._fish.ask("blockdev-getsize64", device))
+                found.append(FileSystem(device.removeprefix("/dev/"), shown(kind), shown(label), size_bytes))
+        return found
+
+    def _lines(self, command: str) -> list[str]:
+        return self._fish.ask(command).decode(errors="replace").splitlines()
+
+    @contextmanager
+    def _reading(self) -> Iterator[None]:
+        self._errors.clear()
+        try:
+            yield
+        except (GuestfishError, SourceGone):
+            if not self._errors:
+                raise
+        if self._errors:
+            raise self._errors[0]
+
+    def mount(self, name: str | None = None) -> FileSystem:
+        """Mount the file system with this name or label; by default the largest. Raises SourceGone (FileSystemNotFound),
+        Unsupported (FileSystemUnknown, FileSystemEncrypted)."""
+        chosen = self._choose(name)
+        if chosen != self.mounted:
+            self.mounted = None
+            # The top of btrfs has all its subvolumes as folders.
+            options = "ro,subvolid=5" if chosen.type == "btrfs" else "ro"
+            try:
+                with self._reading():
+                    self._fish.ask("umount-all")
+                    self._fish.ask("mount-options", options, f"/dev/{chosen.name}", "/")
+            except CommandFailed as error:
+                raise Unsupported(
+                    f"{chosen} cannot be mounted: {error.message}. It is damaged, or newer than the kernel that libguestfs"
+                    f" uses here. {INSTEAD}",
+                    reason="FileSystemUnknown",
+                ) from None
+            self.mounted = chosen
+        return chosen
+
+    def _choose(self, name: str | None) -> FileSystem:
+        known = ", ".join(map(str, self.file_systems))
+        among = [it for it in self.file_systems if name is None or name.removeprefix("/dev/") == it.name]
+        among = among or [each for each in self.file_systems if each.label == name]
+        if name is None and len(among) > 1 and self._doubt is not None:
+            why = f"{self._doubt.message}. So a file system may be missing among {known}; choose one by its name"
+            raise type(self._doubt)(why, reason=self._doubt.reason)
+        if usable := [each for each in among if each.has_files]:
+            return max(usable, key=lambda each: each.size_bytes)
+        if self._doubt is not None:
+            raise self._doubt
+        if name is not None and not among:
+            raise SourceGone(f"the volume has no file system {name!r}; it has {known}", reason="FileSystemNotFound")
+        if any(each.type in ENCRYPTED for each in among):
+            raise Unsupported(f"the file system is encrypted: {known}. {INSTEAD}", reason="FileSystemEncrypted")
+        raise Unsupported(
+            f"no file system was recognised: {known}. The volume is empty, is used raw, or is one of several in a RAID or"
+            " volume group. `cinderbank bank serve` and `bank export` give its bytes",
+            reason="FileSystemUnknown",
+        )
+
+    def _real(self, path: bytes) -> bytes:
+        """Follow links as the server would, within the file system. tar would follow them out of it."""
+        try:
+            return self._fish.ask("realpath", join(b"/", path)).removesuffix(b"\n")
+        except CommandFailed as error:
+            if _is_absent(error):
+                raise self._not_found(path) from None
+            raise
+
+    def _not_found(self, path: bytes) -> SourceGone:
+        return SourceGone(
+            f"{self.mounted} has no {shown(path)}. Paths begin at the top of the file system, not where it was mounted;"
+            " `cinderbank files ls` lists a folder",
+            reason="FileNotFound",
+        )
+
+    def find(self, path: bytes) -> tuple[bytes, File]:
+        """Return the real path and the file. A link at the end is followed only if a slash comes after it. Raises
+        SourceGone (FileNotFound)."""
+        with self._reading():
+            folder, _, name = path.rpartition(b"/")
+            if name in (b"", b".", b".."):
+                folder, _, name = self._real(path).rpartition(b"/")
+            folder = self._real(folder)
+            if not (found := list(self._files(folder, [name or b"."]))):
+                raise self._not_found(path)
+            return join(folder, name), found[0]
+
+    def names(self, path: bytes) -> tuple[bytes, list[bytes]]:
+        """Return the real path of a folder, and its names in order. Raises as `find`."""
+        with self._reading():
+            folder = self._real(path)
+            return folder, sorted(set(self._fish.ask("ls0", folder, "-").split(b"\0")) - {b"", b".", b".."})
+
+    def files(self, folder: bytes, names: Sequence[bytes]) -> list[File]:
+        """Return these files of a folder that `names` has returned."""
+        with self._reading():
+            found = list(self._files(folder, names))
+            if len(found) != len(names):
+                raise GuestfishError(f"{len(names) - len(found)} entries of {shown(folder)} cannot be read")
+            return found
+
+    def _files(self, folder: bytes, names: Sequence[bytes]) -> Iterator[File]:
+        """Leaves out those that do not exist."""
+        for some in _batches(names, MOST_LINE_BYTES - len(quoted(folder)) - 100):
+            try:
+                if len(some) == 1:
+                    records = [self._fish.ask("lstatns", join(folder, some[0]))]
+                else:
+                    records = self._fish.ask("lstatnslist", folder, as_list(some)).split(b"}")
+            except CommandFailed as error:
+                if _is_absent(error):
+                    continue
+                raise
+            for name, record in zip(some, records, strict=False):
+                fields = {key.decode(): int(value) for key, value in _FIELD.findall(record)}
+                if fields.get("ino", -1) == -1:
+                    continue
+                is_link = stat.S_ISLNK(fields["mode"])
+                target = self._fish.ask("readlink", join(folder, name)).removesuffix(b"\n") if is_link else None
+                modified_ns = fields["mtime_sec"] * 10**9 + fields["mtime_nsec"]
+                yield File(name, fields["mode"], fields["size"], fields["uid"], fields["gid"], modified_ns, target)
+
+    def used_bytes(self, path: bytes, file: File) -> int:
+        """An estimate of what `members` yields."""
+        with self._reading():
+            return 1024 * int(self._fish.ask("du", path)) if file.kind == "folder" else file.size_bytes
+
+    def members(self, path: bytes, file: File, top: bytes) -> Iterator[Member]:
+        """Yield what `find` has returned, under the name `top`, and all below it. Read the content of each before the
+        next. NOTHING of it is to be trusted before the end: an error may come only then. Raises Unsupported
+        (FileNotRegular) for a device, FIFO or socket."""
+        with self._reading():
+            if file.kind == "folder":
+                yield from self._tree(path, top)
+                return
+            if file.kind == "special":
+                raise Unsupported(
+                    f"{shown(path)} is a device, FIFO or socket, without content", reason="FileNotRegular"
+                )
+            info = tarfile.TarInfo(name_of(top))
+            info.mode, info.uid, info.gid = stat.S_IMODE(file.mode), file.uid, file.gid
+            info.mtime, info.pax_headers = (
+                file.modified_ns // 10**9,
+                {"mtime": f"{Decimal(file.modified_ns).scaleb(-9):f}"},
+            )
+            if file.target is not None:
+                info.type, info.linkname = tarfile.SYMTYPE, name_of(file.target)
+                yield Member(info, iter(()))
+                return
+            info.size, info.pax_headers = file.size_bytes, {**info.pax_headers, **self._attributes(path)}
+            yield Member(info, self._content(path, file.size_bytes))
+
+    def _attributes(self, path: bytes) -> dict[str, str]:
+        """Return those of `user.`, as tar has them. The list itself shows their values only for people."""
+        found = {}
+        with suppress(CommandFailed):  # FAT has none
+            for name in _ATTRIBUTE.findall(self._fish.ask("lgetxattrs", path)):
+                found[attribute_field(name)] = name_of(self._fish.ask("lgetxattr", path, name))
+        return found
+
+    def _content(self, path: bytes, size_bytes: int) -> Iterator[bytes]:
+        """The last byte comes only when all is known to be right, so that a reader who knows the size notices an error."""
+        count, last = 0, b""
+        with self._reading():
+            # Without the dot a path below /dev/ would mean a device of the virtual machine.
+            for piece in self._fish.stream("download", b"/." + path, "-"):
+                if (count := count + len(piece)) > size_bytes:
+                    break
+                yield last + piece[:-1]
+                last = piece[-1:]
+            if count != size_bytes:
+                raise GuestfishError(f"{shown(path)} has not the {size_bytes} bytes that its file system says")
+        yield last
+
+    def _tree(self, path: bytes, top: bytes) -> Iterator[Member]:
+        if b"\n" in path:  # libguestfs passes it through a shell, which drops that byte and finds another folder
+            raise GuestfishError(f"{shown(path)} has a line feed; fetch a folder above it, or its files one by one")
+        options = (f"{each}:true" for each in ("numericowner", "xattrs", "acls", "selinux"))
+        stream = self._fish.stream("tar-out", path, "-", *options)
+
+        def renamed(name: str) -> str:
+            return name_of(join(top, raw_of(name).removeprefix(b".").removeprefix(b"/")).rstrip(b"/"))
+
+        def content(file: IO[bytes]) -> Iterator[bytes]:
+            with self._reading_tar(stream):
+                for piece in iter(partial(file.read, PIECE_BYTES), b""):
+                    if self._errors:  # before the zeros that tar has put in its place
+                        raise self._errors[0]
+                    yield piece
+
+        with (
+            self._reading_tar(stream),
+            tarfile.open(fileobj=_Reader(stream), mode="r|", encoding="utf-8", bufsize=1 << 16) as tar,
+        ):
+            while (info := tar.next()) is not None:
+                vars(tar)["members"].clear()  # it would keep one for each file
+                file = tar.extractfile(info) if info.isreg() else None
+                info.name, info.linkname = renamed(info.name), renamed(info.linkname) if info.islnk() else info.linkname
+                yield Member(info, iter(()) if file is None else content(file))
+        for _ in stream:  # tar tells of an error at its end
+            pass
+
+    @contextmanager
+    def _reading_tar(self, stream: Iterator[bytes]) -> Iterator[None]:
+        try:
+            yield
+        except (tarfile.TarError, GuestfishError) as error:
+            for _ in stream:  # its own error says more
+                pass
+            own = error if isinstance(error, GuestfishError) else GuestfishError(str(error))
+            raise self._errors[0] if self._errors else own from None
+
+
+def top_name(path: bytes, otherwise: str) -> bytes:
+    """Return the name under which a path that `find` has returned is written."""
+    return basename(path) or otherwise.encode()
+
+
+def _is_absent(error: CommandFailed) -> bool:
+    # The cause is at the end, after the path.
+    return error.message.endswith(("No such file or directory", "Not a directory", "symbolic links", "name too long"))
+
+
+def _batches(names: Sequence[bytes], most_bytes: int) -> Iterator[list[bytes]]:
+    """Yield the names in order, as lists that fit a line. One that no list can hold comes alone."""
+    some, length = list[bytes](), 0
+    for name in names:
+        needs = most_bytes + 1 if name.endswith(b"\\") else len(quoted(as_list([name])))
+        if some and length + needs > most_bytes:
+            yield some
+            some, length = [], 0
+        some.append(name)
+        length += needs
+    if some:
+        yield some
+
+
+class _Reader(io.RawIOBase):
+    """A stream of pieces as a file."""
+
+    def __init__(self, pieces: Iterator[bytes]) -> None:
+        self._pieces = filter(None, pieces)
+
+    def read(self, size: int = -1) -> bytes:
+        """May return more than was asked for, which the stream of tarfile allows."""
+        return next(self._pieces, b"")

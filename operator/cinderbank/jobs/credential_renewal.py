@@ -1,0 +1,45 @@
+"""Hands new S3 keys to a running job: its runner changes the job file, and the job reads it again when it is refused.
+
+Only stored keys change, and only for a bank at the same place. Everything else stays as the job has started.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+from pathlib import Path
+
+from cinderbank.jobs.job import Job, JobAccess, load
+from cinderbank.stores.s3.signed_http import S3Credentials
+
+PATIENCE_SECONDS = 180.0
+"""How long a job of the operator waits for new keys: a minute until the next tick of a check or a copy, and up to two
+until the kubelet has the changed Secret."""
+_FIELDS = ("bank", "target")
+
+
+def new_keys(old: JobAccess, new: JobAccess) -> dict[int, S3Credentials]:
+    """Return the keys of `new` that replace those of `old`, by the position in `banks`."""
+    pairs = zip(old.banks, new.banks, old.places, new.places, strict=False)
+    return {
+        position: now.credentials
+        for position, (was, now, old_place, new_place) in enumerate(pairs)
+        if isinstance(was.credentials, S3Credentials) and isinstance(now.credentials, S3Credentials)
+        if old_place == new_place and was.credentials != now.credentials
+    }
+
+
+def renewed_file(content: bytes, access: JobAccess) -> bytes | None:
+    """Return the job file with the keys of `access`; None if it has them. Raises ValueError if it is no job file."""
+    if not (keys := new_keys(Job.model_validate_json(content).access, access)):
+        return None
+    # Not written from the model: a job of an earlier version would refuse the fields that it does not know.
+    file = json.loads(content)
+    for position, each in keys.items():
+        file["access"][_FIELDS[position]]["credentials"] = asdict(each)
+    return json.dumps(file).encode()
+
+
+def keys_in(file: Path, started_with: JobAccess, position: int) -> object:
+    """Return the credentials that the job file has now for one of the job's banks. Raises InvalidSpec."""
+    return new_keys(started_with, load(file).access).get(position, started_with.banks[position].credentials)

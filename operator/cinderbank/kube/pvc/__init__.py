@@ -1,0 +1,1 @@
+"""The API requests for PVCs and PersistentVolumes."""

@@ -1,0 +1,467 @@
+"""Reads, creates and deletes PersistentVolumeClaims and PersistentVolumes (the port `Claims`).
+
+The objects look like those of the driver's own provisioner (compared with cinder-csi-plugin v1.36.0 and
+external-provisioner v6.3.0). The annotation pv.kubernetes.io/provisioned-by lets the provisioner delete the Cinder
+volume of a PersistentVolume with reclaim policy Delete.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import Any
+from urllib.parse import quote
+
+from kubernetes.utils.quantity import parse_quantity
+
+from cinderbank.cache import Cache
+from cinderbank.errors import BrokenInvariant, Forbidden, SourceGone, Unavailable
+from cinderbank.facts import VolumeId, size_gib
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.objects import time_of
+from cinderbank.kube.paths import claim_path, namespace_path, persistent_volume_path
+from cinderbank.kube.pvc import swap_checks
+from cinderbank.kube.pvc.driver_options import ZONE_LABEL, add_options, class_facts, options_of, zone_of
+from cinderbank.runs.intents import RESTORE_TAG
+from cinderbank.runs.pvc.creator import creator_tags
+from cinderbank.runs.pvc.interface import (
+    CSI_DRIVER,
+    MOST_FIELDS_CHARACTERS,
+    REPLACE_FORBIDDEN,
+    SWAP_FINALIZER,
+    ClaimedVolume,
+    ClaimFacts,
+    NewClaim,
+    NewPersistentVolume,
+    PersistentVolumeFacts,
+    PodFacts,
+    ReclaimPolicy,
+    SwapChecks,
+    has_volume,
+    is_object_name,
+    known_file_system,
+    volume_mode_of,
+)
+from cinderbank.runs.pvc.metadata import ClaimMetadata, portable
+from cinderbank.runs.pvc.storage_class import ClassFacts
+
+PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
+BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
+BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
+SELECTED_NODE = "volume.kubernetes.io/selected-node"
+RESIZE_REQUIRED = "cinder.csi.openstack.org/resizeRequired"
+"""A volume attribute. Without it the driver does not compare the size of the file system with that of the device."""
+KEPT_BY = "cinderbank.io/kept-by"
+EARLIER_POLICY = "cinderbank.io/reclaim-policy"
+CARRIED_OVER = ("resources", "selector", "dataSource", "dataSourceRef", "volumeAttributesClassName")
+"""Fields of the spec that a claim keeps in a swap, because its manifest must still apply."""
+
+OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
+"""The annotation that was there before spec.storageClassName; where it is set, it still counts."""
+
+_LABEL_VALUE = re.compile("[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?")
+
+
+class VolumeHandles(Cache[tuple[str, str], str]):
+    """The volume of each bound claim, by its uid and resourceVersion. It cannot change unless the claim changes."""
+
+    def __init__(self) -> None:
+        super().__init__(size=50_000)
+
+
+class KubeClaims:
+    """Implements `runs.claim.Claims` for one namespace. `refusal` says why volumes of this cloud must not become
+    PersistentVolumes; None allows it."""
+
+    def __init__(
+        self,
+        api: KubeApi,
+        namespace: str,
+        refusal: str | None,
+        handles: VolumeHandles | None = None,
+        *,
+        cross_az_attach: bool = False,
+    ) -> None:
+        self._cross_az_attach = cross_az_attach
+        self._handles = handles or VolumeHandles()
+        self._api = api
+        self._namespace = namespace
+        self._refusal = refusal
+
+    def check_allowed(self) -> None:
+        if self._refusal is not None:
+            raise Forbidden(self._refusal, reason="ClaimsNotAllowed")
+
+    def find_claim(self, name: str) -> ClaimFacts | None:
+        found = self._api.get(claim_path(self._namespace, name))
+        return None if found is None else claim_facts(found)
+
+    def find_persistent_volume(self, name: str) -> PersistentVolumeFacts | None:
+        with _rights("PersistentVolumes"):
+            found = self._api.get(persistent_volume_path(name))
+        return None if found is None else persistent_volume_facts(found)
+
+    def find_claim_of(self, volume_id: VolumeId) -> tuple[ClaimFacts, PersistentVolumeFacts] | None:
+        try:
+            for found in self._api.list_all(claim_path(self._namespace)):
+                claim = claim_facts(found)
+                if claim.phase != "Bound" or not claim.volume_name:
+                    continue
+                state = claim.uid, found["metadata"]["resourceVersion"]
+                if self._handles.get(state, partial(self._handle_of, claim.volume_name)) != volume_id:
+                    continue
+                volume = self.find_persistent_volume(claim.volume_name)
+                if volume is not None and has_volume(claim, volume, volume_id):
+                    return claim, volume
+        except SourceGone as error:  # the list has expired between two pages
+            raise Unavailable(error.message) from error
+        return None
+
+    def _handle_of(self, name: str) -> str:
+        found = self.find_persistent_volume(name)
+        return "" if found is None else found.volume_handle
+
+    def has_nodes_in(self, zone: str) -> bool:
+        if not _LABEL_VALUE.fullmatch(zone):
+            return False
+        with _rights("Nodes"):
+            return self._api.has_any("/api/v1/nodes", f"{ZONE_LABEL}={zone}")
+
+    def zones_matter(self) -> bool:
+        with _rights("Nodes"):
+            return not self._cross_az_attach and self._api.has_any("/api/v1/nodes", ZONE_LABEL)
+
+    def is_node_in(self, node: str, zone: str) -> bool:
+        if not is_object_name(node) or not _LABEL_VALUE.fullmatch(zone):
+            return False
+        with _rights("Nodes"):
+            return any(self._api.list_all("/api/v1/nodes", f"{ZONE_LABEL}={zone}", f"metadata.name={node}"))
+
+    def find_class(self, name: str) -> ClassFacts | None:
+        found = self._api.get(f"/apis/storage.k8s.io/v1/storageclasses/{quote(name, safe='')}")
+        return None if found is None else class_facts(found)
+
+    def create_persistent_volume(self, wanted: NewPersistentVolume) -> str:
+        self.check_allowed()
+        with _rights("PersistentVolumes"):
+            body = persistent_volume_body(wanted, self._namespace)
+            return _uid(self._api.create(persistent_volume_path(), body))
+
+    def create_claim(self, wanted: NewClaim) -> str:
+        return _uid(self._api.create(claim_path(self._namespace), claim_body(wanted)))
+
+    def delete_persistent_volume(self, name: str, uid: str) -> None:
+        with _rights("PersistentVolumes"):
+            self._api.delete(persistent_volume_path(name), uid)
+
+    def delete_claim(self, name: str, uid: str, version: str = "") -> None:
+        self._api.delete(claim_path(self._namespace, name), uid, version or None)
+
+    def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
+        paths = [claim_path(self._namespace, claim.name)] if claim else []
+        paths += [persistent_volume_path(volume.name)] if volume and volume.driver == CSI_DRIVER else []
+        for path in paths:
+            with _replacing(), suppress(SourceGone):
+                self._api.merge_patch(f"{path}?dryRun=All", {})
+
+    def check_swap(self, wanted: NewClaim, old: ClaimFacts | None, pods: Sequence[PodFacts]) -> SwapChecks:
+        api, namespace, body = self._api, self._namespace, claim_body(wanted)
+        named = {"metadata": {"namespace": namespace, "name": wanted.claim.name, "uid": ""}}
+        with _replacing():
+            templates = swap_checks.templates_of(api, namespace, wanted.claim.name)
+            refusal = swap_checks.creation_refusal(api, body, claim_facts(body | named), old)
+            return SwapChecks(
+                refusal=refusal or (swap_checks.deletion_refusal(api, old, pods) if old else ""),
+                templates={owner: claim_facts({**template, **named}) for owner, template in templates},
+                is_guarded=swap_checks.is_guarded(api, namespace, body),
+            )
+
+    def pods_using(self, claim: str) -> Sequence[PodFacts]:
+        try:
+            with _replacing():
+                listed = self._api.list_all(f"{namespace_path(self._namespace)}/pods")
+                return [_pod_facts(each) for each in listed if _uses(each, claim)]
+        except SourceGone as error:  # the list has expired between two pages
+            raise Unavailable(error.message) from error
+
+    def delete_pod(self, pod: PodFacts) -> None:
+        with _replacing():
+            self._api.delete(f"{namespace_path(self._namespace)}/pods/{quote(pod.name, safe='')}", pod.uid)
+
+    def wake_stateful_set(self, name: str, message: str) -> None:
+        # Any change wakes it. The right to the status cannot change what its Pods run.
+        path = f"/apis/apps/v1/namespaces/{quote(self._namespace, safe='')}/statefulsets/{quote(name, safe='')}/status"
+        condition = {"type": "VolumeSwapped", "status": "True", "reason": "ClaimBound", "message": message}
+        with _replacing():
+            self._api.merge_patch(path, {"status": {"conditions": [condition]}})
+
+    def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
+        finalizers = [each for each in claim.finalizers if each != SWAP_FINALIZER] + [SWAP_FINALIZER] * is_held
+        patch = {"metadata": {"resourceVersion": claim.version, "finalizers": finalizers}}
+        with _replacing():
+            self._api.merge_patch(claim_path(self._namespace, claim.name), patch)
+
+    def disown_claim(self, claim: ClaimFacts) -> None:
+        path = claim_path(self._namespace, claim.name)
+        if found := self._api.get(path):
+            patch = {"metadata": {"resourceVersion": claim.version, "managedFields": _disowned(found["metadata"])}}
+            with _replacing():
+                self._api.merge_patch(path, patch)
+
+    def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
+        noted = {KEPT_BY: restore_uid, EARLIER_POLICY: str(volume.own_policy)}
+        self._change(volume, {"persistentVolumeReclaimPolicy": "Retain"}, annotations=noted)
+
+    def unkeep_volume(self, volume: PersistentVolumeFacts) -> None:
+        spec = {"persistentVolumeReclaimPolicy": str(volume.own_policy)}
+        self._change(volume, spec, annotations={KEPT_BY: None, EARLIER_POLICY: None})
+
+    def reopen_volume(self, volume: PersistentVolumeFacts) -> None:
+        self._change(volume, {"claimRef": {"uid": None, "resourceVersion": None}})
+
+    def close_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
+        self._change(volume, {"claimRef": {"uid": restore_uid}, "persistentVolumeReclaimPolicy": "Retain"})
+
+    def _change(self, volume: PersistentVolumeFacts, spec: Mapping[str, Any], **metadata: Any) -> None:
+        if volume.claim_namespace != self._namespace:
+            raise BrokenInvariant(f"PersistentVolume {volume.name} is not of this namespace")
+        patch = {"metadata": {"resourceVersion": volume.version, **metadata}, "spec": spec}
+        with _replacing():
+            self._api.merge_patch(persistent_volume_path(volume.name), patch)
+
+
+def _uses(pod: Mapping[str, Any], claim: str) -> bool:
+    spec = pod.get("spec") or {}
+    named = ((each.get("persistentVolumeClaim") or {}).get("claimName") for each in spec.get("volumes") or ())
+    return bool(spec.get("nodeName")) and claim in named
+
+
+def _pod_facts(found: Mapping[str, Any]) -> PodFacts:
+    metadata, has_ended = found["metadata"], (found.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+    has_controller = has_ended or any(each.get("controller") for each in metadata.get("ownerReferences") or ())
+    owners = {
+        (each.get("apiVersion"), each.get("kind")): each["name"] for each in metadata.get("ownerReferences") or ()
+    }
+    stateful_set = owners.get(("apps/v1", "StatefulSet"), "")
+    return PodFacts(
+        metadata["name"],
+        metadata["uid"],
+        "deletionTimestamp" in metadata,
+        has_controller,
+        stateful_set,
+        has_ended,
+        metadata.get("deletionGracePeriodSeconds") or 0,
+        time_of(metadata.get("deletionTimestamp")),
+        tuple(metadata.get("finalizers") or ()),
+    )
+
+
+def _fields(claim: Mapping[str, Any]) -> str:
+    spec = claim.get("spec") or {}
+    found = {name: spec[name] for name in CARRIED_OVER if spec.get(name)}
+    owned = {**found, "ownerReferences": claim["metadata"].get("ownerReferences") or []}
+    return next(text for text in map(json.dumps, (owned, found, {})) if len(text) <= MOST_FIELDS_CHARACTERS)
+
+
+def _disowned(metadata: Mapping[str, Any]) -> list[Any]:
+    """managedFields, in which the manager of our label has nothing else. It keeps the label: if no entry is left, the
+    next apply finds all fields owned by `before-first-apply`."""
+    label = f"f:{RESTORE_TAG}"
+    return [
+        {**each, "fieldsV1": {"f:metadata": {"f:labels": {label: {}}}}}
+        if each.get("operation") == "Update"
+        and label in each.get("fieldsV1", {}).get("f:metadata", {}).get("f:labels", ())
+        else each
+        for each in metadata.get("managedFields") or ()
+    ]
+
+
+def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
+    metadata, spec = found["metadata"], found.get("spec") or {}
+    requests, noted = (spec.get("resources") or {}).get("requests") or {}, metadata.get("annotations") or {}
+    return ClaimFacts(
+        namespace=metadata["namespace"],
+        name=metadata["name"],
+        uid=metadata["uid"],
+        phase=(found.get("status") or {}).get("phase") or "Pending",
+        volume_name=spec.get("volumeName") or "",
+        storage_class=noted.get(OLD_STORAGE_CLASS) or spec.get("storageClassName") or "",
+        access_modes=tuple(spec.get("accessModes") or ()),
+        volume_mode=volume_mode_of(spec.get("volumeMode")),
+        requested_bytes=quantity_bytes(str(requests.get("storage", "0"))),
+        restore_uid=(metadata.get("labels") or {}).get(RESTORE_TAG, ""),
+        wants_other_data=any(spec.get(field) for field in ("selector", "dataSource", "dataSourceRef")),
+        deleting="deletionTimestamp" in metadata,
+        labels=metadata.get("labels") or {},
+        annotations=noted,
+        version=metadata.get("resourceVersion", ""),
+        finalizers=tuple(metadata.get("finalizers") or ()),
+        selected_node=noted.get(SELECTED_NODE, ""),
+        is_ephemeral=any(each.get("kind") == "Pod" for each in metadata.get("ownerReferences") or ()),
+        creator_tags=creator_tags(metadata),
+        fields=_fields(found),
+        names_volume=BIND_COMPLETED in noted and BOUND_BY_CONTROLLER not in noted,
+        is_managed_by_restore=_disowned(metadata) != (metadata.get("managedFields") or []),
+    )
+
+
+def persistent_volume_facts(found: Mapping[str, Any]) -> PersistentVolumeFacts:
+    metadata, spec = found["metadata"], found.get("spec") or {}
+    csi, claim = csi_of(found), spec.get("claimRef") or {}
+    noted = metadata.get("annotations") or {}
+    return PersistentVolumeFacts(
+        name=metadata["name"],
+        uid=metadata["uid"],
+        phase=(found.get("status") or {}).get("phase") or "Pending",
+        driver=csi.get("driver") or "",
+        volume_handle=str(csi.get("volumeHandle") or "").lower(),
+        claim_namespace=claim.get("namespace") or "",
+        claim_name=claim.get("name") or "",
+        claim_uid=claim.get("uid") or "",
+        fs_type=csi.get("fsType") or "",
+        restore_uid=(metadata.get("labels") or {}).get(RESTORE_TAG, ""),
+        deleting="deletionTimestamp" in metadata,
+        storage_class=spec.get("storageClassName") or "",
+        access_modes=tuple(dict.fromkeys(spec.get("accessModes") or ())),
+        volume_mode=volume_mode_of(spec.get("volumeMode")),
+        version=metadata.get("resourceVersion", ""),
+        size_gib=size_gib(quantity_bytes(str((spec.get("capacity") or {}).get("storage", "0")))),
+        zone=zone_of(found),
+        options=options_of(found),
+        reclaim_policy=_policy(spec.get("persistentVolumeReclaimPolicy")),
+        kept_by=noted.get(KEPT_BY, ""),
+        earlier_policy=_policy(noted[EARLIER_POLICY]) if EARLIER_POLICY in noted else None,
+    )
+
+
+def _policy(text: object) -> ReclaimPolicy:
+    return ReclaimPolicy.DELETE if text in ("Delete", "Recycle") else ReclaimPolicy.RETAIN
+
+
+def csi_of(volume: Mapping[str, Any]) -> Mapping[str, Any]:
+    """spec.csi of a v1 PersistentVolume. Empty if it is not a CSI volume.
+
+    A PersistentVolume from before the Cinder CSI driver keeps spec.cinder. Kubernetes gives it to that driver.
+    """
+    spec = volume.get("spec") or {}
+    if in_tree := spec.get("cinder"):
+        return {"driver": CSI_DRIVER, "volumeHandle": in_tree.get("volumeID"), "fsType": in_tree.get("fsType")}
+    return spec.get("csi") or {}
+
+
+def quantity_bytes(text: str) -> int:
+    """A Kubernetes quantity in bytes, rounded up. An unreadable one counts as larger than any volume."""
+    most = 1 << 100
+    try:
+        size: int = math.ceil(min(parse_quantity(text), most))  # type: ignore[no-untyped-call]
+    except (ValueError, ArithmeticError):
+        return most
+    return size
+
+
+def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[str, Any]:
+    claim = wanted.claim
+    csi: dict[str, Any] = {"driver": CSI_DRIVER, "volumeHandle": wanted.volume_id}
+    if wanted.grows:
+        csi["volumeAttributes"] = {RESIZE_REQUIRED: "true"}
+    if file_system := known_file_system(claim.fs_type):  # it may come from a status, which others can write
+        csi["fsType"] = file_system
+    spec = {
+        **_shared(claim),
+        "capacity": {"storage": f"{wanted.size_gib}Gi"},
+        "persistentVolumeReclaimPolicy": str(wanted.reclaim_policy),
+        "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": namespace, "name": claim.name},
+        "csi": csi,
+    }
+    if wanted.zone:
+        spec |= zone_affinity(wanted.zone)
+    body = {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {
+            "name": claim.persistent_volume,
+            "labels": {RESTORE_TAG: wanted.restore_uid},
+            "annotations": {PROVISIONED_BY: CSI_DRIVER},
+        },
+        "spec": spec,
+    }
+    add_options(body, wanted.options)
+    return body
+
+
+def zone_affinity(zone: str) -> dict[str, Any]:
+    in_zone = {"key": ZONE_LABEL, "operator": "In", "values": [zone]}
+    return {"nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [in_zone]}]}}}
+
+
+def claim_body(wanted: NewClaim) -> dict[str, Any]:
+    claim = wanted.claim
+    given = claim.metadata or ClaimMetadata()
+    # They come from a status, too.
+    kept = portable(given.labels, given.annotations, in_place=bool(wanted.fields)) or ClaimMetadata()
+    carried = json.loads(wanted.fields or "{}")
+    metadata: dict[str, Any] = {"name": claim.name, "labels": {**kept.labels, RESTORE_TAG: wanted.restore_uid}}
+    if kept.annotations:
+        metadata["annotations"] = dict(kept.annotations)
+    if owners := carried.get("ownerReferences"):
+        # Blocking the deletion of an owner may need a right to that owner.
+        metadata["ownerReferences"] = [{**each, "blockOwnerDeletion": False} for each in owners]
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": metadata,
+        "spec": {
+            **_shared(claim),
+            "volumeName": claim.persistent_volume,
+            "resources": {"requests": {"storage": f"{wanted.size_gib}Gi"}},
+            **{name: carried[name] for name in CARRIED_OVER if name in carried},
+        },
+    }
+
+
+def _shared(claim: ClaimedVolume) -> dict[str, Any]:
+    """Fields that must be equal on both objects, or Kubernetes does not bind them. A missing class would become the
+    default class."""
+    return {
+        "storageClassName": claim.storage_class,
+        "accessModes": list(claim.access_modes),
+        "volumeMode": str(claim.volume_mode),
+    }
+
+
+def _uid(made: Mapping[str, Any]) -> str:
+    return str(made["metadata"]["uid"])
+
+
+@contextmanager
+def _replacing() -> Iterator[None]:
+    try:
+        yield
+    except Forbidden as error:
+        raise Forbidden(
+            "the operator may not replace the volume of a claim: a cluster administrator can set the chart's value"
+            f" replaceClaims=true, or without Helm apply deploy/replace-claims.yaml of this release ({error.message})",
+            reason=REPLACE_FORBIDDEN,
+            status_code=error.status_code,
+        ) from error
+
+
+@contextmanager
+def _rights(kind: str) -> Iterator[None]:
+    """Explains a missing right to `kind`. Not for claims: every installation has the right to those, and for them a
+    quota or an admission webhook answers 403, too."""
+    try:
+        yield
+    except Forbidden as error:
+        if error.reason == "ClaimsNotAllowed":
+            raise
+        raise Forbidden(
+            f"the operator has no right to do this with {kind}: a cluster administrator can set the chart's value"
+            f" persistentVolumes=true, or without Helm apply deploy/persistent-volumes.yaml ({error.message})",
+            reason="PersistentVolumesForbidden",
+            status_code=error.status_code,
+        ) from error

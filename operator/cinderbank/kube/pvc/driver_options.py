@@ -1,0 +1,81 @@
+"""Reads StorageClasses, and reads and writes the driver's options of a PersistentVolume. Sends no request.
+
+The names are those of "StorageClass Secrets" in the Kubernetes CSI documentation, and of the Cinder CSI driver.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from cinderbank.runs.pvc.interface import CSI_DRIVER, known_file_system
+from cinderbank.runs.pvc.storage_class import PROVISIONER_SECRET, SECRET_FIELDS, ClassFacts, DriverOptions
+
+ZONE_LABEL = "topology.cinder.csi.openstack.org/zone"
+"""The label of nodes and of node affinities that the CSI driver sets when its topology feature is on."""
+
+PROVISIONERS = (CSI_DRIVER, "kubernetes.io/cinder")
+"""Kubernetes gives the classes of the old built-in driver to the CSI driver."""
+
+_PARAMETER = "csi.storage.k8s.io/"
+_DELETION_SECRET = "volume.kubernetes.io/provisioner-deletion-secret-"  # noqa: S105  a prefix of annotations
+
+
+def class_facts(found: Mapping[str, Any]) -> ClassFacts | None:
+    """None for the class of another driver."""
+    if found.get("provisioner") not in PROVISIONERS:
+        return None
+    given = found.get("parameters") or {}
+    secrets = {each: pair for each in (PROVISIONER_SECRET, *SECRET_FIELDS) if (pair := _secret_of(given, each))}
+    terms = (each for term in found.get("allowedTopologies") or () for each in term.get("matchLabelExpressions") or ())
+    return ClassFacts(
+        name=found["metadata"]["name"],
+        volume_type=given.get("type", ""),
+        zones=(given["availability"],) if given.get("availability") else _zones(terms),
+        fs_type=known_file_system(given.get(f"{_PARAMETER}fstype") or given.get("fsType") or given.get("fstype") or ""),
+        deletes=found.get("reclaimPolicy") != "Retain",
+        options=DriverOptions(secrets, tuple(found.get("mountOptions") or ())),
+    )
+
+
+def _secret_of(given: Mapping[str, str], operation: str) -> tuple[str, str] | None:
+    old = "csi" + operation.title().replace("-", "") + "Secret"
+    for namespace, name in (
+        (f"{_PARAMETER}{operation}-secret-namespace", f"{_PARAMETER}{operation}-secret-name"),
+        (f"{old}Namespace", f"{old}Name"),
+        (f"{_PARAMETER}secret-namespace", f"{_PARAMETER}secret-name"),
+    ):
+        if name in given:
+            return given.get(namespace, ""), given[name]
+    return None
+
+
+def _zones(expressions: Any) -> tuple[str, ...]:
+    return tuple(zone for each in expressions if each.get("key") == ZONE_LABEL for zone in each.get("values") or ())
+
+
+def zone_of(volume: Mapping[str, Any]) -> str:
+    """The zone in the node affinity of a PersistentVolume; empty if there is none."""
+    required = ((volume.get("spec") or {}).get("nodeAffinity") or {}).get("required") or {}
+    terms = (each for term in required.get("nodeSelectorTerms") or () for each in term.get("matchExpressions") or ())
+    return next(iter(_zones(each for each in terms if each.get("operator") == "In")), "")
+
+
+def options_of(volume: Mapping[str, Any]) -> DriverOptions:
+    spec, noted = volume.get("spec") or {}, volume["metadata"].get("annotations") or {}
+    references = {operation: (spec.get("csi") or {}).get(name) or {} for operation, name in SECRET_FIELDS.items()}
+    references[PROVISIONER_SECRET] = {each: noted.get(_DELETION_SECRET + each) for each in ("namespace", "name")}
+    secrets = {key: (each.get("namespace") or "", each["name"]) for key, each in references.items() if each.get("name")}
+    return DriverOptions(secrets, tuple(spec.get("mountOptions") or ()))
+
+
+def add_options(volume: dict[str, Any], options: DriverOptions) -> None:
+    """Puts them into the body of a PersistentVolume."""
+    for operation, (namespace, name) in options.secrets.items():
+        if operation == PROVISIONER_SECRET:
+            noted = {f"{_DELETION_SECRET}namespace": namespace, f"{_DELETION_SECRET}name": name}
+            volume["metadata"]["annotations"] |= noted
+        else:
+            volume["spec"]["csi"][SECRET_FIELDS[operation]] = {"namespace": namespace, "name": name}
+    if options.mount_options and volume["spec"]["volumeMode"] != "Block":
+        volume["spec"]["mountOptions"] = list(options.mount_options)

@@ -1,0 +1,107 @@
+"""Asks the API server what it would refuse during a swap. Every write here is a dry run.
+
+Admission runs before the API server looks whether the name is free. So the dry run of a PVC that still exists is
+answered with the refusal if there is one, and otherwise with 409.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from decimal import Decimal
+from functools import partial
+from typing import Any, NamedTuple
+from urllib.parse import quote
+
+from kubernetes.utils.quantity import parse_quantity
+
+from cinderbank.errors import Conflict, Forbidden, InvalidSpec
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.paths import claim_path, namespace_path
+from cinderbank.runs.intents import RESTORE_TAG
+from cinderbank.runs.pvc.interface import SWAP_GUARD, ClaimFacts, PodFacts
+
+Object = Mapping[str, Any]
+
+_EXCEEDED = re.compile(r"exceeded quota: (\S+), requested: \S+, used: (\S+), limited: (\S+)")
+
+
+class Quota(NamedTuple):
+    name: str
+    used: Mapping[str, str]
+    hard: Mapping[str, str]
+
+
+def templates_of(api: KubeApi, namespace: str, claim: str) -> Iterator[tuple[str, Object]]:
+    """Yields the name of each StatefulSet that would create a PVC of this name, and its template."""
+    prefix, _, ordinal = claim.rpartition("-")
+    for found in api.list_all(f"/apis/apps/v1/namespaces/{quote(namespace, safe='')}/statefulsets"):
+        name = found["metadata"]["name"]
+        for template in found["spec"].get("volumeClaimTemplates") or ():
+            if ordinal.isdigit() and prefix == f"{template.get('metadata', {}).get('name')}-{name}":
+                yield name, template
+
+
+def is_guarded(api: KubeApi, namespace: str, body: Object) -> bool:
+    """True if the guard refuses this PVC when it lacks the label of its restore."""
+    labels = {key: value for key, value in body["metadata"]["labels"].items() if key != RESTORE_TAG}
+    return SWAP_GUARD in _create(api, namespace, {**body, "metadata": {**body["metadata"], "labels": labels}})
+
+
+def creation_refusal(api: KubeApi, body: Object, new: ClaimFacts, old: ClaimFacts | None) -> str:
+    """Why the PVC would be refused once `old` is gone. Empty if it would be admitted."""
+    quotas = [
+        Quota(each["metadata"]["name"], each.get("status", {}).get("used") or {}, each["spec"].get("hard") or {})
+        for each in api.list_all(f"{namespace_path(new.namespace)}/resourcequotas")
+        if not each["spec"].get("scopeSelector")
+    ]
+    refusal = _create(api, new.namespace, body)
+    # The dry run counts both PVCs, and names only the first quota that they exceed. That may be one which is not listed.
+    if exceeded := _EXCEEDED.search(refusal):
+        used, hard = (dict(re.findall("([^,=]+)=([^,=]+)", text)) for text in exceeded.groups()[1:])
+        quotas.append(Quota(exceeded[1], used, hard))
+    elif refusal:
+        return refusal
+    return next((text for quota in quotas for text in _shortages(quota, new, old)), "")
+
+
+def deletion_refusal(api: KubeApi, old: ClaimFacts, pods: Sequence[PodFacts]) -> str:
+    """Why the PVC or one of its Pods cannot be deleted. Empty if all can."""
+    uids = {claim_path(old.namespace, old.name): old.uid}
+    uids |= {f"{namespace_path(old.namespace)}/pods/{quote(pod.name, safe='')}": pod.uid for pod in pods}
+    refusals = (_refusal(partial(api.delete, path, uid, dryRun=["All"])) for path, uid in uids.items())
+    return next(filter(None, refusals), "")
+
+
+def _create(api: KubeApi, namespace: str, body: Object) -> str:
+    return _refusal(partial(api.create, f"{claim_path(namespace)}?dryRun=All", body))
+
+
+def _refusal(request: Callable[[], object]) -> str:
+    try:
+        with suppress(Conflict):
+            request()
+    except (Forbidden, InvalidSpec) as error:
+        return re.sub(r"^Kubernetes API: \S+ \S+ \d+ ", "", error.message)
+    return ""
+
+
+def _shortages(quota: Quota, new: ClaimFacts, old: ClaimFacts | None) -> Iterator[str]:
+    freed = _usage(old) if old else {}
+    for key, needed in _usage(new).items():
+        used, hard = quota.used.get(key, "0"), quota.hard.get(key)
+        if hard is not None and _number(used) - freed.get(key, 0) + needed > _number(hard):
+            yield f"the quota {quota.name} limits {key} to {hard}, and {used} is in use"
+
+
+def _usage(claim: ClaimFacts) -> dict[str, int]:
+    """What a PVC counts for in a ResourceQuota."""
+    usage = {"persistentvolumeclaims": 1, "requests.storage": claim.requested_bytes}
+    of_class = {f"{claim.storage_class}.storageclass.storage.k8s.io/{key}": value for key, value in usage.items()}
+    return {**usage, **of_class, "count/persistentvolumeclaims": 1}
+
+
+def _number(quantity: str) -> Decimal:
+    number: Decimal = parse_quantity(quantity)  # type: ignore[no-untyped-call]
+    return number

@@ -1,0 +1,340 @@
+"""Writes the status, the finalizer and the Events of an object (`Records` in runs/steps.py).
+
+The status is written by server-side apply on /status, always complete and always with resourceVersion. A second
+operator, or one with an outdated view, gets a Conflict and not a merge. That also protects a re-created object of the
+same name, as resource versions are revisions of etcd and are never reused (the API server does not compare a uid in an
+apply on /status). Outside of status we only ever write our finalizer: no label, annotation or spec.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import queue
+import re
+import threading
+import time
+import uuid
+from collections import OrderedDict, deque
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Any
+
+from cinderbank.api.run_status import RunStatus
+from cinderbank.errors import CinderbankError, SourceGone, Unavailable
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.paths import events_path, object_path
+from cinderbank.kube.work_queue import may_take
+from cinderbank.model import API_VERSION, FINALIZER, GROUP
+from cinderbank.runs.retry import Curve
+from cinderbank.runs.state import Memory, Report
+
+log = logging.getLogger(__name__)
+
+FIELD_MANAGER = "cinderbank"
+STATUS_LIMIT_BYTES = 16 << 10
+
+STATUS_REFUSED = "StatusRefused"
+REFUSALS = frozenset({400, 403, 413, 422})
+"""HTTP statuses for an invalid status (the CRD may be of another version), a missing right or a webhook that refuses, and
+an object that is too large."""
+_REFUSED = re.compile("webhook|too large")
+"""In a 500: a webhook does not answer, or etcd refuses the size."""
+REFUSED_AGAIN = Curve(5, 300)
+LONGEST_WAIT_SECONDS = 10.0
+"""The longest that a write waits for the limit: it occupies a worker thread."""
+
+
+def apply_status(api: KubeApi, target: Mapping[str, Any], status: Mapping[str, Any]) -> dict[str, Any]:
+    """Writes a status. Raises Conflict if the object has changed since `target` was read."""
+    metadata = {key: target["metadata"][key] for key in ("namespace", "name", "resourceVersion")}
+    body = {"apiVersion": API_VERSION, "kind": target["kind"], "metadata": metadata, "status": status}
+    # always /status: an apply on the main resource would create an object that is gone
+    path = object_path(target["kind"], metadata["namespace"], metadata["name"])
+    return api.apply(f"{path}/status", body, FIELD_MANAGER)
+
+
+def remove_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
+    """Removes our finalizer, which `target` must have. Raises Conflict if the object has changed since it was read."""
+    where = f"/metadata/finalizers/{target['metadata']['finalizers'].index(FINALIZER)}"
+    return _patch(api, target, {"op": "test", "path": where, "value": FINALIZER}, {"op": "remove", "path": where})
+
+
+def _patch(api: KubeApi, target: Mapping[str, Any], *operations: Mapping[str, Any]) -> dict[str, Any]:
+    """Patches the object only if it is exactly as it was read; else raises Conflict."""
+    metadata = target["metadata"]
+    path = object_path(target["kind"], metadata["namespace"], metadata["name"])
+    tests = [{"op": "test", "path": f"/metadata/{key}", "value": metadata[key]} for key in ("uid", "resourceVersion")]
+    return api.json_patch(path, [*tests, *operations], FIELD_MANAGER)
+
+
+class WriteLimit:
+    """Allows `burst` writes at once, then `per_second`; thread-safe."""
+
+    def __init__(self, per_second: float, burst: int, clock: Callable[[], float] = time.monotonic) -> None:
+        self._per_second, self._burst, self._clock = per_second, burst, clock
+        self._left, self._counted_at = float(burst), clock()
+        self._lock = threading.Lock()
+
+    def take(self, *, may_owe: bool) -> float:
+        """Returns the seconds until a write is allowed. It is counted if that is now, or with `may_owe`."""
+        with self._lock:
+            now = self._clock()
+            self._left = min(self._burst, self._left + (now - self._counted_at) * self._per_second)
+            self._counted_at = now
+            seconds = max(0.0, (1 - self._left) / self._per_second)
+            self._left -= may_owe or not seconds
+            return seconds
+
+
+class StatusWriter:
+    """Writes the status of any object; thread-safe.
+
+    `count` is called with `written`, `unchanged`, `held_back` or `refused` for each status.
+    """
+
+    def __init__(
+        self,
+        api: KubeApi,
+        events: KubeEvents,
+        *,
+        count: Callable[[str], None] = lambda outcome: None,
+        clock: Callable[[], float] = time.monotonic,
+        progress_seconds: float = 10.0,
+        limit: WriteLimit | None = None,
+    ) -> None:
+        self._progress_seconds = progress_seconds
+        self._limit = limit
+        self._api = api
+        self._events = events
+        self._count = count
+        self._clock = clock
+        self._written: dict[str, float] = {}
+        """When the status of an object was last written, by uid."""
+        self._refused: dict[str, int] = {}
+        """How often in a row the status of an object was refused, by uid."""
+        self._lock = threading.Lock()
+
+    def write_if_worth_it(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any] | None:
+        """Writes the status if it has changed. Returns None if it has not, or if only the progress has and the last
+        write is too recent."""
+        previous = target.get("status") or {}
+        if status == previous:
+            self._count("unchanged")
+            return None
+        only_progress = _without_progress(status) == _without_progress(previous)
+        may_skip = only_progress and "progress" in previous
+        if may_skip and (not self._progress_is_due(target, status) or self._wait_seconds(may_owe=False)):
+            self._count("held_back")
+            return None
+        if not may_skip and (seconds := self._wait_seconds(may_owe=True)):
+            time.sleep(min(seconds, LONGEST_WAIT_SECONDS))
+        return self._write(target, status)
+
+    def _wait_seconds(self, *, may_owe: bool) -> float:
+        return 0.0 if self._limit is None else self._limit.take(may_owe=may_owe)
+
+    def forget(self, uid: str) -> None:
+        with self._lock:
+            self._written.pop(uid, None)
+            self._refused.pop(uid, None)
+
+    def _progress_is_due(self, target: Mapping[str, Any], status: Mapping[str, Any]) -> bool:
+        """True at the interval if the progress grew by at least 1 %, else not before 30 s."""
+        with self._lock:
+            last = self._written.get(target["metadata"]["uid"])
+        if last is None:
+            return True
+        seconds = self._clock() - last
+        return seconds >= self._progress_seconds and (
+            seconds >= 30 or _percent(status) - _percent(target["status"]) >= 1
+        )
+
+    def write_now(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
+        """Writes the status. It is durable when this returns. Raises Unavailable (StatusRefused) if the API server refuses
+        it, with a growing `retry_after_seconds`, as the cause can be corrected. An Event reports the refusal, because
+        the object itself cannot. It counts for the limit, and never waits for it."""
+        self._wait_seconds(may_owe=True)
+        return self._write(target, status)
+
+    def _write(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
+        size_bytes = len(json.dumps(status))
+        if size_bytes > STATUS_LIMIT_BYTES:
+            name = target["metadata"]["name"]
+            log.warning("status of %s %s is %d bytes", target["kind"], name, size_bytes)
+        try:
+            answer = apply_status(self._api, target, status)
+        except CinderbankError as error:
+            if error.status_code not in REFUSALS and not (error.status_code == 500 and _REFUSED.search(error.message)):
+                raise
+            raise self._refusal(target, error) from error
+        with self._lock:
+            self._written[target["metadata"]["uid"]] = self._clock()
+            self._refused.pop(target["metadata"]["uid"], None)
+        self._count("written")
+        return answer
+
+    def _refusal(self, target: Mapping[str, Any], error: CinderbankError) -> Unavailable:
+        uid = target["metadata"]["uid"]
+        with self._lock:
+            times = self._refused[uid] = self._refused.get(uid, 0) + 1
+        self._count("refused")
+        message = f"the status cannot be written, so the work waits: {error.message}"
+        self._events.say(target, STATUS_REFUSED, message, warning=True)
+        return Unavailable(message, reason=STATUS_REFUSED, retry_after_seconds=REFUSED_AGAIN.seconds(times))
+
+
+class KubeRecords:
+    """Implements `Records` for one object, as it was read at the start of a tick."""
+
+    def __init__(
+        self,
+        target: Mapping[str, Any],
+        *,
+        api: KubeApi,
+        writer: StatusWriter,
+        events: KubeEvents,
+        status: type[RunStatus],
+        now: Callable[[], datetime] = lambda: datetime.now(UTC),
+    ) -> None:
+        self._target = dict(target)
+        self._api = api
+        self._writer = writer
+        self._events = events
+        self._model = status
+        self._now = now
+
+    def remember(self, memory: Memory, report: Report) -> None:
+        self._target = self._writer.write_now(self._target, self._status(memory, report))
+
+    def publish(self, memory: Memory, report: Report) -> None:
+        answer = self._writer.write_if_worth_it(self._target, self._status(memory, report))
+        if answer is not None:
+            self._target = answer
+
+    def add_finalizer(self) -> None:
+        present = self._finalizers()
+        if FINALIZER in present:
+            return
+        where = "/metadata/finalizers/-" if present else "/metadata/finalizers"
+        value: object = FINALIZER if present else [FINALIZER]
+        self._target = _patch(self._api, self._target, {"op": "add", "path": where, "value": value})
+
+    def remove_finalizer(self) -> None:
+        if FINALIZER in self._finalizers():
+            with suppress(SourceGone):
+                self._target = remove_finalizer(self._api, self._target)
+
+    def event(self, reason: str, message: str, *, warning: bool = False) -> None:
+        self._events.say(self._target, reason, message, warning=warning)
+
+    def _status(self, memory: Memory, report: Report) -> dict[str, Any]:
+        generation = self._target["metadata"].get("generation", 0)
+        return self._model.of(memory, report, self._target.get("status"), generation, self._now()).dump()
+
+    def _finalizers(self) -> list[str]:
+        return list(self._target["metadata"].get("finalizers") or ())
+
+
+def _without_progress(status: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in status.items() if key not in ("progress", "furthestBytes")}
+
+
+def _percent(status: Mapping[str, Any]) -> float:
+    progress = status.get("progress")
+    return float(progress.get("percent", 0)) if isinstance(progress, dict) else 0.0
+
+
+# Kubernetes Events about our objects (events.k8s.io/v1): best effort, with a limited rate.
+#
+# A separate thread writes them, as an Event must neither delay nor fail a tick. The same Event of an object is not
+# repeated within REPEAT_SECONDS.
+
+REPEAT_SECONDS = 600.0
+REMEMBERED = 2000
+MOST_A_MINUTE = 300
+NOTE_LIMIT = 1000
+"""The API server refuses notes of more than 1,024 bytes."""
+
+
+class KubeEvents:
+    """Writes Events. `say` returns at once and never raises; Events above the rate limit are dropped."""
+
+    def __init__(
+        self,
+        api: KubeApi,
+        instance: str,
+        *,
+        clean: Callable[[str], str] = lambda text: text,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._api = api
+        self._instance = instance
+        self._clean = clean
+        self._clock = clock
+        self._times: deque[tuple[float, str]] = deque()
+        """Time and namespace of each Event of the last minute."""
+        self._said: OrderedDict[tuple[str, str, str], float] = OrderedDict()
+        self._waiting: queue.Queue[dict[str, Any] | None] = queue.Queue(1000)
+        self._thread = threading.Thread(target=self._loop, name="events", daemon=True)
+
+    def start(self) -> None:
+        self._thread.start()
+
+    def close(self, seconds: float) -> None:
+        """Writes the waiting Events, for at most `seconds`."""
+        try:
+            self._waiting.put_nowait(None)
+        except queue.Full:
+            return
+        self._thread.join(seconds)
+
+    def say(self, about: Mapping[str, Any], reason: str, message: str, *, warning: bool = False) -> None:
+        """Queues an Event about `about`, an object as the API server returns it."""
+        metadata = about["metadata"]
+        subject = {key: metadata[key] for key in ("namespace", "name", "uid")}
+        name = f"{subject['name'][:200]}.{uuid.uuid4().hex[:16]}"
+        event = {
+            "apiVersion": "events.k8s.io/v1",
+            "kind": "Event",
+            "metadata": {"name": name, "namespace": subject["namespace"]},
+            "eventTime": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
+            "reportingController": f"{GROUP}/operator",
+            "reportingInstance": self._instance[:128],
+            "action": "Reconcile",
+            "reason": reason[:128],
+            "type": "Warning" if warning else "Normal",
+            "note": self._clean(message).encode()[:NOTE_LIMIT].decode(errors="ignore"),
+            "regarding": {"apiVersion": about.get("apiVersion", API_VERSION), "kind": about["kind"], **subject},
+        }
+        try:
+            self._waiting.put_nowait(event)
+        except queue.Full:
+            log.debug("an Event was dropped: the queue of Events is full")
+
+    def _loop(self) -> None:
+        while (event := self._waiting.get()) is not None:
+            try:
+                self._write(event)
+            except CinderbankError as error:
+                log.info("an Event was not written: %s", error.message)
+            except Exception:
+                log.exception("an Event was not written")
+
+    def _write(self, event: dict[str, Any]) -> None:
+        now, key = self._clock(), (event["regarding"]["uid"], event["reason"], event["note"])
+        if key in self._said and now - self._said[key] < REPEAT_SECONDS:
+            return
+        namespace = event["metadata"]["namespace"]
+        while self._times and now - self._times[0][0] >= 60:
+            self._times.popleft()
+        free = MOST_A_MINUTE - len(self._times)
+        if not free or not may_take(sum(each == namespace for _, each in self._times), free):
+            return
+        self._times.append((now, namespace))
+        self._api.create(events_path(namespace), event)
+        self._said[key] = now
+        self._said.move_to_end(key)
+        if len(self._said) > REMEMBERED:
+            self._said.popitem(last=False)

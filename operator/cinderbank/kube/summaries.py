@@ -1,0 +1,357 @@
+"""Reads from one of our objects what the inventory keeps of it. Pure functions.
+
+Anybody may have written its fields, so an unexpected value is ignored and never an error.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import lru_cache
+from typing import Any
+
+from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
+from cinderbank.api.bank_status import COPIED, SYNC_ANNOTATION
+from cinderbank.api.run_status import ClaimStatus, Outcome, SourceVolume
+from cinderbank.api.view import (
+    EPOCH,
+    BackupBank,
+    BankCheck,
+    Ours,
+    Run,
+    Task,
+    VolumeBackup,
+    VolumeBackupPolicy,
+    VolumeRestore,
+    stored,
+    typed,
+    view,
+)
+from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
+from cinderbank.api.volume_restore import VolumeRestoreSpec
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import BackupId, VolumeId
+from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, SECRET, VOLUME_BACKUP, VOLUME_RESTORE
+from cinderbank.model import Condition, kubernetes_time, parse_duration
+from cinderbank.policy.volume_selection import (
+    POLICY_LABEL,
+    REPEAT_LABEL,
+    RUN_LABEL,
+    SELECTOR_LABEL,
+    TRIGGER_LABEL,
+    VOLUME_LABEL,
+    Attempt,
+    Child,
+    ChildState,
+    Identity,
+    identity_of,
+    is_child,
+    read_run_label,
+)
+from cinderbank.runs.intents import LOST
+
+RPO = "policy_rpo_seconds"
+OLDEST_POINT = "policy_oldest_recovery_point_timestamp_seconds"
+
+_run_time = lru_cache(maxsize=256)(read_run_label)
+"""Parsing it is slow, and all backups of a run have the same label."""
+
+
+@dataclass(frozen=True, slots=True)
+class Known:
+    """What the inventory stores of one object."""
+
+    generation: int
+    deleting: bool
+    phase: str
+    ready: bool
+    finished: bool
+    """True if the object is in a final state, cleaned up, and has not changed since: it needs no tick."""
+    references: tuple[tuple[str, str], ...]
+    """Kind and name of the objects in its namespace that it depends on."""
+    policy: str = ""
+    """Name of the policy that created it."""
+    made: Child | None = None
+    """The object as that policy sees it: one of its backups or drills."""
+    figures: Mapping[str, float | None] = field(default_factory=dict)
+    """Only for a VolumeBackupPolicy: the values of its metrics."""
+    uncopied_since: float | None = None
+    """Only for a BackupBank with spec.copyTo: Unix time of the oldest backup without a copy; infinite if every backup
+    has one."""
+    intact: tuple[str, bool] | None = None
+    """Only for a completed BankCheck of a whole bank: the completion time, and whether it found no damage."""
+    version: str = ""
+    """Only for a BackupBank: changes with its spec and its keys."""
+    is_read_only: bool = field(default=False, kw_only=True)
+    sync_request: str = field(default="", kw_only=True)
+    committed: tuple[str, BackupId, str] | None = None
+    """Only for a VolumeBackup that was committed and is not being deleted: site, id, and the reason of status.loss."""
+
+
+def known_of(raw: Mapping[str, Any]) -> Known:
+    found = typed(raw)
+    generation, deleting = found.metadata.generation, found.is_deleting
+    made = _child(found) if isinstance(found, Run) else None
+    return Known(
+        generation=generation,
+        deleting=deleting,
+        phase=sys.intern(str(found.status.phase or "")) if isinstance(found, Task) else "",
+        ready=found.holds("Ready") is True,
+        finished=isinstance(found, Task) and not deleting and _is_finished(found),
+        references=tuple(dict.fromkeys((kind, sys.intern(name)) for kind, name in _references(found) if name)),
+        policy="" if made is None else sys.intern(found.metadata.labels[POLICY_LABEL]),
+        made=made,
+        figures=_figures(found) if isinstance(found, VolumeBackupPolicy) else {},
+        version=_bank_version(found) if isinstance(found, BackupBank) else "",
+        is_read_only=isinstance(found, BackupBank) and is_read_only(found.spec),
+        sync_request=sync_request_of(raw) if isinstance(found, BackupBank) else "",
+        uncopied_since=_uncopied_since(found) if isinstance(found, BackupBank) else None,
+        committed=_committed(found.status) if isinstance(found, VolumeBackup) and not deleting else None,
+        intact=_intact(found) if isinstance(found, BankCheck) else None,
+    )
+
+
+def sync_request_of(bank: Mapping[str, Any]) -> str:
+    return BackupBank(bank).metadata.annotations.get(SYNC_ANNOTATION, "")[:64]
+
+
+def next_try_at(raw: Mapping[str, Any]) -> datetime | None:
+    """Returns when the wait of an object after an error ends."""
+    found = typed(raw)
+    if isinstance(found, BankCheck):
+        return found.status.next_try_time
+    return found.status.next_try_at if isinstance(found, Run) else None
+
+
+def _has_ended(task: Task) -> bool:
+    if isinstance(task, BankCheck):
+        return task.status.phase in ("Completed", "Failed")
+    outcome = task.status.outcome
+    return outcome is not None and outcome.final
+
+
+def _is_finished(task: Task) -> bool:
+    if not _has_ended(task) or task.status.observed_generation != task.metadata.generation:
+        return False
+    return isinstance(task, BankCheck) or not any(each.step.startswith(LOST) for each in task.status.intents)
+
+
+def _committed(status: VolumeBackupStatus) -> tuple[str, BackupId, str] | None:
+    site, backup_id, outcome, loss = status.site, status.backup_id, status.outcome, status.loss
+    if outcome is None or outcome.phase != "Completed" or not (site and backup_id):
+        return None
+    return sys.intern(site), BackupId(backup_id), loss.reason if loss else ""
+
+
+def _references(found: Ours) -> Iterator[tuple[str, str]]:
+    """Yields kind and name of what a spec refers to, some twice, and some with an empty name."""
+    spec = stored(found.spec.template.spec if isinstance(found, VolumeBackupPolicy) else found.spec)
+    # A field has the same meaning in each kind that has it.
+    backup, source = view(VolumeBackupSpec, spec), view(VolumeRestoreSpec, spec).source
+    yield BACKUP_BANK, backup.bank_ref.name
+    if source.bank:
+        yield BACKUP_BANK, source.bank.bank_ref.name
+    if source.backup_ref:
+        yield VOLUME_BACKUP, source.backup_ref.name
+    if source.recovery_point_ref:
+        yield RECOVERY_POINT, source.recovery_point_ref.name
+    yield SECRET, backup.cloud_credentials_ref.secret_name
+    if isinstance(found, BackupBank):
+        yield from _bank_references(found.spec)
+
+
+# Banks and their checks.
+
+
+def _bank_references(spec: BackupBankSpec) -> Iterator[tuple[str, str]]:
+    if spec.copy_to:
+        yield BACKUP_BANK, spec.copy_to.name
+    if spec.s3.credentials_secret_ref:
+        yield SECRET, spec.s3.credentials_secret_ref.name
+    if spec.s3.ca_secret_ref:
+        yield SECRET, spec.s3.ca_secret_ref.name
+    if spec.encryption:
+        yield SECRET, spec.encryption.key_secret_ref.name
+
+
+def _bank_version(bank: BackupBank) -> str:
+    keys = bank.status.encryption
+    about = bank.metadata.uid, bank.metadata.generation, bank.status.bank_id, bank.holds("Stalled")
+    return repr((*about, keys and (keys.key_ids, keys.removed_key_ids)))
+
+
+def _uncopied_since(bank: BackupBank) -> float | None:
+    copies = bank.status.copies
+    if copies is None:
+        return None
+    if copies.oldest_missing_time:
+        return copies.oldest_missing_time.timestamp()
+    # While the banks cannot be compared, new backups are not counted.
+    if copies.reason and (since := bank.condition(COPIED).last_transition_time) != EPOCH:
+        return since.timestamp()
+    return None if copies.missing is None else math.inf
+
+
+def _intact(check: BankCheck) -> tuple[str, bool] | None:
+    if check.spec.backup_id is not None or not _has_ended(check):
+        return None
+    return kubernetes_time(check.status.completed_time or EPOCH), check.holds("Intact") is True
+
+
+# What a policy has created.
+
+
+def child_of(raw: Mapping[str, Any]) -> Child | None:
+    """Reads a VolumeBackup or a restore drill that a policy has created; None for any other object."""
+    is_restore = raw.get("kind") == VOLUME_RESTORE  # backups in a list have no kind
+    return _child(VolumeRestore(raw) if is_restore else VolumeBackup(raw))
+
+
+def _child(run: Run) -> Child | None:
+    metadata, status, labels = run.metadata, run.status, run.metadata.labels
+    is_drill = isinstance(run, VolumeRestore)
+    if POLICY_LABEL not in labels or (isinstance(run, VolumeRestore) and not run.spec.drill):
+        return None
+    if not is_child(metadata.name, labels, drill=is_drill):
+        return None
+    run_at = _run_time(labels[RUN_LABEL])
+    assert run_at is not None  # is_child has read it
+    left = _left_outcome(run)
+    phase = left.phase if left else status.phase
+    state = _state(run, phase, has_ended=left is not None or _has_ended(run))
+    is_working = state is ChildState.WORKING
+    has_reason = is_drill and (not is_working or status.failures > 0)
+    has_reason = has_reason or (is_working and run.holds("Stalled") is True) or state is ChildState.FAILED
+    # Of these fields a drill has only `cancel`.
+    spec = view(VolumeBackupSpec, stored(run.spec))
+    in_set, server, source = spec.set, spec.server, status.source
+    needed = (each.volume_id for each in server.volumes if not each.excluded) if server else ()
+    backup_id, site, ended_at = status.backup_id, status.site, status.completed_at
+    is_written = not is_working or bool(run.condition("Reconciling").type)
+    consistent = run.condition("Consistent")
+    return Child(
+        name=metadata.name,
+        uid=metadata.uid,
+        volume_id=VolumeId(labels[VOLUME_LABEL]),
+        run_at=run_at,
+        state=state,
+        point_at=_point_at(status.snapshot_taken_at, run_at, ended_at),
+        ended_at=ended_at or (left.at if left and left.at != EPOCH else None),
+        hold=spec.hold,
+        encrypted=source is not None and source.encrypted and status.transport != "Device",
+        bank=sys.intern(spec.bank_ref.name),
+        stored=None if site is None or backup_id is None else (site, BackupId(backup_id)),
+        reason=_reason(run) if has_reason else "",
+        trigger=labels.get(TRIGGER_LABEL, ""),
+        selector=sys.intern(labels.get(SELECTOR_LABEL, "")),
+        server_id=sys.intern(server.id) if server else "",
+        server_volumes=tuple(VolumeId(sys.intern(each)) for each in needed),
+        no_status_since=None if is_written else metadata.creation_timestamp,
+        set_name=sys.intern(in_set.name) if in_set else "",
+        set_size=(in_set.size or 1) if in_set else 1,
+        has_hooks=bool(spec.hooks or consistent.type),
+        is_consistent=_says_of_its_set(consistent) == "True",
+        is_apart=_says_of_its_set(run.condition("Together")) == "False",
+        is_canceled=phase == "Canceled" or (spec.cancel and state is ChildState.FAILED),
+        attempt=Attempt.read(labels.get(REPEAT_LABEL, "")),
+        identity=_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.claim),
+        is_adopted=isinstance(run, VolumeBackup) and bool(run.status.adopted or spec.backup_id),
+        project=sys.intern(status.project or ""),
+        created_at=metadata.creation_timestamp,
+        left_kinds=tuple(each.kind for each in status.temporaries if left and each.kind in ("snapshot", "volume")),
+    )
+
+
+def _left_outcome(run: Run) -> Outcome | None:
+    """The outcome of a run whose clean-up fails. That may last for days, and must not keep the volume from its next
+    backups."""
+    is_left = run.condition("CleanedUp").reason == "CleanUpFailing"
+    return outcome if is_left and (outcome := run.status.outcome) and outcome.phase else None
+
+
+def _state(run: Run, phase: str | None, *, has_ended: bool) -> ChildState:
+    if run.is_deleting:
+        return ChildState.LEAVING
+    if not has_ended:
+        return ChildState.WORKING
+    if isinstance(run, VolumeRestore):
+        return {True: ChildState.GOOD, False: ChildState.DIFFERENT, None: ChildState.FAILED}[run.holds("Verified")]
+    if phase != "Completed":
+        return ChildState.FAILED
+    return ChildState.LOST if run.holds("Banked") is False else ChildState.GOOD
+
+
+def _reason(run: Run) -> str:
+    ready = run.condition("Ready")
+    return (ready if ready.type else run.condition("Stalled")).reason
+
+
+def _says_of_its_set(condition: Condition) -> str:
+    """The status of a condition, but only about the members that the set had."""
+    return "True" if condition.reason == "SetPartial" else condition.status
+
+
+def _identity(
+    namespace: str, volume_id: str, source: SourceVolume | None, claim: ClaimStatus | None
+) -> Identity | None:
+    if source is None or not stored(source):
+        return None
+    of_claim = f"{namespace}/{claim.name}" if claim and claim.name else ""
+    return identity_of(volume_id, source.name, source.metadata, of_claim)
+
+
+def _point_at(taken_at: datetime | None, run_at: datetime, ended_at: datetime | None) -> datetime:
+    """The time of the data, limited to the operator's own start and end times. The snapshot time comes from the cloud's
+    clock, which may be wrong: with a clock that is ahead, one backup would be the newest for a long time."""
+    point_at = run_at if taken_at is None else max(taken_at, run_at)
+    return point_at if ended_at is None else min(point_at, ended_at)
+
+
+# The metrics of a policy.
+
+
+def is_late(policy: Mapping[str, Any], now: datetime) -> bool:
+    """True if a recovery point in the status of a policy is older than its spec.rpo."""
+    return exceeds_rpo(_figures(VolumeBackupPolicy(policy)), now)
+
+
+def exceeds_rpo(figures: Mapping[str, float | None], now: datetime) -> bool:
+    """As `is_late`, from `Known.figures`."""
+    limit_seconds, oldest = figures[RPO], figures[OLDEST_POINT]
+    return limit_seconds is not None and oldest is not None and now.timestamp() - oldest > limit_seconds
+
+
+def _oldest_point(policy: VolumeBackupPolicy) -> float | None:
+    found, created = policy.status.oldest_recovery_point, policy.metadata.creation_timestamp
+    if found is None and created is not None:  # no tick of this release has succeeded
+        points = (each.recovery_point or max(created, each.created_time or created) for each in policy.status.volumes)
+        found = min(points, default=created)
+    return None if found is None else found.timestamp()
+
+
+def rpo_seconds(policy: VolumeBackupPolicy) -> float | None:
+    """None if the policy has no spec.rpo, or a wrong one, which it reports itself."""
+    try:
+        return parse_duration(policy.spec.rpo or "", "spec.rpo").total_seconds()
+    except InvalidSpec:
+        return None
+
+
+def _figures(policy: VolumeBackupPolicy) -> dict[str, float | None]:
+    status, success = policy.status, policy.status.last_success_time
+    hooks_failed = policy.condition("Consistent").reason == "HooksFailed"
+    return {
+        RPO: rpo_seconds(policy),
+        OLDEST_POINT: _oldest_point(policy),
+        "policy_backups_failing": policy.holds("BackupsSucceeded") is False or hooks_failed,
+        "policy_rpo_met": policy.holds("RPOMet"),
+        "policy_drilled": policy.holds("Drilled"),
+        "policy_checked": policy.holds("Checked"),
+        "policy_volumes_selected": max(0, status.volumes_selected),
+        "policy_volumes_covered": max(0, status.volumes_covered),
+        "policy_missed_runs": max(0, status.missed),
+        "policy_last_success_timestamp_seconds": None if success is None else success.timestamp(),
+    }

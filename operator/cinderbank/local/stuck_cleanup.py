@@ -1,0 +1,31 @@
+"""Applies `policy.stuck_cleanup` to the records of earlier commands, so that stuck snapshots do not use up the quota."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from cinderbank.api.view import VolumeBackup
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import VolumeId
+from cinderbank.local.records import FileRecords
+from cinderbank.policy.stuck_cleanup import need_of, without_room
+from cinderbank.ports.cloud import Cinder
+from cinderbank.runs.quota import Need
+
+
+def crowding(runs: Iterable[FileRecords], cinder: Cinder) -> list[FileRecords]:
+    """Returns the backups whose clean-up hangs, of those volumes that get no new backup now. Sends no request unless a
+    clean-up hangs."""
+    stuck: list[tuple[VolumeId, FileRecords]] = []
+    leftovers: dict[VolumeId, list[Need]] = {}
+    for run in (each for each in runs if each.is_backup and each.is_over and not each.has_ended):
+        kinds = {each.kind for each in VolumeBackup(run.raw).status.temporaries} & {"snapshot", "volume"}
+        if kinds and (volume := run.memory.source) is not None:
+            stuck.append((volume.id, run))
+            leftovers.setdefault(volume.id, []).append(need_of(volume, kinds))
+    if stuck:
+        with suppress(CinderbankError):  # the backups themselves report a cloud that does not answer
+            skipped = without_room(leftovers, cinder.quota_left())
+            return [run for volume_id, run in stuck if volume_id in skipped]
+    return []

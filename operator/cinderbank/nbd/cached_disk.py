@@ -1,0 +1,185 @@
+"""Reads a backup at any offset. Index parts and chunks are fetched when they are first needed, and are verified.
+
+Reading ahead begins only when chunks are read through in order, and grows from there: a file system that looks for one
+file touches a few bytes of chunks all over the volume.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import OrderedDict
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import ALLOCATION_BITS, allocation_column, unpack_entry
+from cinderbank.bank.store import concurrency
+from cinderbank.bank.store.interface import Buffer
+from cinderbank.errors import CinderbankError, DataCorrupt, Unavailable
+
+CACHE_BYTES = 64 << 20
+"""For chunks, with those that are read ahead."""
+NEAR_AHEAD = 4
+"""So many chunks are read ahead beside the store. At a distance they may fill half of the cache."""
+KEPT_PARTS = 3
+LEAST_HOLE_BYTES = 4096
+"""Smaller pieces of a chunk are not reported as holes."""
+EXTENT_CHUNKS = 1024
+"""So many chunks are looked at for one answer about holes."""
+
+
+class Extent(NamedTuple):
+    length_bytes: int
+    is_hole: bool
+
+
+class _Part(NamedTuple):
+    body: Buffer
+    key: str
+    maps: npt.NDArray[np.uint64]
+    with_data: npt.NDArray[np.intp]
+    """The positions of its chunks that are no holes."""
+
+
+@dataclass(eq=False)
+class _Slot:
+    data_bytes: int
+    plain: Future[Buffer] = field(default_factory=Future)
+    read_bytes: int = 0
+    streak: int = 0
+    """How many chunks before it were read through."""
+
+
+@contextmanager
+def _as_io_error() -> Iterator[None]:
+    """Whatever keeps a read from succeeding must reach the client, and whoever trusts what it has read."""
+    try:
+        yield
+    except CinderbankError:
+        raise
+    except Exception as error:
+        raise Unavailable(f"the backup could not be read ({type(error).__name__})") from error
+
+
+class CachedDisk:
+    """Thread-safe. Close it when done. Memory: CACHE_BYTES, three index parts, and what a BackupReader takes."""
+
+    def __init__(self, reader: BackupReader) -> None:
+        self._reader, self._geometry = reader, reader.geometry
+        self.size_bytes = self._geometry.size_bytes
+        self._piece_bytes = self._geometry.chunk_bytes // ALLOCATION_BITS
+        self._most_slots = min(max(4, CACHE_BYTES // self._geometry.chunk_bytes), 4096)
+        self._most_ahead = min(self._most_slots // 2, concurrency.MOST_CHUNKS)
+        self._slots: OrderedDict[int, _Slot] = OrderedDict()
+        self._lock, self._part_lock = threading.Lock(), threading.Lock()
+        self._cached_part = lru_cache(KEPT_PARTS)(self._read_part)
+        self._pool = ThreadPoolExecutor(self._most_ahead, thread_name_prefix="ahead")
+
+    def close(self) -> None:
+        self._pool.shutdown(wait=False)
+        with self._lock:
+            self._slots.clear()
+
+    def read(self, offset: int, length_bytes: int) -> Iterator[memoryview | int]:
+        """Yield this range in order: bytes, or a number of zeros. Raises DataCorrupt for what is lost, and what the store
+        raises."""
+        end = offset + length_bytes
+        while offset < end:
+            index, start = divmod(offset, self._geometry.chunk_bytes)
+            count = min(end - offset, self._geometry.chunk_bytes - start)
+            part, position = self._part_of(index)
+            first, last = start // self._piece_bytes, (start + count - 1) // self._piece_bytes
+            if int(part.maps[position]) >> first & ((2 << (last - first)) - 1):
+                yield memoryview(self._chunk(index, part, position, count))[start : start + count]
+            else:
+                yield count
+            offset += count
+
+    def extents(self, offset: int, length_bytes: int) -> list[Extent]:
+        """Return data and holes from `offset` on: at least one, and no more than this length. Reads only the index."""
+        chunk_bytes = self._geometry.chunk_bytes
+        index = offset // chunk_bytes
+        part, position = self._part_of(index)
+        count = min((offset + length_bytes - 1) // chunk_bytes + 1 - index, EXTENT_CHUNKS)
+        maps = part.maps[position : position + count]
+        if self._piece_bytes >= LEAST_HOLE_BYTES:
+            step, has_data = self._piece_bytes, np.unpackbits(maps.astype("<u8").view(np.uint8), bitorder="little")
+        else:
+            step, has_data = chunk_bytes, (maps != 0).astype(np.uint8)
+        found, at, end = [], offset, offset + length_bytes
+        for change in (*(np.flatnonzero(np.diff(has_data)) + 1).tolist(), len(has_data)):
+            if (until := min(index * chunk_bytes + change * step, end)) > at:
+                found.append(Extent(until - at, not has_data[change - 1]))
+                at = until
+        return found
+
+    def _part_of(self, index: int) -> tuple[_Part, int]:
+        number, position = divmod(index, self._geometry.part_entries)
+        with self._part_lock, _as_io_error():
+            return self._cached_part(number), position
+
+    def _read_part(self, number: int) -> _Part:
+        body, key = self._reader.part_body(number)
+        maps = np.array(allocation_column(body, self._geometry.entry_bytes))
+        return _Part(body, key, maps, np.flatnonzero(maps))
+
+    def _chunk(self, index: int, part: _Part, position: int, count_bytes: int) -> Buffer:
+        with self._lock:
+            is_missing = index not in self._slots
+            slot = self._slot(index, part, position)
+            if not slot.read_bytes:
+                self._read_ahead(slot, index, part, position)
+            slot.read_bytes += count_bytes
+        if is_missing:
+            self._fetch(slot, index, part, position)
+        return slot.plain.result()
+
+    def _slot(self, index: int, part: _Part, position: int) -> _Slot:
+        if index not in self._slots:
+            self._slots[index] = _Slot(int(part.maps[position]).bit_count() * self._piece_bytes)
+            if len(self._slots) > self._most_slots:
+                self._slots.popitem(last=False)
+        self._slots.move_to_end(index)
+        return self._slots[index]
+
+    def _read_ahead(self, slot: _Slot, index: int, part: _Part, position: int) -> None:
+        """For the first read of a chunk."""
+        at, first = int(np.searchsorted(part.with_data, position)), index - position
+        before = self._slots.get(earlier := first + int(part.with_data[at - 1])) if at else None
+        if before is None or 2 * before.read_bytes < before.data_bytes:
+            return
+        slot.streak = before.streak + 1
+        if before.streak > 1:  # it will hardly be read again, unlike the tables of a file system
+            self._slots.move_to_end(earlier, last=False)
+        paces, least = [line.pace for line in self._reader.lines], min(NEAR_AHEAD, self._most_ahead)
+        most = concurrency.chunks_in_flight(
+            paces, chunk_bytes=self._geometry.chunk_bytes, least=least, most=self._most_ahead
+        )
+        for place in part.with_data[at + 1 : at + 1 + min(2 * (slot.streak - 1), most)].tolist():
+            if first + place not in self._slots:
+                try:
+                    self._pool.submit(self._fetch, self._slot(first + place, part, place), first + place, part, place)
+                except RuntimeError:  # it is closed, or no thread can be started: nobody may wait for that chunk
+                    del self._slots[first + place]
+                    return
+
+    def _fetch(self, slot: _Slot, index: int, part: _Part, position: int) -> None:
+        geometry, sessions = self._geometry, len(self._reader.manifest.sessions)
+        try:
+            with _as_io_error():
+                entry = unpack_entry(part.body, position * geometry.entry_bytes, geometry, sessions, part.key)
+                if entry.index != index:
+                    raise DataCorrupt(f"{part.key}: the entry of chunk {entry.index} is not at its place")
+                slot.plain.set_result(self._reader.read_chunk(entry))
+        except BaseException as error:  # noqa: BLE001 - it is raised in each thread that needs the chunk
+            with self._lock:  # the next read tries again
+                if self._slots.get(index) is slot:
+                    del self._slots[index]
+            slot.plain.set_exception(error)

@@ -1,0 +1,120 @@
+"""Serves a backup on a Unix socket that only this user can open, and keeps it from being deleted meanwhile."""
+
+from __future__ import annotations
+
+import logging
+import os
+import socket
+import socketserver
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from urllib.parse import quote
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.data.heartbeats import heartbeats
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.nbd.cached_disk import CachedDisk
+from cinderbank.nbd.protocol import Disk, Session
+
+log = logging.getLogger(__name__)
+
+MOST_CLIENTS = 8
+"""Each may hold a chunk beside the cache."""
+MOST_PATH_BYTES = 103
+"""The address of a Unix socket holds no more on macOS; on Linux 107."""
+OnError = Callable[[CinderbankError], None]
+
+
+def uri_of(path: Path) -> str:
+    return f"nbd+unix:///?socket={quote(os.fsencode(path.absolute()))}"
+
+
+@contextmanager
+def served(bank: StoredBank, reader: BackupReader, path: Path, on_error: OnError) -> Iterator[None]:
+    """Serve this backup while the block runs. `on_error` gets the cause of each I/O error, from any thread. Raises
+    InvalidSpec for a path that cannot be used, SourceGone if the backup was deleted."""
+    about = reader.manifest.description
+    with ExitStack() as stack:
+        pin = stack.enter_context(bank.pinned(partial(bank.pin, about.site, about.backup_id)))
+        if pin:
+            stack.enter_context(heartbeats(partial(bank.heartbeat, pin)))
+        disk = stack.enter_context(closing(CachedDisk(reader)))
+        stack.enter_context(listening(disk, path, on_error))
+        yield
+
+
+@contextmanager
+def listening(disk: Disk, path: Path, on_error: OnError) -> Iterator[None]:
+    """As `served`, for any disk. At the end all clients are disconnected, and the socket is removed."""
+    _make_room(path)
+    with _Server(path, disk, on_error) as server:
+        try:
+            server.server_bind()
+        except OSError as error:
+            raise InvalidSpec(f"the socket {path} cannot be created: {error.strerror}") from None
+        try:
+            path.chmod(0o600)  # nobody can connect before it listens
+            server.server_activate()
+            threading.Thread(target=server.serve_forever, args=(0.1,), name="nbd", daemon=True).start()
+            try:
+                yield
+            finally:
+                server.shutdown()
+                server.disconnect()
+        finally:
+            path.unlink(missing_ok=True)
+
+
+def _make_room(path: Path) -> None:
+    """Remove the socket of a server that was killed. Raises InvalidSpec for anything else at this path."""
+    if len(os.fsencode(path)) > MOST_PATH_BYTES:
+        raise InvalidSpec(
+            f"the path of a socket may have {MOST_PATH_BYTES} bytes, and {path} has more; use a shorter one"
+        )
+    if not os.path.lexists(path):
+        return
+    with socket.socket(socket.AF_UNIX) as probe:
+        try:
+            if path.is_socket() and not path.is_symlink():
+                probe.connect(os.fspath(path))
+        except ConnectionRefusedError:
+            path.unlink()
+            return
+    raise InvalidSpec(f"{path} exists, or another server uses it; choose another path for the socket")
+
+
+class _Server(socketserver.ThreadingUnixStreamServer):
+    daemon_threads = True  # the end does not wait for a store that hangs
+
+    def __init__(self, path: Path, disk: Disk, on_error: OnError) -> None:
+        super().__init__(os.fspath(path), socketserver.BaseRequestHandler, bind_and_activate=False)
+        self._disk, self._on_error = disk, on_error
+        self._clients: set[socket.socket] = set()
+
+    def verify_request(self, request: object, client_address: object) -> bool:
+        assert isinstance(request, socket.socket)
+        if has_room := len(self._clients) < MOST_CLIENTS:
+            self._clients.add(request)
+        else:
+            log.warning(
+                "a client was refused: %d are connected; use fewer connections, or a second server", MOST_CLIENTS
+            )
+        return has_room
+
+    def finish_request(self, request: object, client_address: object) -> None:
+        assert isinstance(request, socket.socket)
+        try:
+            with suppress(OSError), request.makefile("rb") as incoming:  # the client has left
+                request.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4 << 20)
+                Session(self._disk, incoming.read, request.sendall, self._on_error).run()
+        finally:
+            self._clients.discard(request)
+
+    def disconnect(self) -> None:
+        for client in list(self._clients):
+            with suppress(OSError):
+                client.shutdown(socket.SHUT_RDWR)

@@ -1,0 +1,596 @@
+"""Sends requests to OpenStack, checks the answers, and translates all errors into those of errors.py."""
+
+from __future__ import annotations
+
+import html
+import re
+import ssl
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, TypeVar
+
+import requests
+import urllib3.exceptions
+from keystoneauth1 import exceptions as keystone
+from openstack import exceptions as sdk
+from openstack.connection import Connection
+from openstack.proxy import Proxy
+
+from cinderbank.errors import (
+    AuthRefused,
+    CinderbankError,
+    Conflict,
+    Forbidden,
+    InvalidSpec,
+    OutcomeUnknown,
+    OverQuota,
+    Retryable,
+    SourceGone,
+    Unavailable,
+    Unsupported,
+)
+from cinderbank.facts import ImageFacts, SnapshotFacts, VolumeFacts
+from cinderbank.logs import redact
+from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED
+
+# The text of an HTTP answer: limited in length, without mark-up and secrets.
+
+TEXT_LIMIT = 400
+"""A message of ours repeats at most this many characters of a service's text."""
+
+_SCANNED = 16_384
+_HEADING = re.compile(r"(?is)<(title|h1)[^>]{0,200}>.{0,200}?</\1>")
+"""Glance answers in HTML whatever format was requested, and repeats the status twice before the reason."""
+
+_MARKUP = re.compile(r"<[^>]{0,200}>")
+_BLANKS = re.compile(r"\s+")
+
+
+def tidy(text: str) -> str:
+    """The text in one line of at most TEXT_LIMIT characters, without mark-up, tokens and passwords."""
+    text = _MARKUP.sub(" ", _HEADING.sub(" ", text[:_SCANNED]))
+    text = redact(_BLANKS.sub(" ", html.unescape(text)).strip())
+    text = "".join(char for char in text if char.isprintable())
+    return text if len(text) <= TEXT_LIMIT else f"{text[: TEXT_LIMIT - 3]}..."
+
+
+def said(response: requests.Response) -> str:
+    """The error message in an answer: Cinder's {"badRequest": {"message"}}, Keystone's {"error": ...}, Glance's
+    {"message"} or HTML, or the list of the API guidelines. Otherwise the start of the body.
+
+    If the answer is not from an OpenStack service, only the reason phrase is returned. The project's clouds.yaml
+    chooses the host, and a project must not be able to read what other servers in the operator's network answer.
+    """
+    if request_id(response) is None:
+        return tidy(response.reason or "")
+    try:
+        content = response.content
+    except (requests.exceptions.RequestException, RuntimeError):
+        return response.reason or ""  # a streamed body that was interrupted or already read
+    if "json" in response.headers.get("Content-Type", ""):
+        try:
+            return tidy(_message_in(response.json()))
+        except (ValueError, RecursionError):
+            pass
+    return tidy(content[:_SCANNED].decode("utf-8", "replace")) or tidy(response.reason or "")
+
+
+def _message_in(body: object) -> str:
+    if isinstance(body, dict):
+        if isinstance(body.get("message"), str):
+            return str(body["message"])
+        errors = body.get("errors")
+        if isinstance(errors, list) and errors and isinstance(errors[0], dict):
+            return " ".join(str(errors[0].get(key, "")) for key in ("title", "detail"))
+        for value in body.values():
+            if isinstance(value, dict) and isinstance(value.get("message"), str):
+                return str(value["message"])
+    return str(body)[:_SCANNED]
+
+
+def request_id(response: requests.Response) -> str | None:
+    """The id of this request in the cloud's logs. Every OpenStack service sends one."""
+    for header in ("x-openstack-request-id", "x-compute-request-id"):
+        value = response.headers.get(header)
+        if value:
+            return tidy(value)[:100]
+    return None
+
+
+def retry_after_seconds(response: requests.Response) -> float | None:
+    """The Retry-After header in seconds. None for a date, and for the 0 that Cinder sends with every quota error."""
+    value = response.headers.get("Retry-After", "")
+    if not re.fullmatch(r"\d{1,6}", value):
+        return None
+    return float(value) or None
+
+
+# Errors. `mapped` translates exceptions. `refusal` translates answers with an unexpected status, because the SDK's
+# proxies do not raise on 4xx and 5xx (openstack.proxy.Proxy.request has raise_exc=False).
+
+UNEXPECTED_ANSWER = "UnexpectedAnswer"
+TLS_NOT_TRUSTED = "TLSNotTrusted"
+
+_STATE_TEXTS = re.compile(
+    r"status must be|status to be|must be available|must be (in|one of)|current(ly)? (status|state)"
+    r"|is not active|in error status|is busy|in use|in-use|has snapshots|have snapshots|has dependent"
+    r"|is attached|already (attached|in progress)|being (deleted|uploaded|used)|not (yet )?available",
+    re.IGNORECASE,
+)
+"""Cinder's 400 may be about the request or about the present status of a resource. These texts are about the status."""
+
+_VALUE_TEXTS = re.compile(
+    r"invalid input|availability zone|volume type|minDisk|cannot be smaller|smaller than|too small"
+    r"|malformed|is not valid|is invalid|not a valid|expecting to find|additional properties"
+    r"|does not match|unsupported (disk|container)|must be an? (integer|string)|is too long",
+    re.IGNORECASE,
+)
+_FORMAT_TEXTS = re.compile(r"disk.?format|does not match schema 'image'|is not one of|conversion", re.IGNORECASE)
+"""A 400 about the disk_format: Glance's own texts, which Cinder repeats."""
+_IMAGE_GONE_TEXTS = re.compile(r"invalid image identifier|unable to access requested image", re.IGNORECASE)
+_PROTECTED_TEXTS = re.compile(r"(property|attribute)\b.{0,300}\b(protected|reserved|read-?only)", re.IGNORECASE)
+"""Glance's property protections, in its 403 or in the 400 that Cinder makes of it. A role in the project does not help against them."""
+_TYPE_GONE_TEXTS = re.compile(r"volume type .*could not be found|volume type .*not found", re.IGNORECASE)
+
+_NEVER_SENT = (
+    requests.exceptions.ConnectTimeout,
+    requests.exceptions.ProxyError,
+    requests.exceptions.InvalidURL,
+    requests.exceptions.MissingSchema,
+    requests.exceptions.InvalidSchema,
+    urllib3.exceptions.NewConnectionError,
+    urllib3.exceptions.ConnectTimeoutError,
+    urllib3.exceptions.ProxyError,
+    ssl.SSLCertVerificationError,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Call:
+    """Describes a request, for its error message and for the meaning of an error.
+
+    `makes` is true if the request is not idempotent, so that a lost answer is OutcomeUnknown. `bad_request` is the
+    error for a 400 without a known text; None leaves it Retryable, because Permanent must be proven. `not_found` is the
+    error for a 404. `disk_format` is that of the requested image.
+    """
+
+    verb: str
+    resource: str
+    makes: bool = False
+    bad_request: type[CinderbankError] | None = None
+    not_found: type[CinderbankError] = SourceGone
+    disk_format: str = "raw"
+
+    def __str__(self) -> str:
+        return f"cannot {self.verb} {self.resource[:160]}"  # names come from users
+
+
+@contextmanager
+def mapped(call: Call) -> Iterator[None]:
+    """Translate every exception of openstacksdk, keystoneauth and requests into one of errors.py, also while a streamed
+    body is read. The message never contains a token or a password, and its length is limited."""
+    try:
+        yield
+    except (
+        sdk.SDKException,
+        keystone.ClientException,
+        requests.exceptions.RequestException,
+        urllib3.exceptions.HTTPError,
+    ) as exc:
+        raise translated(exc, call) from exc
+
+
+def translated(exc: Exception, call: Call) -> CinderbankError:
+    """The most specific error of errors.py for an exception of the SDK or of the libraries below it."""
+    response = getattr(exc, "response", None)
+    if isinstance(response, requests.Response):
+        return refusal(response, call)
+    match exc:
+        case keystone.MissingAuthMethods():
+            return InvalidSpec(f"{call}: these credentials need a second factor; use an application credential")
+        case keystone.Unauthorized() | keystone.AuthorizationFailure():
+            return AuthRefused(f"{call}: {tidy(str(exc))}", status_code=401)
+        case keystone.EndpointNotFound() | sdk.ServiceDisabledException():
+            return InvalidSpec(f"{call}: the cloud's catalogue does not have this service: {tidy(str(exc))}")
+        case keystone.AuthPluginException() | sdk.ConfigException():
+            return InvalidSpec(f"{call}: {tidy(str(exc))}")
+        case sdk.NotSupported():
+            return Unsupported(f"{call}: {tidy(str(exc))}")
+        case keystone.HttpError() | sdk.HttpException():
+            return Unavailable(f"{call}: {tidy(str(exc))}")
+    return _unanswered(exc, call)
+
+
+def _unanswered(exc: Exception, call: Call) -> CinderbankError:
+    """There was no answer. Either nothing was sent, or the outcome is unknown.
+
+    keystoneauth reports a read timeout as ConnectTimeout, and a reset after the request as ConnectFailure. So its class
+    does not tell them apart, but the exception that caused it does.
+    """
+    chain = list(_chain(exc))
+    if any(isinstance(link, ssl.SSLCertVerificationError) for link in chain):
+        return Unavailable(
+            f"{call}: its certificate is not trusted; add the CA to the Secret under the key `cacert`: {tidy(str(exc))}",
+            reason=TLS_NOT_TRUSTED,
+        )
+    # The text of the operating system, such as "Connection refused", without those of three libraries around it.
+    why = next((link.strerror for link in chain if isinstance(link, OSError) and isinstance(link.errno, int)), None)
+    pool = next((link.pool for link in chain if isinstance(link, urllib3.exceptions.MaxRetryError)), None)
+    text = tidy(f"no connection to {pool.host}:{pool.port}: {why}" if why and pool else str(exc))
+    if call.makes and not any(isinstance(link, _NEVER_SENT) for link in chain):
+        return OutcomeUnknown(f"{call}: the request was sent, but no answer came: {text}")
+    return Unavailable(f"{call}: {text}")
+
+
+def _chain(exc: BaseException) -> Iterator[BaseException]:
+    """The exception and everything that caused it, including the exceptions that urllib3 keeps in `reason` and
+    `args`."""
+    todo: list[object] = [exc]
+    seen: set[int] = set()
+    while todo and len(seen) < 50:
+        link = todo.pop()
+        if not isinstance(link, BaseException) or id(link) in seen:
+            continue
+        seen.add(id(link))
+        yield link
+        todo += [link.__cause__, link.__context__, getattr(link, "reason", None), *link.args]
+
+
+def refusal(response: requests.Response, call: Call, *, quotes_us: bool = False) -> CinderbankError:
+    """The error for an answer with an unexpected status. With `quotes_us` the text of the answer is left out, because
+    it may quote a secret in the request."""
+    status = response.status_code
+    text = said(response)
+    error, reason = _kind(status, text, call, from_service=request_id(response) is not None)
+    if quotes_us:
+        text = ""
+    return error(
+        f"{call}: HTTP {status}: {text}" if text else f"{call}: HTTP {status}",
+        reason=reason,
+        status_code=status,
+        request_id=request_id(response),
+        retry_after_seconds=retry_after_seconds(response),
+    )
+
+
+_KINDS: Mapping[int, type[CinderbankError]] = {
+    401: AuthRefused,
+    403: Forbidden,
+    **dict.fromkeys((405, 406, 415, 501), Unsupported),
+    **dict.fromkeys((408, 429, 503), Unavailable),
+    **dict.fromkeys((409, 412), Conflict),
+    413: OverQuota,
+}
+
+
+def _kind(status: int, text: str, call: Call, *, from_service: bool) -> tuple[type[CinderbankError], str | None]:
+    if status in (400, 403) and _PROTECTED_TEXTS.search(text):
+        return Unsupported, "ImagePropertyProtected"
+    if status == 400:
+        return _kind_of_bad_request(text, call)
+    if status == 404:
+        if not from_service:
+            # A proxy without a back end also answers 404. That a resource does not exist must be proven.
+            return Unavailable, UNEXPECTED_ANSWER
+        return (InvalidSpec if _TYPE_GONE_TEXTS.search(text) else call.not_found), None
+    if status == 415 and call.disk_format != "raw":
+        return Unsupported, IMAGE_FORMAT_REFUSED
+    if status in _KINDS:
+        return _KINDS[status], None
+    if status >= 500:
+        # Cinder may fail after it has created the resource, and a gateway may time out before Cinder answers.
+        return (OutcomeUnknown if call.makes else Unavailable), None
+    return (OutcomeUnknown if call.makes and status < 300 else Retryable), UNEXPECTED_ANSWER
+
+
+def _kind_of_bad_request(text: str, call: Call) -> tuple[type[CinderbankError], str | None]:
+    if _IMAGE_GONE_TEXTS.search(text):
+        return SourceGone, None
+    if call.bad_request is not None:
+        return call.bad_request, None
+    if _STATE_TEXTS.search(text):
+        return Conflict, None
+    if call.disk_format != "raw" and _FORMAT_TEXTS.search(text):
+        return Unsupported, IMAGE_FORMAT_REFUSED
+    if _VALUE_TEXTS.search(text):
+        return InvalidSpec, None
+    return Retryable, "RequestRefused"
+
+
+# Requests go through the SDK's proxies, which provide token, endpoint, connection pool and timeouts. The SDK's
+# resource classes are not used: they choose microversions by themselves, add properties, and do not check answers.
+
+Facts = TypeVar("Facts")
+
+PAGES_LIMIT = 500
+LISTING_LIMIT_BYTES = 96 << 20
+"""For all pages of a list together: about 30,000 volumes."""
+
+_UUID = re.compile(r"[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}")
+
+
+def is_uuid(text: str) -> bool:
+    """True for a UUID. All ids of Cinder and Glance are UUIDs; anything else could change the path of a URL."""
+    return _UUID.fullmatch(text) is not None
+
+
+def uuid(text: str, what: str) -> str:
+    """The id. Raises InvalidSpec if it is not a UUID."""
+    if not is_uuid(text):
+        raise InvalidSpec(f"{what} id {text[:80]!r} is not a UUID")
+    return text
+
+
+def optional_service(connection: Connection, service_type: str) -> Proxy:
+    """A proxy for a service that the cloud may not have. Sends nothing."""
+    config = connection.config
+    return Proxy(
+        session=connection.session,
+        service_type=service_type,
+        interface=config.get_interface(service_type),
+        region_name=config.get_region_name(service_type),
+        endpoint_override=config.get_endpoint(service_type),
+    )
+
+
+def endpoint(proxy: Proxy, call: Call) -> str | None:
+    """The URL of the service, without a final slash. None if the catalogue does not have it."""
+    with mapped(call), suppress(keystone.EndpointNotFound):
+        return (proxy.get_endpoint() or "").rstrip("/") or None
+    return None
+
+
+def read(proxy: Proxy, path: str, call: Call, **options: Any) -> dict[str, Any]:
+    """Send a GET. `options` are `params` and `microversion`."""
+    return _body(_get(proxy, path, call, **options), call)
+
+
+def _get(proxy: Proxy, path: str, call: Call, **options: Any) -> requests.Response:
+    """Retried once if the connection fails, but not after a 503: keystoneauth would sleep for as long as Retry-After
+    says, and block the thread. The caller checks the status of a streamed answer."""
+    retries = {"connect_retries": 1, "connect_retry_delay": 0.2, "status_code_retries": 0}
+    response = _request(proxy, "GET", path, call, **retries, **options)
+    if response.status_code != 200 and not options.get("stream"):
+        raise refusal(response, call)
+    return response
+
+
+def pages(
+    proxy: Proxy, path: str, call: Call, *, key: str, params: Mapping[str, str], microversion: str | None = None
+) -> Iterator[Mapping[str, Any]]:
+    """All items of a list, page by page.
+
+    A link to the next page only means that there is one. It is not followed, because behind a proxy it often has a host
+    or scheme that cannot be reached from outside (Cinder's public_endpoint, Glance's
+    oslo_middleware.enable_proxy_headers_parsing).
+    """
+    marker: str | None = None
+    seen: set[str] = set()
+    left_bytes = LISTING_LIMIT_BYTES
+    for _ in range(PAGES_LIMIT):
+        asked = dict(params) | ({"marker": marker} if marker else {})
+        response = _get(proxy, path, call, params=asked, microversion=microversion)
+        left_bytes -= len(response.content)
+        if left_bytes < 0:
+            raise unexpected(call, f"the list is longer than {LISTING_LIMIT_BYTES} bytes")
+        body = _body(response, call)
+        items = body.get(key)
+        if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
+            raise unexpected(call, f"`{key}` is not a list of objects")
+        yield from items
+        if not items or not (body.get(f"{key}_links") or body.get("next")):
+            return
+        marker = items[-1].get("id")
+        if not isinstance(marker, str) or marker in seen:
+            raise unexpected(call, "the next page does not continue after this one")
+        seen.add(marker)
+    raise unexpected(call, f"there are more than {PAGES_LIMIT} pages")
+
+
+def read_bytes(proxy: Proxy, path: str, call: Call, *, limit: int) -> bytes:
+    """GET binary data. No error repeats it, and at most `limit` bytes are kept in memory."""
+    headers = {"Accept": "application/octet-stream", "Accept-Encoding": "identity"}
+    response = _get(proxy, path, call, headers=headers, stream=True)
+    body = bytearray()
+    with mapped(call), closing(response):
+        for block in response.iter_content(limit + 1):
+            body += block
+            if len(body) > limit:
+                break
+    if response.status_code != 200:
+        response._content = bytes(body)  # otherwise reading the error message would have no limit
+        raise refusal(response, call)
+    if len(body) > limit:
+        raise unexpected(call, f"it is longer than {limit} bytes")
+    return bytes(body)
+
+
+def write(
+    proxy: Proxy,
+    method: str,
+    path: str,
+    call: Call,
+    json: Mapping[str, Any] | None = None,
+    microversion: str | None = None,
+    *,
+    expected: tuple[int, ...] = (200, 202),
+    quotes_us: bool = False,
+) -> requests.Response:
+    """Send a POST or DELETE once. The answer has one of the expected statuses. With `quotes_us` an error repeats only
+    the status of the answer, because `json` contains a secret."""
+    if call.makes:
+        # Get a token first. Otherwise a Keystone that does not answer would look like a create whose answer was lost.
+        with mapped(Call("log in to", f"the cloud to {call.verb} {call.resource}")):
+            proxy.session.get_token()
+    response = _request(
+        proxy,
+        method,
+        path,
+        call,
+        json=json,
+        microversion=microversion,
+        # connect_retries would also repeat a request whose connection was reset after it had arrived.
+        connect_retries=0,
+        status_code_retries=0,
+    )
+    if response.status_code not in expected:
+        raise refusal(response, call, quotes_us=quotes_us)
+    return response
+
+
+def made(response: requests.Response, call: Call, parse: Callable[[Any], Facts]) -> Facts:
+    """The result of a create. If the answer is invalid, the resource may exist anyway: OutcomeUnknown."""
+    try:
+        return parse(_body(response, call))
+    except Unavailable as exc:
+        raise OutcomeUnknown(exc.message, status_code=response.status_code) from exc
+
+
+def unexpected(call: Call, what: str) -> Unavailable:
+    """The error for a valid HTTP answer that does not match the API reference."""
+    return Unavailable(f"{call}: unexpected answer: {what}", reason=UNEXPECTED_ANSWER)
+
+
+def _request(proxy: Proxy, method: str, path: str, call: Call, **kwargs: Any) -> requests.Response:
+    with mapped(call):
+        return proxy.request(path, method, raise_exc=False, **kwargs)
+
+
+def _body(response: requests.Response, call: Call) -> dict[str, Any]:
+    try:
+        body = response.json()
+    except (ValueError, RecursionError) as exc:
+        raise unexpected(call, "it is not JSON") from exc
+    if not isinstance(body, dict):
+        raise unexpected(call, "it is not a JSON object")
+    return body
+
+
+# Reading JSON objects of Cinder and Glance. The cloud is not trusted.
+
+NAME_LIMIT = 1024
+"""Characters. Cinder and Glance store 255 for a name, a type or a zone."""
+
+VALUE_LIMIT = 65_535
+"""Characters of a metadata value: volume_glance_metadata.value and image_properties.value are TEXT."""
+
+ENTRIES_LIMIT = 1024
+"""Metadata entries. The default limit of both services is 128."""
+
+
+class Body:
+    """Reads one JSON object key by key. Raises Unavailable (UnexpectedAnswer) for a value of the wrong type."""
+
+    def __init__(self, content: object, call: Call) -> None:
+        if not isinstance(content, dict):
+            raise unexpected(call, "an object is missing")
+        self._content: Mapping[str, Any] = content
+        self._call = call
+
+    def inner(self, key: str) -> Body:
+        return Body(self._content.get(key), self._call)
+
+    def names(self) -> list[str]:
+        """The keys whose values are not empty."""
+        return [key for key, value in self._content.items() if value]
+
+    def objects(self, key: str) -> list[Body]:
+        """Empty for null and for a missing key."""
+        value = self._content.get(key) or []
+        if not isinstance(value, list) or len(value) > ENTRIES_LIMIT:
+            raise unexpected(self._call, f"`{key}` is not a list of at most {ENTRIES_LIMIT} entries")
+        return [Body(each, self._call) for each in value]
+
+    def id(self, key: str = "id") -> str:
+        value = self._content.get(key)
+        if not isinstance(value, str) or not is_uuid(value):
+            raise unexpected(self._call, f"`{key}` is not a UUID")
+        return value
+
+    def optional_id(self, key: str) -> str | None:
+        return self.id(key) if self._content.get(key) else None
+
+    def text(self, key: str, limit: int = NAME_LIMIT) -> str:
+        """Empty for null and for a missing key."""
+        return self._checked(key, self._content.get(key), limit)
+
+    def needed_text(self, key: str) -> str:
+        text = self.text(key)
+        if not text:
+            raise unexpected(self._call, f"`{key}` is missing")
+        return text
+
+    def number(self, key: str) -> int | None:
+        value = self._content.get(key)
+        if value is None:
+            return None
+        if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value < 1 << 63:
+            raise unexpected(self._call, f"`{key}` is not a number that is zero or more")
+        return value
+
+    def needed_number(self, key: str) -> int:
+        value = self.number(key)
+        if value is None:
+            raise unexpected(self._call, f"`{key}` is missing")
+        return value
+
+    def left(self, limit: str, used: str) -> int | None:
+        """What is left of a limit. None if it is unlimited (-1), or if a value is missing. A usage that has drifted below
+        zero counts as none."""
+        if self._content.get(limit) == -1:
+            return None
+        usage = self._content.get(used)
+        most, now = self.number(limit), 0 if type(usage) is int and usage < 0 else self.number(used)
+        return None if most is None or now is None else max(0, most - now)
+
+    def flag(self, key: str) -> bool:
+        """Cinder sends `encrypted` as a boolean and `bootable` as the text "true" or "false"."""
+        value = self._content.get(key)
+        if value is None or isinstance(value, bool):
+            return bool(value)
+        if value in ("true", "false"):
+            return bool(value == "true")
+        raise unexpected(self._call, f"`{key}` is neither true nor false")
+
+    def time(self, key: str) -> datetime | None:
+        """Cinder sends UTC without a time zone, Glance with a Z."""
+        text = self.text(key)
+        if not text:
+            return None
+        try:
+            moment = datetime.fromisoformat(text)
+        except ValueError:
+            raise unexpected(self._call, f"`{key}` is not a time") from None
+        return moment.replace(tzinfo=UTC) if moment.tzinfo is None else moment.astimezone(UTC)
+
+    def texts(self, key: str) -> dict[str, str]:
+        """A mapping of strings. Null becomes an empty string."""
+        value = self._content.get(key)
+        if value is None:
+            return {}
+        if not isinstance(value, dict) or len(value) > ENTRIES_LIMIT:
+            raise unexpected(self._call, f"`{key}` is not a mapping of at most {ENTRIES_LIMIT} entries")
+        return {
+            self._checked(key, name, NAME_LIMIT): self._checked(f"{key}.{name[:60]}", entry, VALUE_LIMIT)
+            for name, entry in value.items()
+        }
+
+    def _checked(self, key: str, value: object, limit: int) -> str:
+        if value is None:
+            return ""
+        if not isinstance(value, str):
+            raise unexpected(self._call, f"`{key}` is not a text")
+        if len(value) > limit:
+            raise unexpected(self._call, f"`{key}` is longer than {limit} characters")
+        return value
+
+
+Born = TypeVar("Born", VolumeFacts, SnapshotFacts, ImageFacts)
+
+
+def oldest_first(things: list[Born]) -> list[Born]:
+    """Sorted by creation time, then by id. Resources without a creation time come last."""
+    latest = datetime.max.replace(tzinfo=UTC)
+    return sorted(things, key=lambda thing: (thing.created_at or latest, thing.id))

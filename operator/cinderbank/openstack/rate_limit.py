@@ -1,0 +1,179 @@
+"""Limits the requests to a cloud: a rate for each endpoint, and one listing for all objects that need it."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Generic, TypeVar
+from urllib.parse import urlsplit
+
+import requests
+
+from cinderbank.cache import Cache
+from cinderbank.errors import CinderbankError, Unavailable
+from cinderbank.facts import ImageFacts, SnapshotFacts, VolumeFacts
+from cinderbank.openstack.http import retry_after_seconds
+
+BURST_SECONDS = 1.0
+"""After a pause, as many requests as are allowed in this time are sent at once. So a single backup hardly waits."""
+
+LEAST_SHARE = 0.25
+"""The rate never falls below this share of the allowed one."""
+
+RECOVERY_SECONDS = 60.0
+"""How long the rate takes to rise from zero to the allowed one."""
+
+LONGEST_PAUSE_SECONDS = 60.0
+"""Retry-After counts up to this time, as a proxy may send anything. Then one request finds out."""
+
+MOST_PACES = 10_000
+
+PATIENCE_SECONDS = 10.0
+"""How long a thread waits for another thread's list. If the cloud hangs, all of them must time out together."""
+
+
+class _Pace:
+    """Limits the rate of a group of requests. The next thread to send holds the lock."""
+
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+        self.paused_until = float("-inf")
+        self.refused = "", float("-inf")
+        """The namespace whose request was refused last, and when."""
+        self._next_at = float("-inf")
+        self._slowed = 1.0, float("-inf")
+        """The share of the allowed rate, and when it fell to that."""
+
+    def take(self, now: float, per_second: float) -> float:
+        """Count a request. Returns the seconds until it may be sent."""
+        interval = 1 / (per_second * self._share(now))
+        at = max(self._next_at, now - max(0.0, BURST_SECONDS - interval))
+        self._next_at = at + interval
+        return max(0.0, at - now)
+
+    def slow_down(self, now: float) -> None:
+        """Halve the rate, at most once a second, because many requests may be refused together. The lock is not needed:
+        two threads at once at worst halve it twice."""
+        if now - self._slowed[1] >= 1:
+            self._slowed = max(self._share(now) / 2, LEAST_SHARE), now
+            self._next_at = max(self._next_at, now)
+
+    def _share(self, now: float) -> float:
+        share, since = self._slowed
+        return min(1.0, share + (now - since) / RECOVERY_SECONDS)
+
+
+class Budget:
+    """Limits the requests to each endpoint (host and port), whichever Secrets they come from. Thread-safe.
+
+    A cloud limits either the requests of a project or those of our address, and does not say which. So a refusal slows
+    down the namespace that it concerns, and all others only if a second namespace is refused, too. Otherwise a team
+    that uses up the limit of its own project would slow down everybody.
+    """
+
+    def __init__(
+        self,
+        per_second: float,
+        count: Callable[[str], None] = lambda outcome: None,
+        monotonic: Callable[[], float] = time.monotonic,
+        sleep: Callable[[float], None] = time.sleep,
+    ) -> None:
+        self._per_second = per_second
+        self._monotonic = monotonic
+        self._sleep = sleep
+        self._paces: Cache[tuple[str, str], _Pace] = Cache(MOST_PACES)
+        self.count = count
+
+    def send(self, namespace: str, url: str, send: Callable[[], requests.Response]) -> requests.Response:
+        """Call `send` when it is its turn. Raises Unavailable, without a request, while the cloud wants none."""
+        endpoint = urlsplit(url).netloc.lower()
+        ours, shared = (self._paces.get((endpoint, who), _Pace) for who in (namespace, ""))
+        with ours.lock:  # only one request of each namespace waits for the shared pace, so namespaces take turns
+            left_seconds = ours.paused_until - self._monotonic()
+            if left_seconds > 0:
+                self.count("held_back")
+                raise Unavailable(
+                    f"{endpoint} limits the number of requests; the next one is sent in {left_seconds:.0f} s",
+                    retry_after_seconds=left_seconds,
+                )
+            self._sleep(ours.take(self._monotonic(), self._per_second))
+            with shared.lock:
+                self._sleep(shared.take(self._monotonic(), self._per_second))
+        response = send()
+        asked_seconds = retry_after_seconds(response) or 0.0
+        if response.ok or (response.status_code not in (429, 503) and not asked_seconds):
+            self.count("answered")
+            return response
+        self.count("refused")
+        now = self._monotonic()
+        ours.slow_down(now)
+        ours.paused_until = now + min(asked_seconds, LONGEST_PAUSE_SECONDS)
+        other, refused_at = shared.refused
+        if other != namespace and now - refused_at < RECOVERY_SECONDS:
+            shared.slow_down(now)
+        shared.refused = namespace, now
+        return response
+
+
+T = TypeVar("T")
+
+
+@dataclass
+class _Round(Generic[T]):
+    wanted: list[str] = field(default_factory=list)
+    found: Sequence[tuple[str, T]] = ()
+    is_over: threading.Event = field(default_factory=threading.Event)
+
+
+class SharedList(Generic[T]):
+    """One list request for all threads that wait for one at the same time. Thread-safe.
+
+    The request is always sent after the question, so its answer is as new as that to a request of one's own. But only
+    what is in it counts. A caller that finds nothing asks again, because absence must be proven.
+    """
+
+    def __init__(self, count: Callable[[str], None] = lambda outcome: None) -> None:
+        self._count = count
+        self._lock = threading.Lock()
+        self._turn = threading.Lock()
+        self._next: _Round[T] | None = None
+
+    def get(self, wanted: str, read: Callable[[Sequence[str]], Sequence[tuple[str, T]]]) -> list[T]:
+        """The resources with the tag `wanted`. `read` gets the tags that are wanted, and returns resources with their
+        tags, also others. Raises what it raises for this tag alone."""
+        with self._lock:
+            is_first = self._next is None
+            ours = self._next = self._next or _Round()
+            ours.wanted.append(wanted)
+        if is_first:
+            is_our_turn = self._turn.acquire(timeout=PATIENCE_SECONDS)
+            with self._lock:
+                self._next = None  # later callers need a newer answer
+            try:
+                ours.found = read(ours.wanted)
+            except CinderbankError:
+                if len(ours.wanted) == 1:
+                    raise
+            finally:
+                ours.is_over.set()
+                if is_our_turn:
+                    self._turn.release()
+        ours.is_over.wait(2 * PATIENCE_SECONDS)
+        found = [each for tag, each in ours.found if tag == wanted]
+        if len(ours.wanted) == 1:
+            return found
+        if not found:
+            return [each for tag, each in read([wanted]) if tag == wanted]
+        self._count("shared")
+        return found
+
+
+class ProjectLists:
+    """The shared lists of one project."""
+
+    def __init__(self, count: Callable[[str], None] = lambda outcome: None) -> None:
+        self.volumes: SharedList[VolumeFacts] = SharedList(count)
+        self.snapshots: SharedList[SnapshotFacts] = SharedList(count)
+        self.images: SharedList[ImageFacts] = SharedList(count)

@@ -1,0 +1,141 @@
+"""Creates a server with restored volumes, or writes the command that does. The operator never does this."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import quote
+
+from openstack.connection import Connection
+
+from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.openstack.http import (
+    Body,
+    Call,
+    endpoint,
+    is_uuid,
+    made,
+    mapped,
+    optional_service,
+    pages,
+    read,
+    tidy,
+    write,
+)
+
+MICROVERSION = "2.60"
+"""The first that accepts multi-attach volumes."""
+
+OWNER_FIELDS = {"network": "project_id", "image": "owner"}
+"""By service: the field and filter that names the project of a resource."""
+
+
+@dataclass(frozen=True, slots=True)
+class NewServer:
+    """A server to create. Its parts have names, because their ids differ between sites."""
+
+    name: str
+    flavor: str
+    image: str
+    """Empty if it boots from its first volume."""
+    networks: Sequence[str]
+    security_groups: Sequence[str]
+    key_name: str
+
+    def command(self, volume_ids: Sequence[str]) -> str:
+        """The command line for a shell. No name can become an option or another command."""
+        data = volume_ids if self.image else volume_ids[1:]
+        options = [
+            f"--flavor={self.flavor}",
+            f"--image={self.image}" if self.image else f"--volume={volume_ids[0]}",
+            *(f"--block-device=uuid={each},source_type=volume,destination_type=volume" for each in data),
+            *([f"--network={each}" for each in self.networks] or ["--nic=none"]),
+            *(f"--security-group={each}" for each in self.security_groups),
+            *([f"--key-name={self.key_name}"] if self.key_name else []),
+        ]
+        return (
+            f"openstack --os-compute-api-version={MICROVERSION} server create {shlex.join([*options, '--', self.name])}"
+        )
+
+
+class ServerCreator:
+    """Errors are as in ports.Cinder."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._services = {name: optional_service(connection, name) for name in ("compute", "image", "network")}
+        self._nova = self._services["compute"]
+        self._session = connection.session
+
+    def resolve(self, server: NewServer) -> dict[str, Any]:
+        """Returns the request for Nova, without volumes. Raises InvalidSpec for a part that this cloud does not have."""
+        networks = [{"uuid": self._id("network", "network", "/v2.0", each)} for each in server.networks]
+        groups = [{"name": self._id("security-group", "network", "/v2.0", each)} for each in server.security_groups]
+        request = {
+            "name": server.name,
+            "flavorRef": self._id("flavor", "compute", "", server.flavor),
+            "imageRef": server.image and self._id("image", "image", "/v2", server.image),
+            "networks": networks or "none",
+            "security_groups": groups,
+            "key_name": server.key_name and self._key_name(server.key_name),
+        }
+        return {key: value for key, value in request.items() if value}
+
+    def create(self, server: NewServer, volume_ids: Sequence[str]) -> str:
+        """Returns the id at once. Not idempotent. The volumes stay when the server is deleted."""
+        call = Call("create", f"server {server.name!r}", makes=True, bad_request=InvalidSpec)
+        disks: list[dict[str, Any]] = [
+            {"uuid": each, "source_type": "volume", "destination_type": "volume", "boot_index": -1}
+            for each in volume_ids
+        ]
+        request = self.resolve(server)
+        if server.image:
+            disks.insert(0, {"uuid": request["imageRef"], "source_type": "image", "destination_type": "local"})
+        disks[0]["boot_index"] = 0
+        body = {"server": request | {"block_device_mapping_v2": disks}}
+        answer = write(self._nova, "POST", f"{self._root('compute', call)}/servers", call, body, MICROVERSION)
+        return made(answer, call, lambda found: Body(found, call).inner("server").id())
+
+    def status(self, server_id: str) -> str:
+        """The status, followed by Nova's reason if it has one."""
+        call = Call("read", f"server {server_id}")
+        server = Body(read(self._nova, f"{self._root('compute', call)}/servers/{server_id}", call), call).inner(
+            "server"
+        )
+        fault = f": {server.inner('fault').text('message')}" if "fault" in server.names() else ""
+        return tidy(server.needed_text("status") + fault)
+
+    def _id(self, kind: str, service: str, version: str, name: str) -> str:
+        """The project's own comes first: an administrator sees those of all, and each has a security group `default`."""
+        call = Call("find", f"{kind} {name!r}")
+        url = f"{self._root(service, call).removesuffix(version)}{version}/{kind}s"
+        # The id of a flavor may be any text.
+        params = {} if kind == "flavor" else {"id" if is_uuid(name) else "name": name}
+
+        def ids(of: dict[str, str]) -> list[str]:
+            listed = pages(self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=params | of)
+            fitting = (it for it in listed if name in (it.get("id"), it.get("name")) and of.items() <= it.items())
+            return [Body(each, call).needed_text("id") for each in fitting]
+
+        with mapped(call):
+            project = self._session.get_project_id() or ""
+        found = (ids({OWNER_FIELDS[service]: project}) if service in OWNER_FIELDS else []) or ids({})
+        if len(found) != 1:
+            amount = "more than one" if found else "no"
+            raise InvalidSpec(f"this project has {amount} {kind} {name!r}; choose one with --{kind}")
+        return found[0]
+
+    def _key_name(self, name: str) -> str:
+        call = Call("find", f"key pair {name!r}")
+        try:
+            read(self._nova, f"{self._root('compute', call)}/os-keypairs/{quote(name, safe='')}", call)
+        except SourceGone:
+            raise InvalidSpec(f"this user has no key pair {name!r}; choose one with --key-name") from None
+        return name
+
+    def _root(self, service: str, call: Call) -> str:
+        root = endpoint(self._services[service], call)
+        if root is None:
+            raise InvalidSpec(f"{call}: the catalogue of this cloud has no {service} service")
+        return root

@@ -1,0 +1,143 @@
+"""Finds the backups of a policy that are restored together, and which of these groups are complete. Pure functions.
+
+| kind | group | a backup that is in no such group |
+|---|---|---|
+| `SERVER` | the volumes of one server in one run | is complete alone |
+| `HOOKS` | a run with hooks, even if it is split into several sets | is complete alone |
+| `SET` | the backups with one spec.set | is complete alone |
+| `RUN` | all backups of a run | |
+| `CONSISTENT` | one backup whose hooks held | counts if it has no hooks |
+| `FROZEN` | a run whose hooks held for all its backups at once | counts if it has no hooks |
+
+Groups are ranked for each volume, not by their members. So a group is replaced as soon as each of its volumes has a newer
+one, also after the selection, the server or the hooks have changed.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from enum import IntEnum, auto
+
+from cinderbank.facts import VolumeId
+from cinderbank.policy.volume_selection import Child, ChildState, newest_good
+
+Lines = Mapping[VolumeId, VolumeId]
+"""For each volume that counts, the one whose history its backups are: itself, or the restored one that replaced it."""
+
+
+class Kind(IntEnum):
+    SERVER = auto()
+    HOOKS = auto()
+    FROZEN = auto()
+    CONSISTENT = auto()
+    SET = auto()
+    RUN = auto()
+
+
+BOUND = (Kind.SERVER, Kind.HOOKS)
+"""The members of these groups are of little use without each other."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Group:
+    """Good backups of one run, of which none is missing."""
+
+    kind: Kind
+    members: Sequence[Child]
+    head: Child
+    """Stands for all: a held member if there is any, else the one with the last snapshot."""
+
+
+def complete_groups(children: Iterable[Child], lines: Lines) -> list[Group]:
+    """Returns the complete groups of every kind that occurs, the newest run first."""
+    runs: dict[datetime, list[Child]] = defaultdict(list)
+    for child in children:
+        runs[child.run_at].append(child)
+    found: list[Group] = []
+    kinds = _kinds_of([child for run in runs.values() for child in run])
+    expected: set[VolumeId] = set()  # a run that has skipped a volume has no trace of it, but an earlier run has
+    for _, run in sorted(runs.items()):
+        present = {lines[each.volume_id] for each in run if each.volume_id in lines}
+        expected |= present
+        for kind, members in _of_run(run, has_skipped=len(present) < len(expected)):
+            if kind in kinds:
+                found.append(Group(kind, members, max(members, key=lambda c: (c.hold, c.point_at, c.name))))
+    return found[::-1]
+
+
+def _kinds_of(children: Sequence[Child]) -> set[Kind]:
+    found = {Kind.SET, Kind.RUN}
+    if any(each.server_volumes for each in children):
+        found.add(Kind.SERVER)
+    if any(each.has_hooks for each in children):
+        found |= {Kind.HOOKS, Kind.FROZEN, Kind.CONSISTENT}
+    return found
+
+
+def _of_run(run: Sequence[Child], *, has_skipped: bool) -> Iterator[tuple[Kind, Sequence[Child]]]:
+    good = {each.volume_id: each for each in run if each.state is ChildState.GOOD}
+    sets: dict[str, list[Child]] = defaultdict(list)
+    for child in good.values():
+        sets[child.set_name or child.name].append(child)
+        if not child.server_volumes:
+            yield Kind.SERVER, (child,)
+        if not child.has_hooks:
+            yield from ((kind, (child,)) for kind in (Kind.HOOKS, Kind.FROZEN))
+        if child.is_consistent or not child.has_hooks:
+            yield Kind.CONSISTENT, (child,)
+    for volumes in dict.fromkeys(each.server_volumes for each in good.values()):
+        if volumes and all(each in good for each in volumes):
+            yield Kind.SERVER, [good[each] for each in volumes]
+    full = [members for members in sets.values() if len(members) >= max(each.set_size for each in members)]
+    yield from ((Kind.SET, members) for members in full)
+    if not has_skipped and sum(map(len, full)) == len(run):
+        yield Kind.RUN, run
+        if any(each.has_hooks for each in run):
+            yield Kind.HOOKS, run
+        if all(each.is_consistent and not each.is_apart for each in run):
+            yield Kind.FROZEN, run
+
+
+def histories(groups: Iterable[Group], lines: Lines) -> dict[tuple[Kind, VolumeId], list[Group]]:
+    """Returns the groups of each kind and line: one of each run, in the given order."""
+    found: dict[tuple[Kind, VolumeId], list[Group]] = defaultdict(list)
+    for group in groups:
+        for member in group.members:
+            if member.volume_id in lines:
+                history = found[group.kind, lines[member.volume_id]]
+                if not history or history[-1].head.run_at != member.run_at:
+                    history.append(group)
+    return found
+
+
+def server_histories(groups: Iterable[Group], lines: Lines) -> list[list[Group]]:
+    """Returns the sets of each server, in the given order. Another server does not replace them, even if it has their
+    volumes; only restored volumes in their lines do."""
+    found: dict[str, dict[datetime, Group]] = defaultdict(dict)
+    for group in groups:
+        is_replaced = all(lines.get(each.volume_id, each.volume_id) != each.volume_id for each in group.members)
+        if group.kind is Kind.SERVER and not is_replaced:
+            for server_id in {each.server_id for each in group.members} - {""}:
+                found[server_id].setdefault(group.head.run_at, group)
+    return [list(runs.values()) for runs in found.values()]
+
+
+def relied_on(children: Iterable[Child], lines: Lines, volumes: Collection[VolumeId]) -> list[Child]:
+    """Returns the members of the newest groups of `volumes`: what replaces their older groups."""
+    wanted = {lines.get(each) for each in volumes}
+    found = histories(complete_groups(children, lines), lines)
+    newest = dict.fromkeys(history[0] for (_, line), history in found.items() if line in wanted)
+    return list({each.name: each for group in newest for each in group.members}.values())
+
+
+def recovery_points(children: Iterable[Child], lines: Lines) -> dict[VolumeId, Child]:
+    """Returns the newest good backup of each volume that is complete with those of its server and its hooks."""
+    found = list(children)
+    whole: dict[Kind, set[str]] = {kind: set() for kind in _kinds_of(found) if kind in BOUND}
+    for group in complete_groups(found, lines) if whole else ():
+        if group.kind in whole:
+            whole[group.kind].update(each.name for each in group.members)
+    return newest_good(each for each in found if all(each.name in names for names in whole.values()))

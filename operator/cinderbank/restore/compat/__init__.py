@@ -1,0 +1,1 @@
+"""Completes the restores that earlier releases have started."""

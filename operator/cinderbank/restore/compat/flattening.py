@@ -1,0 +1,42 @@
+"""Deletes what version 0.1.0 has created to flatten a restored volume, if it was replaced at that moment.
+
+It took a snapshot of the volume, made a copy from that, deleted the snapshot, and handed over the copy. Both volumes
+have the restored data. The one that is handed over stays; until then that is the first one.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from cinderbank.restore.steps import RestoreObserved
+from cinderbank.runs import intents
+from cinderbank.runs.retry import poll_seconds
+from cinderbank.runs.rules import age_seconds, delete_volumes, paced
+from cinderbank.runs.steps import DeleteSnapshot, Step, TickContext, Wait
+
+
+def with_snapshots(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """Adds the snapshot. It has our name in addition to our tag, which users may copy."""
+    if intents.find(seen.memory, intents.SNAPSHOT) is None:
+        return seen
+    uid = seen.identity.uid
+    tagged = context.cinder.snapshots_tagged(intents.RESTORE_TAG, uid)
+    return replace(seen, snapshots=[each for each in tagged if each.name == f"cinderbank-restore-{uid}-snapshot"])
+
+
+def flattening(o: RestoreObserved) -> Step | None:
+    """Deletes the copy before its snapshot, and the snapshot before its volume, as Cinder requires."""
+    snapshot, first = (intents.find(o.memory, step) for step in (intents.SNAPSHOT, intents.VOLUME))
+    if snapshot is None or first is None:
+        return None
+    ours = {snapshot.resource_id, *(each.id for each in o.snapshots)}
+    spare = [each for each in o.volumes if each.id != o.memory.created_volume_id and not each.server_ids]
+    if step := delete_volumes(o, [each for each in spare if each.snapshot_id in ours]):
+        return step
+    for each in o.snapshots:
+        if each.status in ("available", "error"):
+            return paced(o, DeleteSnapshot(each.id))
+        message = f"waiting until snapshot {each.id}, which is {each.status}, is deleted"
+        return Wait(poll_seconds(age_seconds(o, DeleteSnapshot.intent)), "CleaningUp", message)
+    is_replaced = any(each.id == o.memory.created_volume_id and each.snapshot_id in ours for each in o.volumes)
+    return delete_volumes(o, [each for each in spare if is_replaced and each.id == first.resource_id])

@@ -1,0 +1,219 @@
+"""Restores the properties that a volume loses because it was created from an image.
+
+Cinder makes every volume from an image bootable, and copies the image's id, name, checksum and properties into its
+volume_image_metadata. docs/restore.md lists what is preserved.
+
+A restore with correct data does not fail because of this, and an entry that Cinder refuses costs no other. After
+`retry_limit` tries it continues, and a warning says what differs.
+"""
+
+from __future__ import annotations
+
+import re
+from abc import abstractmethod
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, OverQuota, Retryable, Unsupported
+from cinderbank.facts import VolumeFacts, VolumeId, Warned
+from cinderbank.ports.cloud import Cinder
+from cinderbank.restore.placement import MOST_WARNINGS
+from cinderbank.restore.steps import RestoreMemory, RestoreObserved
+from cinderbank.runs import intents
+from cinderbank.runs.intents import without_tags
+from cinderbank.runs.properties import NOT_PUT_BACK as NOT_PUT_BACK
+from cinderbank.runs.properties import NOT_RESTORED, is_put_back, named
+from cinderbank.runs.state import known
+from cinderbank.runs.steps import Effect, Step, TickContext
+
+
+@dataclass(frozen=True, slots=True)
+class PutBack(Effect):
+    """Correct one property of the new volume. An error never ends the restore, but counts as a try."""
+
+    volume_id: VolumeId
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        try:
+            self.change(context.cinder)
+        except (InvalidSpec, Unsupported, Forbidden) as error:
+            raise Retryable(error.message, reason=error.reason, request_id=error.request_id) from error
+        return memory
+
+    @abstractmethod
+    def change(self, cinder: Cinder) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class SetBootable(PutBack):
+    intent = intents.BOOTABLE
+    bootable: bool
+
+    def change(self, cinder: Cinder) -> None:
+        cinder.set_bootable(self.volume_id, self.bootable)
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteImageMetadata(PutBack):
+    """Remove the image metadata that the new volume has only from the temporary image."""
+
+    intent = intents.IMAGE_METADATA
+    keys: tuple[str, ...]
+
+    def change(self, cinder: Cinder) -> None:
+        _as_many_as_accepted(self.keys, lambda keys: cinder.delete_image_metadata(self.volume_id, keys))
+
+
+@dataclass(frozen=True, slots=True)
+class SetImageMetadata(PutBack):
+    """Set the image metadata that the backed-up volume had."""
+
+    intent = intents.SET_IMAGE_METADATA
+    metadata: Mapping[str, str]
+
+    def change(self, cinder: Cinder) -> None:
+        def add(keys: Sequence[str]) -> None:
+            cinder.set_image_metadata(self.volume_id, {key: self.metadata[key] for key in keys})
+
+        _as_many_as_accepted(tuple(self.metadata), add)
+
+
+@dataclass(frozen=True, slots=True)
+class SetMetadata(PutBack):
+    """Add the metadata that the volume was created without, because Cinder refused some of it."""
+
+    intent = intents.SET_METADATA
+    volume: VolumeFacts
+    metadata: Mapping[str, str]
+
+    def change(self, cinder: Cinder) -> None:
+        has = {key: value for key, value in self.volume.metadata.items() if key not in CINDERS_OWN}
+
+        def add(keys: Sequence[str]) -> None:
+            more = {key: self.metadata[key] for key in keys}
+            cinder.update_volume(self.volume_id, name=self.volume.name, metadata=has | more)
+            has.update(more)
+
+        _as_many_as_accepted(tuple(self.metadata), add)
+
+
+def _as_many_as_accepted(keys: Sequence[str], change: Callable[[Sequence[str]], None]) -> None:
+    """Change all keys at once, or else each by itself: Cinder refuses a whole request for one of them.
+
+    Raises an error that may pass, at once if it cannot be about a key.
+    """
+    error = _refusal(keys, change)
+    errors = [_refusal([key], change) for key in keys] if error is not None and len(keys) > 1 else [error]
+    for each in errors:
+        if each is not None and not isinstance(each, InvalidSpec | OverQuota):
+            raise each
+
+
+def _refusal(keys: Sequence[str], change: Callable[[Sequence[str]], None]) -> CinderbankError | None:
+    try:
+        change(keys)
+    except CinderbankError as error:
+        # 500: a database without four-byte characters.
+        if not isinstance(error, InvalidSpec | OverQuota) and error.status_code not in (400, 403, 500):
+            raise
+        return error
+    return None
+
+
+@dataclass(frozen=True, slots=True)
+class NoteLosses(Step):
+    """Remember what the new volume lacks: a swap ends without another look at it."""
+
+    message: str
+    """Empty if it lacks nothing any more."""
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        placement = known(memory.placement)
+        warnings = tuple(each for each in placement.warnings if each.reason != NOT_RESTORED)
+        if self.message:
+            context.records.event(NOT_RESTORED, self.message, warning=True)
+            warnings = (*warnings[: MOST_WARNINGS - 1], Warned(NOT_RESTORED, self.message))
+        return replace(memory, placement=replace(placement, warnings=warnings))
+
+
+CINDERS_OWN = frozenset({"attached_mode", "readonly"})
+"""Cinder shows these among a volume's metadata, but they describe an attachment
+(cinder.api.api_utils.add_visible_admin_metadata)."""
+
+OF_A_CLUSTER = ("cinder.csi.openstack.org/", "csi.storage.k8s.io/")
+"""Metadata of the Cinder CSI driver: the cluster, claim and PersistentVolume of a volume. Tools that delete a cluster's
+volumes select by it, so a restored volume must not inherit it."""
+
+OF_A_DRIVER = (
+    ("LUNIndex|LUNNAA", "LunName"),  # QNAP
+    ("array_volume_name", "array_name"),  # Pure Storage
+    ("huawei_(lun_id|lun_wwn|sn)", "hypermetro_id|remote_lun_id"),
+    ("FJ_Backend|FJ_Volume_(Name|No)", "FJ_Pool_(Name|Type)"),  # Fujitsu
+    ("snapcopy", "async_migrate"),  # Dell VNX
+    ("vol_hex_id", "data_type|replication|flashcopy"),  # IBM DS8000
+    (
+        "ArrayID",  # Dell PowerMax
+        (
+            "(R2-)?(DeviceID|ArrayID|ArrayModel)|DeviceLabel|ServiceLevel|Workload|Emulation|Configuration"
+            "|CompressionDisabled|Replication(Enabled|Mode)|RDFG-Label|R[12]-RDFG"
+        ),
+    ),
+    (
+        "(Master|Aux) (Cluster|Volume) (Id|Name)|(Consistency|Volume) Group Name|IOThrottle_rate",  # IBM Storwize
+        "Relationship Name|Consistency Group Id|Mirroring State",
+    ),
+)
+"""Metadata in which storage drivers note where a volume is. Cinder does not tell it from that of users. Each row has the
+keys that show the driver, and those that are the driver's only beside them, since a user may choose such a name, too."""
+
+_VERIFIED = "signature_verified"
+"""Not a property: Cinder notes it on every volume from an image."""
+
+
+def kept_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
+    """The source's metadata without the keys of cinderbank, Cinder, the CSI driver and the storage driver."""
+    drivers = [f"{sure}|{beside}" for sure, beside in OF_A_DRIVER if any(re.fullmatch(sure, key) for key in metadata)]
+    return {
+        key: value
+        for key, value in without_tags(metadata).items()
+        if key not in CINDERS_OWN and not key.startswith(OF_A_CLUSTER) and not re.fullmatch("|".join(drivers), key)
+    }
+
+
+def put_back(o: RestoreObserved, volume: VolumeFacts, metadata: Mapping[str, str] | None = None) -> Step | None:
+    """The step for the next property that differs and can still be tried, then the one that notes what is lost. None if
+    there is none. `metadata` is what the volume should have."""
+    found = list(differences(o, volume, metadata))
+    for step, _ in found:
+        if intents.tries(o.memory, step.intent) <= o.request.retry_limit:
+            return step
+    lost = "; ".join([*(words for _, words in found), *_left_out(o, volume)])
+    is_noted = any(each.reason == NOT_RESTORED for each in known(o.memory.placement).warnings)
+    return None if is_noted == bool(lost) else NoteLosses(lost)
+
+
+def differences(
+    o: RestoreObserved, volume: VolumeFacts, metadata: Mapping[str, str] | None = None
+) -> Iterator[tuple[PutBack, str]]:
+    """Each property that differs from that of the backed-up volume, as the step that corrects it and in words."""
+    source, bootable = o.memory.source, o.request.bootable
+    if bootable is None and source is not None:
+        bootable = source.bootable
+    if bootable is not None and volume.bootable != bootable:
+        yield SetBootable(volume.id, bootable), f"bootable could not be set to {str(bootable).lower()}"
+    had, has = {} if source is None else source.image_metadata, volume.image_metadata
+    kept = {key: value for key, value in had.items() if is_put_back(key)}
+    if foreign := tuple(sorted(key for key in has if key not in kept and has[key] != had.get(key))):
+        yield DeleteImageMetadata(volume.id, foreign), f"image metadata could not be deleted ({named(foreign)})"
+    if missing := {key: value for key, value in kept.items() if has.get(key) != value}:
+        yield SetImageMetadata(volume.id, missing), f"image metadata could not be put back ({named(missing)})"
+    # Another value is the storage driver's, and stays.
+    there = volume.metadata.keys() | CINDERS_OWN
+    if absent := {key: value for key, value in without_tags(metadata or {}).items() if key not in there}:
+        yield SetMetadata(volume.id, volume, absent), f"metadata could not be put back ({named(absent)})"
+
+
+def _left_out(o: RestoreObserved, volume: VolumeFacts) -> Iterator[str]:
+    had = known(o.memory.source).image_metadata.keys() - {_VERIFIED}
+    if keys := [key for key in had if not is_put_back(key) and key not in volume.image_metadata]:
+        yield f"image metadata that belongs to the old site, or has an invalid key, is left out ({named(keys)})"

@@ -1,0 +1,120 @@
+"""What is checked and done until the new volume is reserved for its claim. restore.swap goes on from there."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cinderbank.errors import Conflict, InvalidSpec
+from cinderbank.facts import VolumeFacts, Warned
+from cinderbank.restore.pvc.binding import persistent_volume_stage
+from cinderbank.restore.pvc.swap_set import has_reached, some_of
+from cinderbank.restore.pvc.swap_steps import Advance, KeepVolume
+from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapStage
+from cinderbank.restore.steps import RestoreObserved
+from cinderbank.runs.pvc.interface import CSI_DRIVER, ClaimFacts, ReclaimPolicy, is_bound
+from cinderbank.runs.state import Phase, known
+from cinderbank.runs.steps import BackOff, Step
+
+
+def refuse_taken(o: RestoreObserved) -> BackOff | None:
+    """Raises InvalidSpec if another restore comes first: a claim would be bound to either of two reserved volumes."""
+    rival = None if o.request.dry_run else _rival(o)
+    if rival is None:
+        return None
+    if rival.outcome or has_reached(rival, SwapStage.COMMITTED):
+        return BackOff(Conflict(f"waiting until VolumeRestore {rival.name} of the same claim has ended"))
+    raise InvalidSpec(_taken_by(rival), reason="ClaimTaken")
+
+
+def _rival(o: RestoreObserved) -> Peer | None:
+    me = next((each for each in o.peers if each.uid == o.identity.uid), None)
+    for each in o.peers:
+        if each is me or each.claim != known(o.request.claim).name or each.is_final or each.outcome == Phase.COMPLETED:
+            continue
+        is_first = each.stage is not None or me is None or (each.created, each.name) < (me.created, me.name)
+        if is_first and {each.mode, o.request.mode} != {ClaimMode.CREATE}:
+            return each
+    return None
+
+
+def _taken_by(rival: Peer) -> str:
+    return (
+        f'VolumeRestore {rival.name} already restores into the claim "{rival.claim}". Wait for it, or end it with'
+        f" `cinderbank cancel restore/{rival.name}` in this namespace"
+    )
+
+
+def refuse_changed(o: RestoreObserved) -> None:
+    """With Replace: raises InvalidSpec unless the claim has the volume that spec names, and that can be kept."""
+    asked, claim, old = known(o.request.claim), o.claim, o.old_volume
+    has = claim.volume_name if claim else ""
+    if o.request.mode is not ClaimMode.REPLACE or (has and has == o.new_volume_name and o.memory.claim):
+        return
+    what = f'PersistentVolumeClaim "{asked.name}"'
+    if has != asked.old_volume:
+        said = f'has the volume "{has}"' if has else "has no volume" if claim else "does not exist"
+        raise InvalidSpec(
+            f'{what} {said}, but spec.target.persistentVolumeClaim.oldVolume is "{asked.old_volume}". Nothing was'
+            " replaced. If you mean its present volume, name that in a new VolumeRestore",
+            reason="ClaimChanged",
+        )
+    if claim is None or not has:
+        return
+    if old is None or not is_bound(claim, old) or old.deleting:
+        problem = f'its PersistentVolume "{has}" is being deleted, is gone, or is not bound to it'
+    elif old.driver != CSI_DRIVER:
+        problem = f"its volume is not of the driver {CSI_DRIVER}"
+    elif claim.is_ephemeral:
+        problem = "it is deleted with its Pod"
+    else:
+        return
+    raise InvalidSpec(
+        f"the volume of {what} cannot be kept: {problem}. Restore into a claim of another name",
+        reason="ClaimIncompatible",
+    )
+
+
+def swap_warnings(o: RestoreObserved) -> Iterator[Warned]:
+    if o.request.dry_run and (rival := _rival(o)) and not rival.outcome:
+        yield Warned("ClaimTaken", _taken_by(rival))
+    if o.request.mode is ClaimMode.RESERVE and o.claim and o.claim.volume_name:
+        yield Warned("ClaimHasOtherVolume", has_other_volume(o.claim))
+    if o.request.mode is ClaimMode.REPLACE and o.claim and o.claim.names_volume and not o.claim.restore_uid:
+        yield Warned(
+            "ClaimNamesVolume",
+            f'the claim "{o.claim.name}" was created with spec.volumeName. Remove that from its manifest first: the field'
+            " is immutable, so the manifest could not be applied after the swap",
+        )
+    if alone := [each.name for each in o.pods if not each.has_controller]:
+        yield Warned("PodNotRecreated", f"nothing creates these Pods again when they are deleted: {some_of(alone)}")
+
+
+def reserve_stage(o: RestoreObserved, volume: VolumeFacts | None) -> Step:
+    """The next step once the new volume is whole. `volume` is None for an undo, whose PersistentVolume exists."""
+    if waiting := refuse_taken(o):
+        return waiting
+    refuse_changed(o)
+    return keep_old(o) or (persistent_volume_stage(o, volume) if volume else None) or first_stage(o)
+
+
+def first_stage(o: RestoreObserved) -> Advance:
+    old = o.old_volume
+    if old is None:
+        return Advance(Swap(SwapStage.RESERVED, o.now))
+    fields = o.claim.fields if o.claim else ""
+    return Advance(Swap(SwapStage.RESERVED, o.now, old.name, old.volume_handle, claim_fields=fields))
+
+
+def keep_old(o: RestoreObserved) -> KeepVolume | None:
+    old, uid = o.old_volume, o.identity.uid
+    if old is None or (old.kept_by == uid and old.reclaim_policy is ReclaimPolicy.RETAIN):
+        return None
+    return KeepVolume(old, uid)
+
+
+def has_other_volume(claim: ClaimFacts) -> str:
+    return (
+        f'PersistentVolumeClaim "{claim.name}" has the volume "{claim.volume_name}", which is not the restored one and'
+        f" may be empty. To swap them and keep both, cancel this restore and run `cinderbank restore --claim"
+        f" {claim.name} --replace`"
+    )

@@ -1,0 +1,110 @@
+"""Finds what would stop a swap half-way. It is checked in the plan, before the set commits, and before each deletion.
+
+The deletion of a PVC cannot be taken back. A finalizer, a quota or a webhook that stops the new PVC would also stop the
+put-back, so only these checks keep the application running.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import datetime
+
+from cinderbank import facts
+from cinderbank.errors import InvalidSpec
+from cinderbank.restore.pvc.binding import mismatches
+from cinderbank.restore.pvc_state import SWAP_BLOCKED
+from cinderbank.restore.steps import RestoreObserved
+from cinderbank.runs.pvc.interface import (
+    REPLACE_FORBIDDEN,
+    SWAP_FINALIZER,
+    SWAP_GUARD,
+    ClaimedVolume,
+    ClaimFacts,
+    NewClaim,
+    PodFacts,
+)
+from cinderbank.runs.pvc.metadata import portable
+from cinderbank.runs.state import known
+from cinderbank.runs.steps import TickContext
+
+PATIENCE_SECONDS = 300
+"""How long a swap waits for an obstacle to go away. A Pod's termination grace period is added."""
+
+_PASSING_FINALIZERS = (SWAP_FINALIZER, "kubernetes.io/pvc-protection", "batch.kubernetes.io/job-tracking")
+
+
+def with_metadata_of(claim: ClaimFacts | None, plan: ClaimedVolume) -> ClaimedVolume:
+    """The planned PVC with the labels and annotations that the existing one has now."""
+    return replace(plan, metadata=portable(claim.labels, claim.annotations, in_place=True)) if claim else plan
+
+
+def with_checks(seen: RestoreObserved, context: TickContext, plan: ClaimedVolume, size_gib: int) -> RestoreObserved:
+    """The PVC and its Pods MUST have been observed. Raises what the port raises."""
+    old = seen.claim
+    wanted = NewClaim(with_metadata_of(old, plan), size_gib, seen.identity.uid, old.fields if old else "")
+    return replace(seen, checks=context.claims.check_swap(wanted, old, seen.pods))
+
+
+def refuse_blocked(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> None:
+    """For the plan. Raises InvalidSpec."""
+    if o.checks is None:
+        return
+    # The guard of another restore is left to the rules for two restores into one PVC.
+    refusal = "" if SWAP_GUARD in o.checks.refusal else o.checks.refusal
+    if found := obstacle(replace(o, checks=replace(o.checks, refusal=refusal)), plan, size_gib):
+        raise found
+
+
+def obstacle(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> InvalidSpec | None:
+    """Why the PVC must not be deleted now. `with_checks` MUST have been called."""
+    checks, what = known(o.checks), f'the PVC "{plan.name}"'
+    if foreign := [each for each in (o.claim.finalizers if o.claim else ()) if each not in _PASSING_FINALIZERS]:
+        return InvalidSpec(
+            f"{what} has the finalizer {', '.join(foreign)}, so it could stay Terminating while the application is down."
+            " Restore again when the controller that owns the finalizer has removed it",
+            reason=SWAP_BLOCKED,
+        )
+    for pod in o.pods:
+        if why := _why_stuck(pod, o.now):
+            message = f"Pod {pod.name} {why}, so it could keep {what} Terminating. Stop that Pod, and restore again"
+            return InvalidSpec(message, reason=SWAP_BLOCKED)
+    if checks.refusal:
+        return InvalidSpec(
+            f"Kubernetes would not let the operator delete and recreate {what}: {checks.refusal.rstrip('.')}. Raise the"
+            " quota or satisfy the admission rule, and restore again",
+            reason=SWAP_BLOCKED,
+        )
+    for owner, template in checks.templates.items():
+        if wrong := mismatches(template, plan, size_gib):
+            return InvalidSpec(
+                f"the volumeClaimTemplate of StatefulSet {owner} does not fit the new volume of {what}:"
+                f" {'; '.join(wrong)}. {_template_remedy(o, template, size_gib)}",
+                reason="ClaimIncompatible",
+            )
+    return None
+
+
+def missing_guard(o: RestoreObserved) -> InvalidSpec | None:
+    """Only before the commit. Afterwards a swap without the guard is safer than a put-back without it."""
+    if known(o.checks).is_guarded:
+        return None
+    return InvalidSpec(
+        f"the ValidatingAdmissionPolicy {SWAP_GUARD} does not keep other controllers from creating the PVC"
+        f' "{known(o.memory.claim).name}". Unless you have lifted it, upgrade the chart with replaceClaims=true, or without'
+        " Helm apply deploy/replace-claims.yaml of this release",
+        reason=REPLACE_FORBIDDEN,
+    )
+
+
+def _why_stuck(pod: PodFacts, now: datetime) -> str:
+    if foreign := [each for each in pod.finalizers if each not in _PASSING_FINALIZERS]:
+        return f"has the finalizer {', '.join(foreign)}"
+    is_overdue = pod.ends_at is not None and (now - pod.ends_at).total_seconds() > PATIENCE_SECONDS
+    return "is stuck Terminating" if is_overdue else ""
+
+
+def _template_remedy(o: RestoreObserved, template: ClaimFacts, size_gib: int) -> str:
+    needed_gib = facts.size_gib(template.requested_bytes)
+    if needed_gib > size_gib and o.request.undoes is None:
+        return f"Add --size-gib {needed_gib}, or grow the PVC first"
+    return "Delete the StatefulSet with --cascade=orphan, and create it again with a template that fits"

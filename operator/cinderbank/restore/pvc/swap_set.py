@@ -1,0 +1,81 @@
+"""How the restores of a set wait for each other, and fail together. restore.swap has their stages."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from cinderbank.errors import CinderbankError, ResourceFailed
+from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapStage
+from cinderbank.restore.steps import RestoreObserved, SwapContext
+from cinderbank.runs.retry import poll_seconds
+from cinderbank.runs.state import known
+from cinderbank.runs.steps import Step, TickContext, Wait
+
+NAMES_SHOWN = 5
+
+
+def with_peers(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    return replace(seen, peers=context.peers()) if isinstance(context, SwapContext) else seen
+
+
+def other_members(o: RestoreObserved) -> list[Peer]:
+    ours = known(o.request.claim).set
+    return [each for each in o.peers if ours and each.set and each.set.name == ours.name and each.uid != o.identity.uid]
+
+
+def has_reached(peer: Peer, stage: SwapStage) -> bool:
+    return peer.stage is not None and peer.stage.has_reached(stage)
+
+
+def set_failed(o: RestoreObserved) -> Step | None:
+    """A rule: a restore does not go on with its transfer if its set cannot be swapped any more."""
+    is_early = o.request.mode is ClaimMode.REPLACE and o.memory.swap is None and not o.request.dry_run
+    if is_early and (left := who_left(o)):
+        raise left
+    return None
+
+
+def who_left(o: RestoreObserved) -> CinderbankError | None:
+    """Why the set cannot be swapped. Call it only before the swap has begun."""
+    ours, others, swap = known(o.request.claim).set, other_members(o), o.memory.swap
+    if ours is None:
+        return None
+    ended = [f"{each.name} is {each.outcome or each.decision}" for each in others if each.outcome or each.gives_up]
+    if len(others) >= ours.size or any(each.set != ours for each in others):
+        why = f"it has {len(others) + 1} VolumeRestores, and not all of them say that this is its size. Use a new name"
+    elif ended:
+        why = some_of(ended)
+    elif swap is not None and swap.stage is SwapStage.COMMITTED and len(others) + 1 < ours.size:
+        why = "one of its VolumeRestores was deleted"
+    else:
+        return None
+    return ResourceFailed(
+        f'nothing was replaced, as the set "{ours.name}" cannot be swapped: {why}', reason="SetFailed"
+    )
+
+
+def wait_for_set(o: RestoreObserved, swap: Swap) -> Wait | None:
+    ours, others = known(o.request.claim).set, other_members(o)
+    if ours is not None and swap.stage is SwapStage.RESERVED and len(others) + 1 < ours.size:
+        message = f'only {len(others) + 1} of the {ours.size} VolumeRestores of the set "{ours.name}" exist'
+        return Wait(stage_poll_seconds(o, swap), "WaitingForSet", message, lacks_timeout=True)
+    behind = [each for each in others if not each.outcome and not has_reached(each, swap.stage)]
+    return wait_for_members(o, swap, behind, swap.stage)
+
+
+def wait_for_members(o: RestoreObserved, swap: Swap, behind: Sequence[Peer], state: str) -> Wait | None:
+    if not behind:
+        return None
+    message = f"waiting until these VolumeRestores are {state}, too: {some_of([each.name for each in behind])}"
+    return Wait(
+        stage_poll_seconds(o, swap), "WaitingForSet", message, lacks_timeout=swap.stage is not SwapStage.RESERVED
+    )
+
+
+def stage_poll_seconds(o: RestoreObserved, swap: Swap) -> float:
+    return max(poll_seconds((o.now - (swap.changed_at or swap.at)).total_seconds()), 0.5)
+
+
+def some_of(names: Sequence[str]) -> str:
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {len(names) - NAMES_SHOWN} more" * (len(names) > NAMES_SHOWN))

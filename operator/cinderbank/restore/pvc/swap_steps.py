@@ -1,0 +1,168 @@
+"""The steps with which a restore keeps the old volume of a claim, and swaps its own in."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+from cinderbank.errors import Conflict, Permanent, SourceGone, Unavailable
+from cinderbank.restore.pvc_state import SWAP_BLOCKED, Swap, SwapStage
+from cinderbank.restore.steps import RestoreMemory, RestoreObserved
+from cinderbank.runs.pvc.interface import (
+    REPLACE_FORBIDDEN,
+    ClaimedVolume,
+    ClaimFacts,
+    Claims,
+    NewClaim,
+    NewPersistentVolume,
+    PersistentVolumeFacts,
+    PodFacts,
+)
+from cinderbank.runs.steps import Effect, Step, TickContext
+
+
+@dataclass(frozen=True, slots=True)
+class Advance(Step):
+    """Remember the stage, which the other members of the set then see, and the claim to create."""
+
+    swap: Swap
+    claim: ClaimedVolume | None = None
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        # The back-off of an earlier stage must not keep an application down.
+        swap = replace(self.swap, changed_at=o.now)
+        return replace(memory, swap=swap, claim=self.claim or memory.claim, failures=0, next_try_at=None)
+
+
+class Change(Effect):
+    """Changes what it has observed, so it needs no intent. No refusal ends the restore: half a swap must go on."""
+
+    __slots__ = ()
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        try:
+            self.change(context.claims)
+        except SourceGone as error:
+            raise Conflict(error.message) from error
+        except Permanent as error:
+            if memory.swap is None or memory.swap.stage is SwapStage.RESERVED:
+                raise Unavailable(error.message, reason=REPLACE_FORBIDDEN) from error
+            # The application may be down, and a quota counts a deleted PVC for a moment longer: try again soon.
+            raise Conflict(error.message, reason=SWAP_BLOCKED) from error
+        return replace(memory, swap=replace(memory.swap, changed_at=o.now)) if memory.swap else memory
+
+    @abstractmethod
+    def change(self, claims: Claims) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class KeepVolume(Change):
+    volume: PersistentVolumeFacts
+    restore_uid: str
+
+    def change(self, claims: Claims) -> None:
+        claims.keep_volume(self.volume, self.restore_uid)
+
+
+@dataclass(frozen=True, slots=True)
+class UnkeepVolume(Change):
+    volume: PersistentVolumeFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.unkeep_volume(self.volume)
+
+
+@dataclass(frozen=True, slots=True)
+class ReopenVolume(Change):
+    volume: PersistentVolumeFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.reopen_volume(self.volume)
+
+
+@dataclass(frozen=True, slots=True)
+class CloseVolume(Change):
+    volume: PersistentVolumeFacts
+    restore_uid: str
+
+    def change(self, claims: Claims) -> None:
+        claims.close_volume(self.volume, self.restore_uid)
+
+
+@dataclass(frozen=True, slots=True)
+class ReserveAgain(Change):
+    wanted: NewPersistentVolume
+
+    def change(self, claims: Claims) -> None:
+        claims.create_persistent_volume(self.wanted)
+
+
+@dataclass(frozen=True, slots=True)
+class HoldClaim(Change):
+    claim: ClaimFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.hold_claim(self.claim, is_held=True)
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseClaim(Change):
+    claim: ClaimFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.hold_claim(self.claim, is_held=False)
+
+
+@dataclass(frozen=True, slots=True)
+class DisownClaim(Change):
+    claim: ClaimFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.disown_claim(self.claim)
+
+
+@dataclass(frozen=True, slots=True)
+class CloseClaim(Change):
+    """Deletes the claim, unless it has changed since it was checked. It stays while it is held, but no new Pod can use it."""
+
+    claim: ClaimFacts
+
+    def change(self, claims: Claims) -> None:
+        claims.delete_claim(self.claim.name, self.claim.uid, self.claim.version)
+
+
+@dataclass(frozen=True, slots=True)
+class StopPods(Change):
+    pods: tuple[PodFacts, ...]
+
+    def change(self, claims: Claims) -> None:
+        for pod in self.pods:
+            claims.delete_pod(pod)
+
+
+@dataclass(frozen=True, slots=True)
+class RecreateClaim(Change):
+    wanted: NewClaim
+
+    def change(self, claims: Claims) -> None:
+        with suppress(Conflict):  # the next tick looks at the claim that exists
+            claims.create_claim(self.wanted)
+
+
+@dataclass(frozen=True, slots=True)
+class WakeStatefulSet(Effect):
+    """A refusal only delays the Pods, so the swap goes on."""
+
+    swap: Swap
+
+    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+        name = self.swap.stateful_set
+        try:
+            context.claims.wake_stateful_set(name, f"VolumeRestore {o.identity.name} has given a claim its volume")
+        except SourceGone:
+            pass
+        except Permanent as error:
+            message = f"StatefulSet {name} may take 17 minutes to create its Pods again: {error.message}"
+            context.records.event(REPLACE_FORBIDDEN, message, warning=True)
+        return replace(memory, swap=replace(self.swap, stateful_set=""))

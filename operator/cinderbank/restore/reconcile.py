@@ -1,0 +1,275 @@
+"""What a restore observes in each tick, and how its phase, conditions and progress are derived."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from cinderbank.errors import CinderbankError, Unavailable
+from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
+from cinderbank.restore.compat.flattening import with_snapshots
+from cinderbank.restore.device import with_own_volumes
+from cinderbank.restore.drill import with_drill_images
+from cinderbank.restore.encryption import mark_of, with_secrets
+from cinderbank.restore.handover import has_left_bank, may_be_in_use
+from cinderbank.restore.placement import Offered, Survey
+from cinderbank.restore.pvc.binding import (
+    claim_temporaries,
+    proposed_claim,
+    with_claim,
+    with_claim_to_bind,
+    with_planned_class,
+    with_pods,
+)
+from cinderbank.restore.pvc.checks import with_nodes
+from cinderbank.restore.pvc.swap import is_taken, leaves_volume, needs_checks
+from cinderbank.restore.pvc.swap_checks import with_checks
+from cinderbank.restore.pvc.swap_revert import FAILURES, turns_back
+from cinderbank.restore.pvc.swap_set import with_peers
+from cinderbank.restore.pvc.without_backup import observe_empty, observe_undo, with_doubt, with_kept
+from cinderbank.restore.pvc_state import ClaimMode, SwapStage
+from cinderbank.restore.quota import with_quota_for, with_quota_to_begin
+from cinderbank.restore.rules import next_step, with_updated_memory
+from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.runs import intents
+from cinderbank.runs.cleanup import if_readable
+from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
+from cinderbank.runs.image_format import REFUSED_AS_RAW, is_shortcut
+from cinderbank.runs.pvc.interface import REPLACE_FORBIDDEN, SwapChecks
+from cinderbank.runs.quota_steps import with_turn
+from cinderbank.runs.reconcile import Kind
+from cinderbank.runs.retry import PERMANENT_FAILURES, messages_about
+from cinderbank.runs.rules import still_there
+from cinderbank.runs.state import Phase, Temporary, Transport, known
+from cinderbank.runs.steps import TickContext
+from cinderbank.runs.transport.device import device_temporaries, may_have_image, with_check, with_device
+from cinderbank.runs.transport.glance import failed_uploads
+
+
+def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """Observe everything that the present state needs. Raises what the ports raise."""
+    identity, request, memory = seen.identity, seen.request, seen.memory
+    if identity.deleting and not identity.has_finalizer:
+        return seen
+    uid = identity.uid
+    if memory.outcome is not None and memory.outcome.final:
+        deletes = identity.deleting and request.on_delete is OnDelete.DELETE
+        if deletes or intents.has_lost(memory):
+            seen = replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag))
+        if intents.has_lost(memory):
+            seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
+            seen = with_drill_images(seen, context) if request.drill else seen
+        return with_claim(seen, context) if deletes else seen
+    cleaning = memory.outcome is not None or request.cancel or identity.deleting
+    seen = with_peers(seen, context)
+    if memory.swap is not None and memory.outcome is None:
+        with _never_for_good():
+            return _observe_swap(seen, context, memory.swap.stage)
+    if cleaning and memory.source is None:
+        return seen if memory.claim is None else with_claim(_with_new_volume(seen, context), context)
+    if request.undoes is not None:
+        return observe_undo(seen, context)
+    if memory.is_empty:
+        return observe_empty(seen, context)
+    if memory.source is None:
+        return _observe_plan(seen, context)
+    if not cleaning and intents.is_done(memory, intents.PIN) and not intents.has_created(memory):
+        seen = with_turn(seen, context, with_quota_to_begin)
+        if seen.no_room or seen.shortage:
+            context.bank.heartbeat(uid)
+            return seen
+    return _observe_work(seen, context, cleaning=cleaning)
+
+
+@contextmanager
+def _never_for_good() -> Iterator[None]:
+    """Half a swap must go on, even after the 404 of a proxy."""
+    try:
+        yield
+    except PERMANENT_FAILURES as error:
+        raise Unavailable(error.message, reason=error.reason, request_id=error.request_id) from error
+
+
+def _with_new_volume(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    if seen.request.undoes is not None:
+        return seen
+    return with_own_volumes(replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag)))
+
+
+def _observe_swap(seen: RestoreObserved, context: TickContext, stage: SwapStage) -> RestoreObserved:
+    """Once the volume is reserved, as little as possible is read: an application may be down, or the wait may be long."""
+    memory = seen.memory
+    if stage is SwapStage.RESERVED and intents.find(memory, intents.PIN) and not intents.is_done(memory, intents.UNPIN):
+        seen = replace(seen, transfer=context.transfers.observe())
+        if memory.transport is not Transport.DEVICE:
+            seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(seen.identity.uid)))
+    if seen.request.mode is ClaimMode.RESERVE:
+        seen = with_claim(seen, context)
+        return _with_new_volume(seen, context) if is_taken(seen) else seen
+    needs_pods = stage.has_reached(SwapStage.COMMITTED) or needs_checks(seen)
+    seen = _from_cloud(_with_new_volume, with_pods(seen, context) if needs_pods else seen, context)
+    seen = with_claim_to_bind(seen, context) if seen.volumes else with_claim(seen, context)
+    seen = seen if seen.request.undoes is None else _from_cloud(with_kept, seen, context)
+    if seen.persistent_volume is None or not needs_checks(seen):
+        return seen
+    try:
+        return with_checks(seen, context, known(memory.claim), seen.persistent_volume.size_gib)
+    except CinderbankError as error:  # a webhook that is down must not prevent a cancel or a put-back
+        # The RBAC of an earlier release comes without the guard, too.
+        return replace(seen, checks=SwapChecks(refusal="" if error.reason == REPLACE_FORBIDDEN else error.message))
+
+
+def _from_cloud(
+    read: Callable[[RestoreObserved, TickContext], RestoreObserved], seen: RestoreObserved, context: TickContext
+) -> RestoreObserved:
+    """A put-back does without the cloud: the CSI driver has its own credentials, and can attach the old volumes."""
+    if turns_back(seen):
+        return seen
+    try:
+        return read(seen, context)
+    except CinderbankError as error:
+        failed = replace(seen, cloud_failure=f"the new volume cannot be read: {error.message}")
+        if seen.memory.failures < FAILURES or not turns_back(failed):
+            raise
+        return failed
+
+
+def _observe_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """Everything that is checked before the backup is pinned."""
+    seen = with_claim(_observe_backup(seen, context), context)
+    if seen.request.claim is None or seen.offered is None:
+        return seen
+    if seen.request.mode is ClaimMode.REPLACE:
+        context.claims.check_replacing(seen.claim, seen.old_volume)
+        gib = seen.request.size_gib or size_gib(known(seen.found).size_bytes)
+        seen = with_checks(with_pods(seen, context), context, proposed_claim(seen), gib)
+    return with_nodes(with_planned_class(seen, context), context)
+
+
+def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
+    """Adds the transfer and what the restore has created."""
+    request, memory, uid = seen.request, seen.memory, seen.identity.uid
+    seen = if_readable(seen, lambda o: replace(o, transfer=context.transfers.observe()))
+    # Nothing exists before its intent; see the tick of a backup.
+    if cleaning or intents.find(memory, intents.VOLUME) or memory.transport is Transport.DEVICE:
+        tag = (intents.RESTORE_TAG, uid)
+        seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
+        seen = with_own_volumes(if_readable(seen, lambda o: with_device(o, context, *tag), "volume"))
+    needs_glance = memory.transport is not Transport.DEVICE and not is_shortcut(memory)
+    if needs_glance or intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
+        name = intents.restore_image_name(uid)
+        seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
+    if request.drill:
+        seen = with_drill_images(seen, context)
+    seen = if_readable(seen, lambda o: with_snapshots(o, context))
+    seen = with_secrets(seen, context, cleaning=cleaning)
+    if cleaning:
+        has_begun = intents.find(memory, intents.PERSISTENT_VOLUME) or request.mode is ClaimMode.REPLACE
+        return with_claim(seen, context) if has_begun else seen
+    if memory.transport is None:
+        seen = replace(seen, found=context.bank.find(seen.backup_id, memory.site))
+    seen = with_claim_to_bind(seen, context)
+    try:
+        if intents.is_done(memory, intents.PIN):
+            context.bank.heartbeat(uid)
+    except CinderbankError:
+        if not has_left_bank(memory):
+            raise
+    failed = [(volume, intents.VOLUME) for volume in seen.volumes if "error" in volume.status]
+    failed += failed_uploads(seen, intents.DRILL_IMAGE, seen.drill_images)
+    seen = replace(seen, messages=messages_about(failed, memory, context.cinder))
+    return with_quota_for(next_step(with_updated_memory(seen)), seen, context) if seen.memory.nodes_project else seen
+
+
+def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    """Find the backup. Raises what the ports raise. A selector is evaluated only once, because memory then has the
+    result."""
+    request, resolved = seen.request, seen.memory.resolved
+    if request.claim is not None:
+        context.claims.check_allowed()  # before anything is created
+    if request.selector is not None and resolved is None:
+        return with_doubt(replace(seen, selected=context.bank.select(request.selector)), context)
+    site = request.site if resolved is None else resolved.site
+    description = context.bank.find(seen.backup_id, site, request.volume_id)
+    if description is None:
+        return seen
+    seen = replace(seen, found=description)
+    if description.encryption is None:
+        is_encrypted, zone = intents.ENCRYPTION_TAG in description.tags, request.wanted.availability_zone
+        is_needed = is_encrypted or description.content_format in REFUSED_AS_RAW
+        seen = with_check(seen, context, zone, is_needed=is_needed, is_encrypted=is_encrypted)
+    if not (seen.identity.has_finalizer or request.dry_run):
+        return seen  # the finalizer comes first
+    cinder = context.cinder
+    if description.encryption is not None:
+        # Check that there is a usable key manager before anything is created.
+        context.key_manager.marked_secrets(mark_of(seen.identity.uid))
+    seen = replace(seen, offered=Offered(cinder.volume_types(), cinder.availability_zones()))
+    if (request.salvage or request.drill) and not request.dry_run:
+        return seen  # they read the backup even if it is known to be damaged
+    chunks = context.bank.find_chunks(description.site, description.backup_id)
+    if not chunks.is_whole and context.bank.find(seen.backup_id, site, request.volume_id) is None:
+        return replace(seen, found=None)  # it is not damaged: it was deleted in the meantime
+    if not request.dry_run:
+        return replace(seen, survey=Survey(None, chunks))
+    name = request.volume_name or ("" if request.claim else description.volume_name)
+    return replace(seen, survey=Survey(cinder.quota_left(), chunks, cinder.volumes_named(name) if name else ()))
+
+
+def temporaries(o: RestoreObserved) -> tuple[Temporary, ...]:
+    outcome = o.memory.outcome
+    handed_over = outcome is not None and outcome.phase is Phase.COMPLETED and not o.request.drill
+    handed_over = handed_over or (outcome is not None and leaves_volume(o))
+    volumes = () if handed_over else o.volumes
+    return (
+        *(Temporary("volume", each.id, each.name) for each in volumes),
+        *(Temporary("image", each.id, each.name) for each in still_there([*o.images, *o.drill_images])),
+        *(Temporary("secret", each, "") for each in o.secrets),
+        *device_temporaries(o),
+        *(() if handed_over else claim_temporaries(o)),
+    )
+
+
+def progress(o: RestoreObserved, memory: RestoreMemory) -> TransferProgress | None:
+    if isinstance(o.transfer, JobRunning | TransferSucceeded):
+        return o.transfer.progress
+    is_proven = any(image.id == memory.image_proven for image in o.images)
+    if not is_proven or memory.size_bytes is None:
+        return None
+    return TransferProgress(bytes_total=memory.size_bytes, bytes_processed=memory.size_bytes)
+
+
+def restore_conditions(s: Situation, request: RestoreRequest) -> tuple[Condition, ...]:
+    shared = (*kstatus(s), accepted(s), cleaned_up(s))
+    return (*shared, _verified(s.memory)) if request.drill else shared
+
+
+def _verified(memory: RestoreMemory) -> Condition:
+    """The condition Verified of a drill. If the drill could not be run, that says nothing about the backup."""
+    outcome = memory.outcome
+    if outcome is not None and memory.different is not None:
+        return Condition("Verified", "False", "DrillFoundDifference", outcome.message)
+    if outcome is not None and outcome.reason == "Verified":
+        return Condition("Verified", "True", "RestoreDrill", outcome.message)
+    reason = "NotCompared" if outcome is None else outcome.reason
+    return Condition("Verified", "Unknown", reason, "this drill has not compared the backup")
+
+
+RESTORE = Kind(
+    observation=RestoreObserved,
+    observe=observe,
+    with_updated_memory=with_updated_memory,
+    next_step=next_step,
+    phases=(
+        (intents.COMPARE, Phase.COMPARING),
+        (intents.DRILL_IMAGE, Phase.IMAGING),
+        (intents.DEVICE, Phase.TRANSFERRING),
+        (intents.VOLUME, Phase.CREATING_VOLUME),
+        (intents.IMAGE, Phase.TRANSFERRING),
+    ),
+    conditions=restore_conditions,
+    temporaries=temporaries,
+    progress=progress,
+    may_be_in_use=may_be_in_use,
+)

@@ -1,0 +1,60 @@
+"""Lets a clean-up that is stuck at one resource, or at one service, go on with the others."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from cinderbank.errors import CinderbankError, Permanent
+from cinderbank.runs import intents
+from cinderbank.runs.rules import STUBBORN_TRIES, L
+from cinderbank.runs.state import Memory, Observed
+from cinderbank.runs.steps import BackOff, Effect, Step
+
+IN_ORDER_SECONDS = 600.0
+"""For this long a clean-up deletes one resource after the other."""
+SNAPSHOT_LAST_SECONDS = 3600.0
+"""For this long a snapshot waits for the volume that was created from it. Only some back ends can delete it earlier."""
+
+
+def cleaning_seconds(o: Observed) -> float:
+    outcome = o.memory.outcome
+    return 0.0 if outcome is None else (o.now - outcome.at).total_seconds()
+
+
+def ends_empty_handed(o: Observed) -> bool:
+    """True for a run that is canceled or deleted, and has created nothing. No service that is down or refuses may hold it up."""
+    return (o.request.cancel or o.identity.deleting) and intents.has_nothing_in_cloud(o.memory)
+
+
+def is_hopeless(error: CinderbankError, memory: Memory) -> bool:
+    """True if an optional step of a clean-up is not worth another try after this error. Only a run that has created
+    nothing does not wait for the end of an outage."""
+    is_lasting = memory.failures + 1 >= STUBBORN_TRIES
+    return isinstance(error, Permanent) or (is_lasting and intents.has_nothing_in_cloud(memory))
+
+
+def if_readable(seen: L, read: Callable[[L], L], kind: str = "") -> L:
+    """`read(seen)`. If that fails in a late clean-up, `seen` with the error in `unread`; if the run has nothing to
+    clean up, `seen`; else the error is raised. `kind` is that of the `Temporary` that it reads."""
+    try:
+        return read(seen)
+    except CinderbankError as error:
+        if ends_empty_handed(seen):
+            return seen
+        if cleaning_seconds(seen) < IN_ORDER_SECONDS:
+            raise
+        return replace(seen, unread=seen.unread or error, unread_kinds=(*seen.unread_kinds, kind))
+
+
+def each_of(o: Observed, *steps: Step | None) -> Step | None:
+    """One of `steps`, which MUST be safe in any order, and with parts of `o` unread. None only if all was read and
+    nothing is left to do.
+
+    At first it is the first one. Later a wait lets the effects behind it pass, and effects that fail take turns.
+    """
+    left = [step for step in steps if step is not None]
+    effects = [step for step in left if isinstance(step, Effect)]
+    if effects and cleaning_seconds(o) >= IN_ORDER_SECONDS:
+        return effects[o.memory.failures % len(effects)]
+    return BackOff(o.unread) if o.unread else next(iter(left), None)

@@ -1,0 +1,200 @@
+"""Chooses the image format in which a volume goes through Glance: raw, VDI or qcow2.
+
+A backup reads a VDI or a raw image, a restore writes a qcow2 or a raw one. docs/transport.md explains why.
+
+For a backup the newest usable backup of the same volume at this site decides:
+
+| spec.transport | that backup | choice |
+|---|---|---|
+| Raw, Vdi | any | as requested: Requested |
+| Auto | does not exist, or has no figure for its used data | Vdi: FirstBackup |
+| Auto | its content looks like a disk image | Raw: ContentIsImage |
+| Auto | at least nine tenths of it were used | Raw: MostlyUsed |
+| Auto | less | Vdi: MostlyEmpty |
+
+A restore uses Qcow2, unless the backup has so much data that its qcow2 image would be larger than the new volume, which
+Cinder refuses, or its size is no multiple of 512 bytes. Then it uses Raw. A content that looks like a disk image
+(REFUSED_AS_RAW, which excludes LUKS) is restored only if Qcow2 was requested.
+
+All this applies if no device is used (runs/transport/device.py); Glance chooses like Auto. Auto falls back to Raw if
+the cloud does not support the other format.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import GIB
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.runs import intents
+from cinderbank.runs.state import M, Memory, Transport, TransportChoice
+
+IMAGE_FORMAT_REFUSED = "ImageFormatRefused"
+"""Reason of the error if the cloud refuses to create or upload an image because of its disk_format."""
+
+GLANCE_IS_FASTER = "GlanceIsFaster"
+WITH_RAW = "; continuing with a raw image"
+
+CONVERTED = frozenset({"qcow2", "vdi"})
+"""Disk formats of images that Cinder creates with qemu-img."""
+
+REFUSED_AS_RAW = frozenset({"qcow2", "vmdk", "vhd", "vpc", "vhdx", "vdi", "qed"})
+"""If a raw image has such a content, Cinder creates no volume from it (measured, cinder 29). It copies LUKS
+unchanged."""
+
+MOSTLY_USED = 0.9
+"""If more of the volume is used, the conversion costs more time than it saves. Measured, upload and download of 2 GiB:
+half full raw 22 s, vdi 11 s; full raw 21 s, vdi 26 s (docs/adr/0008-vdi-for-backups.md)."""
+
+
+def for_backup(asked: Transport, previous: BackupDescription | None) -> TransportChoice:
+    """The choice before the first upload; see the table above."""
+    if not asked.allows_any_format:
+        return _requested(asked)
+    if previous is None or previous.data_bytes is None:
+        message = "it is not known yet how much of the volume is used; Cinder creates a VDI image"
+        return TransportChoice(Transport.VDI, "FirstBackup", message)
+    if previous.content_format:
+        message = (
+            f"in its last backup the volume's own bytes looked like a {previous.content_format} image, "
+            "which Cinder would unpack or refuse when it converts it"
+        )
+        return TransportChoice(Transport.RAW, "ContentIsImage", message)
+    used = previous.data_bytes / max(previous.size_bytes, 1)
+    message = f"{used:.0%} of the volume was used in its last backup"
+    if used >= MOSTLY_USED:
+        return TransportChoice(Transport.RAW, "MostlyUsed", message)
+    return TransportChoice(Transport.VDI, "MostlyEmpty", message)
+
+
+def for_restore(
+    asked: Transport, *, size_bytes: int, data_bytes: int | None, content_format: str | None, target_gib: int
+) -> TransportChoice:
+    """The choice when the backup is pinned. If it is unknown how much data a backup has, it counts as full.
+
+    Raises InvalidSpec (TargetTooSmall, ContentIsImage) if the new volume could not be created in the end. The message
+    names the field to change.
+    """
+    data = size_bytes if data_bytes is None else min(data_bytes, size_bytes)
+    needed_gib = -(-max_qcow2_length_bytes(size_bytes, data) // GIB)
+    fits = needed_gib <= target_gib
+    larger = f"set spec.target.sizeGiB: {needed_gib} in a new VolumeRestore"
+    if content_format in REFUSED_AS_RAW and asked is not Transport.QCOW2:
+        raise InvalidSpec(
+            f"the backup's content looks like a {content_format} image. Cinder creates no volume from a raw "
+            "image with such content. From a qcow2 image it does, but only a back end with block devices (such "
+            "as Ceph) keeps the bytes; NFS changes them. On such a back end set spec.transport: Qcow2 in a new "
+            f"VolumeRestore{'' if fits else f', and spec.target.sizeGiB: {needed_gib}'}. A restore as a device has no such "
+            "limit (docs/transport.md)",
+            reason="ContentIsImage",
+        )
+    if asked is Transport.RAW or (asked is Transport.QCOW2 and fits):
+        return _requested(asked)
+    if size_bytes % SECTOR_BYTES and asked is not Transport.QCOW2:
+        message = f"the backup has {size_bytes} bytes, and the size of a qcow2 image is a multiple of {SECTOR_BYTES}"
+        return TransportChoice(Transport.RAW, "SizeNotInSectors", message)
+    if fits:
+        return TransportChoice(Transport.QCOW2, "OnlyUsedData", "only used data is transferred")
+    large = (
+        f"the backup has so much data that its qcow2 image may need {needed_gib} GiB, and Cinder creates no "
+        f"volume of {target_gib} GiB from it"
+    )
+    if asked is Transport.QCOW2:
+        raise InvalidSpec(f"spec.transport is Qcow2: {large}. {larger[0].upper()}{larger[1:]}", reason="TargetTooSmall")
+    return TransportChoice(Transport.RAW, "NearlyFull", large)
+
+
+def _requested(asked: Transport) -> TransportChoice:
+    return TransportChoice(asked, "Requested", f"spec.transport is {asked}")
+
+
+def fallback(asked: Transport, chosen: Transport | None, reason: str, what: str) -> TransportChoice | None:
+    """Raw instead of the format that Auto chose. None if the user requested the format, or if it is Raw already."""
+    if not asked.allows_any_format or chosen is None or not chosen.is_sparse:
+        return None
+    return TransportChoice(Transport.RAW, reason, what + WITH_RAW)
+
+
+def fallen_back(memory: M, choice: TransportChoice) -> M:
+    """Memory that continues with `choice`. Failures with the earlier transport do not count."""
+    for step in (intents.IMAGE, intents.VOLUME, intents.DRILL_IMAGE):
+        memory = intents.tries_reset(memory, step)
+    return with_choice(memory, choice)
+
+
+def with_choice(memory: M, choice: TransportChoice) -> M:
+    no_device = choice.no_device or memory.no_device
+    return replace(memory, transport=choice.transport, transport_reason=choice.reason, no_device=no_device)
+
+
+def is_shortcut(memory: Memory) -> bool:
+    """True if version 0.3.0 sent the run through Glance although it could have a device (runs/compat.py)."""
+    return memory.no_device is not None and memory.no_device.reason == GLANCE_IS_FASTER
+
+
+def with_way_out(message: str, asked: Transport) -> str:
+    """The error message, with advice to use another transport if the user requested this one."""
+    if asked.is_sparse:
+        return f"{message}. spec.transport is {asked}: create a new object with transport Raw or Auto"
+    return message
+
+
+ENCRYPTED_AS_RAW = TransportChoice(
+    Transport.RAW, "EncryptedVolume", "Cinder supports encrypted volumes only as raw images"
+)
+
+
+# The size of the qcow2 image that a restore sends, computed before it starts. Cinder refuses an image that is
+# larger than the volume, and the qcow2 image of a full volume is.
+
+CLUSTER_BYTES = 64 * 1024
+CLUSTER_CHOICES = (16 * 1024, 32 * 1024, CLUSTER_BYTES)
+"""For chunks of 1 MiB, of 2 MiB, and of the larger sizes that a BackupBank may request."""
+REFCOUNT_BYTES = 2
+SECTOR_BYTES = 512
+"""The size of a qcow2 image is a multiple of this."""
+
+
+def qcow2_cluster_bytes(chunk_bytes: int) -> int:
+    """How many bytes one bit of an allocation map stands for, within the usual sizes (at least 512)."""
+    return max(SECTOR_BYTES, min(CLUSTER_BYTES, chunk_bytes // 64))
+
+
+def tables_of(size_bytes: int, cluster_bytes: int = CLUSTER_BYTES) -> int:
+    """Number of L2 tables of a volume of this size if all of them exist."""
+    return -(-size_bytes // (cluster_bytes * (cluster_bytes // 8)))
+
+
+def refcount_clusters(other_clusters: int, cluster_bytes: int = CLUSTER_BYTES) -> tuple[int, int]:
+    """Clusters of the refcount table, and of refcount blocks, for an image with this many other clusters. They also
+    count themselves."""
+    table = blocks = 0
+    while True:
+        total = other_clusters + table + blocks
+        needed_blocks = -(-total * REFCOUNT_BYTES // cluster_bytes)
+        needed_table = -(-needed_blocks * 8 // cluster_bytes)
+        if (needed_table, needed_blocks) == (table, blocks):
+            return table, blocks
+        table, blocks = needed_table, needed_blocks
+
+
+def qcow2_length_bytes(size_bytes: int, data_clusters: int, tables: int, cluster_bytes: int = CLUSTER_BYTES) -> int:
+    """The exact size of an image with `data_clusters` clusters in `tables` L2 tables."""
+    l1_clusters = -(-tables_of(size_bytes, cluster_bytes) * 8 // cluster_bytes)
+    other = 1 + l1_clusters + tables + data_clusters
+    return (other + sum(refcount_clusters(other, cluster_bytes))) * cluster_bytes
+
+
+def max_qcow2_length_bytes(size_bytes: int, data_bytes: int) -> int:
+    """The largest possible qcow2 image of a volume of `size_bytes`, whatever the chunk size of the bank.
+
+    `data_bytes` is what the bits in the allocation maps of its chunks stand for together, or more.
+    """
+
+    def longest(cluster: int) -> int:
+        clusters = -(-min(data_bytes, size_bytes) // cluster)
+        tables = min(tables_of(size_bytes, cluster), clusters)
+        return qcow2_length_bytes(size_bytes, clusters, tables, cluster)
+
+    return max(longest(cluster) for cluster in CLUSTER_CHOICES)

@@ -1,0 +1,1 @@
+"""The PVC data and interfaces that backups and restores share."""

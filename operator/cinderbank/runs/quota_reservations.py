@@ -1,0 +1,244 @@
+"""Keeps the reservations of quota of all runs of this process, by project, and the order of those that wait for one.
+
+Runs that hold something come first, then restores, then the oldest. Nobody takes of a quota that an earlier run waits
+for, so small ones cannot starve a large one. Only the first in that order reads the quota; the others are woken.
+Nothing is stored: after a restart the statuses tell what has begun. `runs/quota.py` calculates.
+"""
+
+from __future__ import annotations
+
+import itertools
+import threading
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from typing import Generic, TypeVar
+
+from cinderbank.facts import QuotaLeft
+from cinderbank.runs.quota import (
+    SHARED_READING,
+    UNKNOWN,
+    Behind,
+    Need,
+    Part,
+    Question,
+    Shortage,
+    Standing,
+    reserved,
+    shortage,
+)
+
+K = TypeVar("K", bound=Hashable)
+
+SILENT_WAITER = timedelta(minutes=15)
+"""A run that has not asked for this long keeps nobody waiting."""
+RELEASE_LAG = timedelta(seconds=10)
+"""Cinder frees quota a moment after the resource has disappeared."""
+
+
+@dataclass(slots=True, eq=False)
+class _Entry:
+    standing: Standing
+    age: tuple[str, int]
+    is_granted: bool = False
+    """True if its volume is reserved."""
+    told: tuple[Need | None, bool] = (None, False)
+    """What it took and whether it waited, after its last tick. Within a tick both may change and change back."""
+
+    @property
+    def need(self) -> Need:
+        need = self.standing.need
+        return replace(need, volume=Part.WANTED) if self.is_granted and need.volume is Part.LATER else need
+
+    @property
+    def runs(self) -> bool:
+        return (self.is_granted or self.standing.has_begun) and not self.standing.is_stuck
+
+    @property
+    def order(self) -> tuple[bool, bool, tuple[str, int]]:
+        return not self.standing.has_begun, not self.standing.need.stays, self.age
+
+
+@dataclass(frozen=True, slots=True)
+class _Waiter:
+    wants: frozenset[str]
+    lacks: frozenset[str]
+    asked_at: datetime
+
+
+@dataclass(slots=True)
+class _Project(Generic[K]):
+    entries: dict[K, _Entry] = field(default_factory=dict)
+    waiters: dict[K, _Waiter] = field(default_factory=dict)
+    ended: list[tuple[datetime, Need]] = field(default_factory=list)
+    reading: tuple[datetime, QuotaLeft | None] | None = None
+
+    def running(self, but: K, members: Sequence[str]) -> dict[K, Need]:
+        """The needs of the runs that have begun. The member of a set has begun as soon as its leader has."""
+        led = {member for each in self.entries.values() for member in each.standing.leads}
+        return {
+            key: replace(each.need, volume=Part.LATER) if key in self.waiters else each.need
+            for key, each in self.entries.items()
+            if (each.runs or (each.standing.backup_id in led and not each.standing.is_stuck))
+            and key != but
+            and each.standing.backup_id not in members
+        }
+
+    def line(self) -> Iterator[tuple[K, frozenset[str]]]:
+        """Each waiter in its order, with those of its quotas that an earlier one waits for."""
+        lacking = frozenset[str]()
+        for key in sorted(self.waiters, key=lambda key: self.entries[key].order):
+            yield key, lacking & self.waiters[key].wants
+            lacking |= self.waiters[key].lacks
+
+
+class Reservations(Generic[K]):
+    """Thread-safe. No lock is held while a cloud is asked. `wake` requests a tick, and MUST NOT call back."""
+
+    def __init__(self, wake: Callable[[K], None]) -> None:
+        self._wake = wake
+        self._projects: dict[str, _Project[K]] = {}
+        self._ages: dict[K, tuple[str, int]] = {}
+        self._arrivals = itertools.count()
+        self._lock = threading.Lock()
+
+    def knows(self, key: K) -> bool:
+        with self._lock:
+            return key in self._ages
+
+    def is_waiting(self, key: K) -> bool:
+        with self._lock:
+            return any(key in each.waiters for each in self._projects.values())
+
+    def see(self, key: K, standings: Mapping[str, Standing], now: datetime, created: str = "") -> None:
+        """Stores the standing of a run in each project, after each of its ticks. `created` sorts runs by their age."""
+        by_name = {_name_of(project): standing for project, standing in standings.items()}
+        with self._lock:
+            self._ages.setdefault(key, (created, next(self._arrivals)))
+            for name in [name for name, each in self._projects.items() if key in each.entries and name not in by_name]:
+                self._remove(key, name, now)
+            for name, standing in by_name.items():
+                project = self._store(key, name, standing)
+                entry = project.entries[key]
+                before, entry.told = entry.told, (entry.need if entry.runs else None, key in project.waiters)
+                if before != entry.told:
+                    self._wake_first(project)
+
+    def forget(self, key: K, now: datetime) -> None:
+        self.see(key, {}, now)
+        with self._lock:
+            self._ages.pop(key, None)
+
+    def ask(self, key: K, question: Question) -> Shortage | None:
+        """Returns why the run must not create what it needs. None: that is reserved for it now."""
+        standing, now, asked = question.standing, question.now, question.asked
+        with self._lock:
+            self._ages.setdefault(key, ("", next(self._arrivals)))
+            project = self._store(key, _name_of(question.project), replace(standing, leads=()))
+            entry, last = project.entries[key], project.reading
+            if entry.is_granted and not standing.has_begun:
+                return None
+            wants = frozenset(reserved(asked, (last and last[1]) or UNKNOWN))
+            if not question.was_too_small and (behind := self._line_up(project, key, question, wants)):
+                return behind
+            before = project.running(key, standing.leads)
+            if question.was_too_small and last is not None and abs(now - last[0]) < SHARED_READING:
+                found = _shortage(project, entry, question, last[1], asked, before)
+                if found is not None and not found.passes:
+                    return found
+        quota = question.read()
+        with self._lock:
+            project.reading = now, quota
+            running = {**project.running(key, standing.leads), **_with_grants(project, before)}
+            found = _shortage(project, entry, question, quota, asked, running)
+            entry.is_granted = found is None and not question.members
+            if found is None:
+                entry.standing = standing
+            old = project.waiters.pop(key, None)
+            if found is not None and found.passes:
+                project.waiters[key] = _Waiter(wants | found.quotas, found.quotas, now)
+            if old is not None and old.lacks - (found.quotas if found is not None and found.passes else frozenset()):
+                self._wake_first(project)
+            return found
+
+    def _line_up(self, project: _Project[K], key: K, question: Question, wants: frozenset[str]) -> Behind | None:
+        """Returns why the run need not even read the quota."""
+        if project.entries[key].is_granted:
+            return None
+        lacks, order = set[str](), project.entries[key].order
+        for other, waiter in [*project.waiters.items()]:
+            entry = project.entries[other]
+            was_leader = entry.standing.backup_id in question.standing.leads
+            if other != key and (was_leader or abs(question.now - waiter.asked_at) > SILENT_WAITER):
+                del project.waiters[other]
+            elif entry.order < order:
+                lacks |= waiter.lacks & wants
+        if not lacks:
+            return None
+        project.waiters[key] = _Waiter(wants, frozenset(lacks), question.now)
+        message = f"an earlier backup or restore of the project waits for quota {', '.join(sorted(lacks))}"
+        if question.standing.has_begun:  # runs/stall.py sees by the message that the queue moves
+            message += f" ({sum(project.entries[each].order < order for each in project.waiters)} ahead)"
+        return Behind(frozenset(lacks), message, passes=True)
+
+    def _store(self, key: K, name: str, standing: Standing) -> _Project[K]:
+        project = self._projects.setdefault(name, _Project())
+        entry = project.entries.setdefault(key, _Entry(standing, self._ages[key]))
+        entry.standing = standing
+        is_ending = Part.LEAVING in (standing.need.snapshot, standing.need.volume)
+        if is_ending or standing.is_stuck or ((standing.has_error or standing.is_queued) and not standing.has_begun):
+            entry.is_granted = False
+        if is_ending or standing.has_error:
+            project.waiters.pop(key, None)
+        return project
+
+    def _remove(self, key: K, name: str, now: datetime) -> None:
+        project = self._projects[name]
+        entry, waiter = project.entries.pop(key), project.waiters.pop(key, None)
+        if entry.runs and not entry.need.stays and Part.LEAVING in (entry.need.snapshot, entry.need.volume):
+            project.ended = [*(each for each in project.ended if abs(now - each[0]) < RELEASE_LAG), (now, entry.need)]
+        if entry.runs or waiter is not None:
+            self._wake_first(project)
+        if not project.entries:
+            del self._projects[name]
+
+    def _wake_first(self, project: _Project[K]) -> None:
+        for key, behind in project.line():
+            if not behind:
+                self._wake(key)
+
+
+def _with_grants(project: _Project[K], before: Mapping[K, Need]) -> dict[K, Need]:
+    """The needs from before the quota was read, with the volumes that other threads were granted since."""
+    granted = {key for key in before if key in project.entries and project.entries[key].is_granted}
+    return {
+        key: replace(need, volume=Part.WANTED) if key in granted and need.volume is Part.LATER else need
+        for key, need in before.items()
+    }
+
+
+def _shortage(
+    project: _Project[K],
+    entry: _Entry,
+    question: Question,
+    quota: QuotaLeft | None,
+    asked: Sequence[Need],
+    running: Mapping[K, Need],
+) -> Shortage | None:
+    others = [*running.values(), *(need for at, need in project.ended if abs(question.now - at) < RELEASE_LAG)]
+    if not question.standing.has_begun:
+        return shortage(quota, asked, others, may_try=question.may_try, was_too_small=question.was_too_small)
+    if entry.is_granted and shortage(quota, asked) is None:
+        return None
+    # It takes its turn at the shared volume. Those that wait for theirs free nothing before, but may take a snapshot.
+    others = [
+        replace(each, volume=Part.NONE) if each.volume is Part.LATER else each
+        for each in others
+        if each.volume is not Part.LATER or each.snapshot is Part.WANTED
+    ]
+    return shortage(quota, asked, others)
+
+
+def _name_of(project: str) -> str:
+    """Two Secrets may spell the URL of one Keystone differently. The URL counts, because any Keystone can claim any id."""
+    return project.lower().rstrip("/").removesuffix("/v3")

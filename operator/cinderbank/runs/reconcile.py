@@ -1,0 +1,287 @@
+"""One tick: observe one VolumeBackup or VolumeRestore, decide its next step, and take that step.
+
+    observe ─► decide ─► intent (durable, with the optimistic lock) ─► one effect ─► publish ─► event
+
+The operator may be killed between any two of these. The next tick then finds the intent in the status, and the result of
+the effect in the cloud or in the bank. Between ticks nothing is kept except what `Records` stored. Call it again after
+`requeue_after_seconds`, or when the object changes.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Any, Generic, TypeVar
+
+from cinderbank.errors import (
+    BrokenInvariant,
+    CinderbankError,
+    Conflict,
+    Forbidden,
+    OutcomeUnknown,
+    OverQuota,
+    ResourceFailed,
+    SourceGone,
+)
+from cinderbank.facts import Condition, TransferProgress
+from cinderbank.runs import intents
+from cinderbank.runs.cleanup import ends_empty_handed
+from cinderbank.runs.conditions import PHASE_MESSAGES, Situation, phase_of
+from cinderbank.runs.retry import NO_TRANSFER_SLOT, as_cinderbank_error, recovered, with_error
+from cinderbank.runs.rules import as_shown
+from cinderbank.runs.stall import WORK_FACTOR, cause_of, is_lasting, overdue, with_delay
+from cinderbank.runs.state import Identity, M, Memory, Observed, Phase, Record, Report, Temporary
+from cinderbank.runs.steps import (
+    BackOff,
+    Conclude,
+    Effect,
+    Idle,
+    Offline,
+    Records,
+    RemoveFinalizer,
+    Step,
+    TickContext,
+    Wait,
+)
+
+L = TypeVar("L", bound=Observed)
+
+
+@dataclass(frozen=True, slots=True)
+class Kind(Generic[L]):
+    """The functions that differ between VolumeBackups and VolumeRestores."""
+
+    observation: Callable[..., L]
+    """Creates an observation that is still empty."""
+    observe: Callable[[L, TickContext], L]
+    """Observes everything that the present state needs. Raises what the ports raise."""
+    with_updated_memory: Callable[[L], L]
+    next_step: Callable[[L], Step]
+    phases: Sequence[tuple[str, Phase]]
+    """The phase that begins with each step, from the last one back."""
+    conditions: Callable[[Situation, Any], tuple[Condition, ...]]
+    temporaries: Callable[[L], tuple[Temporary, ...]]
+    progress: Callable[[L, Any], TransferProgress | None]
+    may_be_in_use: Callable[[L], bool] = lambda o: False
+    """True if somebody may use what the run has created. Then no delay ends it."""
+    longest_wait_seconds: Callable[[Any, datetime], float] = lambda memory, now: math.inf
+    """Limits the wait for the next tick, also during a back-off."""
+    may_leave_glance: Callable[[L, Any], bool] = lambda o, memory: False
+    """Not used. Callers of version 0.3.0 may pass it."""
+
+
+AFTER_EFFECT_SECONDS = 0.05
+"""Wait after an effect, because the cloud answers before it has done anything. A backup has a dozen effects: with a
+wait of one second after each, a small one took 18 s, 12 of them waiting. If the result is not there by then,
+`poll_seconds` applies."""
+
+LEAST_WAIT_SECONDS = 0.1
+"""A remaining wait that is rounded to zero would never end, because clocks count in microseconds."""
+
+POLLS_OF_THE_CLOUD = frozenset({"Cloning", "Imaging", "CreatingVolume", "CleaningUp"})
+"""Reasons of waits that are spaced out among runs. Not that for a snapshot: an application may be frozen meanwhile."""
+SPACING_SECONDS, WIDEST_SPACING_SECONDS = 0.125, 2.0
+"""Such a wait takes at least SPACING_SECONDS for each run that works at once. Otherwise the polls of eight runs use up the
+requests that a cloud allows, and every effect queues behind them."""
+
+MADE_OF_TEMPORARIES = (intents.VOLUME, intents.IMAGE, intents.DRILL_IMAGE)
+"""Steps that begin when a temporary snapshot, volume or image already exists."""
+
+REFUSED_TRIES = 12
+"""About an hour in which a role can be granted, or two in which a quota can be raised. Others may need what is held,
+so these refusals end a run sooner than runs/stall.py does, unless it has worked for long."""
+
+
+@dataclass(frozen=True, slots=True)
+class TickResult:
+    """What a tick did, for logs, metrics and the queue. Memory and report are already written."""
+
+    memory: Memory
+    report: Report
+    requeue_after_seconds: float | None
+    """None means: nothing to do until the object changes."""
+    step: str
+    """Class name of the step, for example CreateSnapshot. Empty if none could be decided."""
+    error: CinderbankError | None = None
+
+
+def tick(kind: Kind[L], record: Record, context: TickContext) -> TickResult:
+    """Take the next step of one object. Never raises an Exception."""
+    now = context.clock.now()
+    memory = intents.without_future(record.memory, now)
+    return _run(kind, kind.observation(record.identity, record.request, memory, now), context)
+
+
+def tick_blocked(kind: Kind[L], record: Record, offline: Offline, error: CinderbankError) -> TickResult:
+    """Record why a tick was not possible: a Secret is missing, a bank cannot be reached, ...
+
+    A Secret or a BackupBank can be corrected in place, so it is retried, ever less often. The run fails only if it holds
+    resources in the cloud for too long (runs/stall.py). Steps that need neither cloud nor bank are
+    taken anyway: an object that has ended, or that has created nothing, can be canceled and deleted.
+    """
+    identity, request, now = record.identity, record.request, offline.clock.now()
+    memory = intents.without_future(record.memory, now)
+    initial = kind.observation(identity, request, memory, now, is_offline=True)
+    ended = memory.outcome is not None and memory.outcome.final
+    if (ended or ends_empty_handed(initial)) and not isinstance(kind.next_step(initial), Effect | BackOff):
+        return _run(kind, initial, offline)
+    memory = with_error(memory, error, now=now, seed=identity.uid, performing=False, may_end=False)
+    return _publish(kind, initial, offline, memory, None, None, error)
+
+
+def _run(kind: Kind[L], initial: L, context: Offline) -> TickResult:
+    """`initial` is the empty observation."""
+    memory, now = initial.memory, initial.now
+    observed: L | None = None
+    step: Step | None = None
+    error: CinderbankError | None = None
+    try:
+        observed = (
+            kind.with_updated_memory(kind.observe(initial, context)) if isinstance(context, TickContext) else initial
+        )
+        memory = observed.memory
+        step = kind.next_step(observed)
+        memory = step.begun(memory, now)
+        if step.durable:
+            try:
+                context.records.remember(memory, _report(kind, initial, memory, observed, None))
+            except CinderbankError as not_stored:
+                return _not_stored(kind, initial, context, step, not_stored)
+        memory = recovered(_perform(step, observed, context, memory), now)
+        if step.durable:
+            memory = intents.ended(memory, step.intent, now, is_known=True)
+    except Exception as raised:  # noqa: BLE001  an error of one object must not stop the others
+        error = as_cinderbank_error(raised)
+        if step is not None and step.durable:
+            is_known = not isinstance(error, OutcomeUnknown | BrokenInvariant)
+            memory = intents.ended(memory, step.intent, context.clock.now(), is_known=is_known)
+        seed = initial.identity.uid
+        memory = with_error(memory, error, now=now, seed=seed, performing=observed is not None)
+    return _publish(kind, initial, context, memory, observed, step, error)
+
+
+def _perform(step: Step, observed: Observed, context: Offline, memory: M) -> M:
+    try:
+        performed: M = step.perform(observed, context, memory)
+        return performed
+    except SourceGone as error:
+        if not isinstance(step, Effect) or step.ends_when_gone:
+            raise
+        # The source of the effect disappeared since it was observed: the next tick decides what that means.
+        raise Conflict(error.message, request_id=error.request_id) from error
+    except (Forbidden, OverQuota) as error:
+        last = observed.memory.last_error
+        is_repeated = observed.memory.failures >= REFUSED_TRIES and last is not None and last.reason == error.reason
+        delay = observed.memory.delay
+        is_worth_waiting = delay is not None and delay.held_seconds < WORK_FACTOR * delay.worked_seconds
+        if step.intent not in MADE_OF_TEMPORARIES or not is_repeated or is_worth_waiting:
+            raise
+        message = (
+            f"{error.message}. It was refused {observed.memory.failures} times, so the temporary resources are deleted"
+        )
+        raise ResourceFailed(message, reason=error.reason, request_id=error.request_id) from error
+
+
+def _report(kind: Kind[L], initial: L, memory: Memory, observed: L | None, waiting: Wait | None) -> Report:
+    phase = phase_of(memory, initial.identity.deleting, kind.phases)
+    left = _remembered(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
+    if observed is not None and observed.unread is not None:
+        listed = {each.id for each in left}
+        left += tuple(t for t in _remembered(memory) if t.kind in observed.unread_kinds and t.id not in listed)
+    situation = Situation(
+        memory=memory,
+        deleting=initial.identity.deleting,
+        working_reason=waiting.reason if waiting else str(phase),
+        working_message=waiting.message if waiting else PHASE_MESSAGES.get(phase, ""),
+        temporaries=left,
+        is_observed=observed is not None,
+    )
+    progress = None if observed is None else kind.progress(observed, memory)
+    if observed is not None and progress is not None:
+        progress = as_shown(progress, observed)
+    return Report(phase, kind.conditions(situation, initial.request), progress, left)
+
+
+def _remembered(memory: Memory) -> tuple[Temporary, ...]:
+    """The temporary resources that memory knows, for when the cloud cannot be read."""
+    is_restored = memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
+    result = getattr(memory, "created_volume_id", None) if is_restored else None
+    begun = [(step, intents.find(memory, step)) for step in intents.MADE_IN_CLOUD]
+    return tuple(
+        Temporary("image" if step == intents.DRILL_IMAGE else step, intent.resource_id, "")
+        for step, intent in begun
+        if intent is not None and intent.resource_id and intent.resource_id != result
+    )
+
+
+def _publish(
+    kind: Kind[L],
+    initial: L,
+    context: Offline,
+    memory: Memory,
+    observed: L | None,
+    step: Step | None,
+    error: CinderbankError | None,
+) -> TickResult:
+    waiting = step if isinstance(step, Wait) else None
+    name = "" if step is None else type(step).__name__
+    seen = observed or replace(initial, is_offline=True)
+    memory = with_delay(memory, seen, step, error)
+    if (outcome := overdue(memory, seen.now)) and not kind.may_be_in_use(seen):
+        memory = Conclude(outcome).perform(seen, context, memory)
+    try:
+        report = _report(kind, initial, memory, observed, waiting)
+        if not _is_leaving(initial.identity, step, error):
+            context.records.publish(memory, report)
+        _emit_events(kind, initial, context.records, memory)
+    except CinderbankError as not_stored:
+        return _not_stored(kind, initial, context, step, not_stored)
+    if seconds := _requeue_seconds(memory, step, error, initial.now):
+        if waiting is not None and waiting.reason in POLLS_OF_THE_CLOUD and isinstance(context, TickContext):
+            seconds = max(seconds, min(context.count_runs() * SPACING_SECONDS, WIDEST_SPACING_SECONDS))
+        seconds = min(seconds, kind.longest_wait_seconds(memory, initial.now))
+    return TickResult(memory, report, seconds, name, error)
+
+
+def _not_stored(kind: Kind[L], initial: L, context: Offline, step: Step | None, error: CinderbankError) -> TickResult:
+    """The object could not be written, so this tick does not count. The next one observes everything again."""
+    if isinstance(error, BrokenInvariant):  # StatusWriter reports refusals of the API server
+        context.records.event(error.reason, error.message, warning=True)
+    seconds = error.retry_after_seconds or (1.0 if isinstance(error, Conflict) else 5.0)
+    name = "" if step is None else type(step).__name__
+    return TickResult(initial.memory, _report(kind, initial, initial.memory, None, None), seconds, name, error)
+
+
+def _emit_events(kind: Kind[L], initial: L, records: Records, memory: Memory) -> None:
+    """Create Events: one for each phase, each kind of error and each delay that lasts, but not for each retry."""
+    before, deleting = initial.memory, initial.identity.deleting
+    phase, outcome = phase_of(memory, deleting, kind.phases), memory.outcome
+    if phase is not phase_of(before, deleting, kind.phases):
+        message = PHASE_MESSAGES.get(phase, "") if outcome is None else outcome.message
+        records.event(str(phase), message, warning=phase is Phase.FAILED)
+    if outcome is None and is_lasting(memory) and not is_lasting(before) and (cause := cause_of(memory)):
+        records.event(cause.reason, cause.message, warning=True)
+    error = memory.last_error
+    if error is None or error == before.last_error:
+        return
+    if before.last_error is None or before.last_error.reason != error.reason or before.failures == 0:
+        records.event(error.reason, error.message, warning=error.reason != NO_TRANSFER_SLOT)
+
+
+def _is_leaving(identity: Identity, step: Step | None, error: CinderbankError | None) -> bool:
+    """True if the status need not be written: the object is gone, or disappears with its finalizer."""
+    return identity.deleting and error is None and isinstance(step, (Idle, RemoveFinalizer))
+
+
+def _requeue_seconds(memory: Memory, step: Step | None, error: CinderbankError | None, now: datetime) -> float | None:
+    if error is not None:
+        if memory.next_try_at is None:
+            return 0.0  # concluded
+        return max(0.0, (memory.next_try_at - now).total_seconds())
+    if isinstance(step, Wait):
+        return max(step.seconds, LEAST_WAIT_SECONDS)
+    if isinstance(step, Idle):
+        return None
+    return AFTER_EFFECT_SECONDS if isinstance(step, Effect) else 0.0

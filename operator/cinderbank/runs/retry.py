@@ -1,0 +1,251 @@
+"""What happens after an error: a retry with back-off, or the end of the run as Failed.
+
+| error | consequence |
+|---|---|
+| Retryable, and every unknown one | retried; `retry_limit` counts failed resources, not outages |
+| Forbidden | retried every 5 minutes and shown as Stalled: a role can be granted in the meantime; for an hour while temporaries are held |
+| OverQuota | retried; for about two hours while temporaries are held, because they use quota that others wait for |
+| InvalidSpec while observing | retried and shown as Stalled: a BackupBank or a Secret can be corrected in place |
+| InvalidSpec while performing, SourceGone, Unsupported, ResourceFailed, DataCorrupt | the run ends as Failed |
+| any error once the outcome is decided | retried without limit: a failed clean-up never spoils a backup |
+
+runs/stall.py limits all retries of a run that holds resources in the cloud.
+
+The wait grows with each failure up to a limit. Its random part is computed from the object's uid and the number of
+failures, so that a thousand objects do not retry in the same second, and a test can predict it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from cinderbank.errors import (
+    AuthRefused,
+    BrokenInvariant,
+    CinderbankError,
+    Conflict,
+    DataCorrupt,
+    Forbidden,
+    InvalidSpec,
+    OverQuota,
+    Permanent,
+    ResourceFailed,
+    Retryable,
+    SourceGone,
+    Unsupported,
+)
+from cinderbank.facts import SnapshotFacts, UserMessage, VolumeFacts
+from cinderbank.ports.cloud import Cinder
+from cinderbank.runs import intents
+from cinderbank.runs.state import LastError, M, Memory, Observed, Outcome, Phase
+
+PERMANENT_FAILURES = (SourceGone, Unsupported, ResourceFailed, DataCorrupt)
+NO_TRANSFER_SLOT = "NoTransferSlot"
+"""Reason of an object that waits because enough transfers are running. This is not a fault."""
+
+LONG_RUN_SECONDS = 600.0
+"""If a transfer ran this long before an outage ended it, the back-off starts again from its shortest wait."""
+
+
+def last_error(error: CinderbankError, now: datetime, *, retryable: bool) -> LastError:
+    return LastError(error.reason, error.message, now, retryable, error.request_id or "")
+
+
+def as_cinderbank_error(error: Exception) -> CinderbankError:
+    """The error itself. Any exception that is not a CinderbankError is a bug and becomes BrokenInvariant."""
+    if isinstance(error, CinderbankError):
+        return error
+    return BrokenInvariant(
+        f"unexpected {type(error).__name__}: {error}. This is a bug in cinderbank and has changed nothing; "
+        "please report it with the operator's log of this time"
+    ).with_traceback(error.__traceback__)
+
+
+def with_error(
+    memory: M, error: CinderbankError, *, now: datetime, seed: str, performing: bool, may_end: bool = True
+) -> M:
+    """Memory after this error. `seed` is the object's uid.
+
+    With `may_end` False the run never ends here: the error is about the object's surroundings.
+
+    Nothing changes if the same error occurs again before its back-off has ended, because a watch event started the tick.
+    """
+    last = memory.last_error
+    is_same = last is not None and last.reason == error.reason
+    if last is not None and error.reason == NO_TRANSFER_SLOT:
+        is_same = last.message == error.message  # it has the position in the queue
+    if is_same and memory.next_try_at is not None and memory.next_try_at > now:
+        return memory
+    noted_error = last_error(error, now, retryable=not isinstance(error, Permanent))
+    is_for_good = isinstance(error, PERMANENT_FAILURES) or (performing and isinstance(error, InvalidSpec))
+    if may_end and is_for_good and memory.outcome is None:
+        outcome = Outcome(phase=Phase.FAILED, reason=error.reason, message=error.message, at=now)
+        return concluded(replace(memory, last_error=noted_error), outcome)
+    is_first_refusal = isinstance(error, Forbidden | OverQuota) and not is_same  # too many of them end the run
+    failures = 1 if is_first_refusal or error.reason == NO_TRANSFER_SLOT else memory.failures + 1
+    wait = timedelta(seconds=delay_seconds(error, failures, seed))
+    return replace(memory, failures=failures, last_error=noted_error, next_try_at=now + wait)
+
+
+def transfer_ended(memory: M, error: CinderbankError, *, counts: bool, now: datetime, seed: str) -> M:
+    """Memory after a failed transfer. The wait grows with each failed attempt in a row."""
+    step = intents.TRANSFER_ERRORS if counts else intents.TRANSFER_OUTAGES
+    started = intents.find(memory, intents.TRANSFER)
+    ran_seconds = 0.0 if started is None else intents.age_seconds(started, now)
+    if not counts and ran_seconds > LONG_RUN_SECONDS:
+        memory = intents.drop(memory, step)  # the system had recovered: this is a new outage
+    memory = intents.begun(memory, step, now, creates=False)
+    memory = replace(memory, failures=intents.tries(memory, step) - 1, next_try_at=None)
+    return with_error(memory, error, now=now, seed=seed, performing=False, may_end=False)
+
+
+def concluded(memory: M, outcome: Outcome) -> M:
+    """Memory with this outcome, which the clean-up then leads to. The clean-up starts with no failures."""
+    return replace(memory, outcome=outcome, failures=0, next_try_at=None)
+
+
+def recovered(memory: M, now: datetime) -> M:
+    """Memory after a tick without an error. A back-off that has not ended yet is kept, except for a transfer slot: the
+    object was notified and has one."""
+    has_waited = memory.last_error is not None and memory.last_error.reason == NO_TRANSFER_SLOT
+    if memory.next_try_at is not None and memory.next_try_at > now and not has_waited:
+        return memory
+    return replace(memory, failures=0, next_try_at=None)
+
+
+# How long to wait.
+
+
+@dataclass(frozen=True, slots=True)
+class Curve:
+    """How a wait grows: it starts at first_seconds and doubles with each further failure, up to cap_seconds."""
+
+    first_seconds: float
+    cap_seconds: float
+
+    def seconds(self, failures: int) -> float:
+        doublings = min(max(failures - 1, 0), 20)  # 2**20: far above every limit, far below an overflow
+        return min(self.first_seconds * 2.0**doublings, self.cap_seconds)
+
+
+CURVES: tuple[tuple[type[BaseException], Curve], ...] = (
+    (Conflict, Curve(2, 60)),
+    (OverQuota, Curve(60, 600)),  # people or retention free quota, which takes longer than seconds
+    (AuthRefused, Curve(30, 300)),  # too many attempts lock the account in Keystone
+    (Retryable, Curve(5, 300)),
+    (InvalidSpec, Curve(60, 1800)),  # a Secret or a BackupBank, whose change wakes the object
+    (Permanent, Curve(300, 300)),  # retried only because a Secret, a role or a bank may be corrected
+    (BrokenInvariant, Curve(600, 600)),
+)
+"""The first match applies. Any other exception counts as Retryable."""
+
+AGAIN = Curve(5, 600)
+"""The wait before a failed resource is created again, and between repeated deletes."""
+
+JITTER = 0.2
+"""Up to this share is added to each wait."""
+
+
+def jittered(seconds: float, seed: str) -> float:
+    """`seconds` plus up to JITTER of it. The same seed gives the same result."""
+    share = int.from_bytes(hashlib.sha256(seed.encode()).digest()[:4], "big") / 2**32
+    return seconds * (1 + JITTER * share)
+
+
+def delay_seconds(error: BaseException, failures: int, seed: str) -> float:
+    """How long to wait after the `failures`-th failure in a row. A Retry-After header counts up to 10 minutes."""
+    curve = next((curve for kind, curve in CURVES if isinstance(error, kind)), Curve(5, 300))
+    seconds = curve.seconds(failures)
+    asked = getattr(error, "retry_after_seconds", None)
+    if asked:
+        seconds = max(seconds, min(float(asked), 600.0))
+    return jittered(seconds, f"{seed}:{failures}")
+
+
+def again_seconds(tries: int, seed: str) -> float:
+    """How long to wait between the `tries`-th try and the next one."""
+    return jittered(AGAIN.seconds(tries), f"{seed}:{tries}")
+
+
+def poll_seconds(age_seconds: float) -> float:
+    """How long to wait before reading again the state of something that was begun `age_seconds` ago: a twentieth of its
+    age, from 0.25 s to 30 s. So a finished step is noticed soon, and a step of an hour costs 220 reads."""
+    return min(max(age_seconds / 20, 0.25), 30.0)
+
+
+# Cinder's user messages. Only they say why an operation failed in the background. An event id ends in
+# `<action>_<detail>`, three digits each (cinder/message/message_field.py).
+
+SCHEDULE = "001"
+UPLOAD_TO_IMAGE = "003"
+COPY_FROM_IMAGE = "005"
+SNAPSHOT_CREATE = "009"
+
+IMAGE_TOO_LARGE = (
+    "If the volume is larger than Glance's image_size_cap (by default 1 TiB), only the cloud's "
+    "administrator can raise it; otherwise free some of the project's image quota."
+)
+
+WAYS_OUT = {
+    "003": "No back end matched or had enough space; ask the cloud's administrator about capacity.",
+    "004": f"{IMAGE_TOO_LARGE} Glance also refuses a volume whose own bytes look like a disk image that it "
+    "considers dangerous (qed, qcow2 with a backing file).",
+    "006": "Free some quota or ask for more.",
+    "007": "Cinder's conversion directory is too small for this volume; only the administrator can help.",
+    "029": "Cinder found another image format in the data than it expected.",
+}
+"""By detail code: what the user can do, in addition to Cinder's own text."""
+
+WAYS_OUT_OF_UPLOADS = {**WAYS_OUT, "006": IMAGE_TOO_LARGE}
+"""Cinder 29 reports Glance's 413 for an image above its size limit as a quota message (seen on the rig)."""
+
+
+def cinder_failure(o: Observed, what: str, reason: str, resource_id: str, *actions: str) -> ResourceFailed:
+    """The error for a resource that failed, with Cinder's explanation if there is one.
+
+    A message about one of `actions` is preferred, then any message about this resource.
+    """
+    ours = [message for message in o.messages if message.resource_id == resource_id]
+    fitting = [message for message in ours if _codes(message)[0] in actions]
+    message = next(iter(fitting or ours), None)
+    if message is None:
+        return ResourceFailed(f"{what}; Cinder gave no reason", reason=reason)
+    action, detail = _codes(message)
+    ways_out = WAYS_OUT_OF_UPLOADS if action == UPLOAD_TO_IMAGE else WAYS_OUT
+    way_out = ways_out.get(detail, "")
+    text = f'{what}; Cinder says: "{message.text}". {way_out}'.rstrip()
+    return ResourceFailed(text, reason=reason, request_id=message.request_id or None)
+
+
+def has_message_about(o: Observed, resource_id: str, action: str) -> bool:
+    """True if Cinder has a message that `action` failed for this resource."""
+    return any(m.resource_id == resource_id and _codes(m)[0] == action for m in o.messages)
+
+
+def _codes(message: UserMessage) -> tuple[str, str]:
+    parts = message.event_id.split("_")
+    return (parts[-2], parts[-1]) if len(parts) >= 2 else ("", "")
+
+
+CLOCK_SKEW = timedelta(minutes=1)
+"""Cinder's clock may differ from ours by this much."""
+
+
+def messages_about(
+    suspects: Iterable[tuple[SnapshotFacts | VolumeFacts, str]], memory: Memory, cinder: Cinder
+) -> tuple[UserMessage, ...]:
+    """Cinder's messages about each resource since the step that created it began. Does not raise if they cannot be
+    read."""
+    found: list[UserMessage] = []
+    for resource, step in suspects:
+        intent = intents.find(memory, step)
+        if intent is None:
+            continue
+        try:
+            found += cinder.messages(resource.id, since=intent.at - CLOCK_SKEW)
+        except CinderbankError:
+            continue  # they only explain the failure, which is noticed without them
+    return tuple(found)

@@ -1,0 +1,172 @@
+"""One clock for whatever holds a run up: it keeps the cause, says when the run is Stalled, and when it is given up.
+
+Every tick ends here, so no rule has to limit its own waits and retries. Pure functions.
+
+| the tick | the clock |
+|---|---|
+| takes a new step, or sees more bytes than any attempt before | is reset |
+| ends with an error, discards a failed transfer, or waits for anything that is not listed below | runs |
+| waits for WORK, or for its turn | pauses |
+| repeats a step, or waits before it does | stays as it is, and so does the cause |
+
+An attempt that fails no further than an earlier one counts in full. docs/transport.md lists the limits.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from cinderbank.errors import CinderbankError, Permanent, needs_human
+from cinderbank.facts import JobRunning
+from cinderbank.runs import intents
+from cinderbank.runs.retry import NO_TRANSFER_SLOT
+from cinderbank.runs.state import Delay, DelayState, M, Memory, Observed, Outcome, Phase
+from cinderbank.runs.steps import Conclude, DeleteImage, Effect, Finish, ForgetTransfer, Step, Wait
+
+STALLED_SECONDS = 900
+PATIENCE_SECONDS = 3 * 3600
+TRANSFER_PATIENCE_SECONDS = 8 * 3600
+"""In place of PATIENCE_SECONDS during a transfer that has moved data."""
+WORK_FACTOR = 4
+"""Each second of work adds this many seconds of patience."""
+LONGEST_PATIENCE_SECONDS = 22 * 3600
+"""Leaves time for the clean-up within a day, after which the bank also ends a session without a heartbeat."""
+
+LONGEST_GAP_SECONDS = 2400
+"""More than any back-off. If two ticks are further apart, no operator was running, and the rest does not count."""
+COUNT_SECONDS = 300
+"""How often the status is written only to count."""
+TRIAL_SECONDS = 120
+"""For this long a new attempt still shows why the last one failed, unless it gets further or has a problem of its own."""
+
+WORK = frozenset(
+    {"Snapshotting", "Cloning", "Imaging", "Transferring", "CreatingVolume", "VolumeBusy", "Held"}
+    | {"WaitingForSet", "WaitingForHookPods", "Freezing", "Thawing", "WaitingForClaim"}
+)
+"""Reasons of waits that spec.timeouts or the deadline of a set limits, or that the user has asked for."""
+QUEUES = frozenset({NO_TRANSFER_SLOT, "WaitingForQuota", "JobSuspended", "BackupNotCompleted"})
+"""Reasons which say that other work comes first."""
+ENDED_BY_A_START = frozenset({"AttachFailed", "JobRefused", "PodEnding", "PodLost", "PodNotStarted"})
+REPEATED = (intents.TRANSFER, intents.COMPARE, intents.DEVICE, "delete-")
+"""Steps that may succeed any number of times without bringing the run further. `retry_limit` limits the others."""
+HELD_UP = frozenset({DelayState.UNOBSERVED, DelayState.FAILING, DelayState.WAITING})
+
+
+def cause_of(memory: Memory) -> Delay | None:
+    """What holds the run up at present."""
+    delay = memory.delay
+    return delay if delay is not None and delay.state in HELD_UP else None
+
+
+def is_lasting(memory: Memory) -> bool:
+    return memory.delay is not None and memory.delay.held_seconds >= STALLED_SECONDS
+
+
+def worked_seconds(memory: Memory, now: datetime) -> int:
+    """How long the run has worked on its volume and image."""
+    if cause := cause_of(memory):
+        return cause.worked_seconds
+    made = [each for each in memory.intents if each.step in (intents.VOLUME, intents.IMAGE)]
+    age = max((intents.age_seconds(each, now) for each in made), default=0)
+    return max(0, int(age) - (0 if memory.delay is None else memory.delay.held_seconds))
+
+
+def patience_seconds(memory: Memory, now: datetime) -> int:
+    """How long the run may be held up while it has resources in the cloud."""
+    least = TRANSFER_PATIENCE_SECONDS if memory.furthest_bytes else PATIENCE_SECONDS
+    return min(least + WORK_FACTOR * worked_seconds(memory, now), LONGEST_PATIENCE_SECONDS)
+
+
+def overdue(memory: Memory, now: datetime) -> Outcome | None:
+    """The outcome of a run that has kept its resources for too long without progress. One that has none may wait on."""
+    delay = memory.delay
+    if delay is None or memory.outcome is not None or not intents.has_created(memory):
+        return None
+    seconds, limit = delay.held_seconds, patience_seconds(memory, now)
+    if delay.state is DelayState.UNOBSERVED and memory.furthest_bytes:
+        limit = LONGEST_PATIENCE_SECONDS  # its job may be working well
+    if delay.state is DelayState.QUEUED:
+        seconds, limit = seconds + delay.paused_seconds, LONGEST_PATIENCE_SECONDS
+    if delay.state is DelayState.WORKING or seconds < limit:
+        return None
+    message = (
+        f"{delay.message.rstrip('.')}. There was no progress for {timedelta(seconds=seconds)}, so the temporary"
+        " resources are deleted. Correct the cause, then start anew"
+    )
+    return Outcome(Phase.FAILED, delay.reason, message, now)
+
+
+def with_delay(memory: M, o: Observed, step: Step | None, error: CinderbankError | None) -> M:
+    """Memory after a tick that decided on `step` (None if it could not observe), and ended with `error`."""
+    outcome, job = memory.outcome, o.transfer
+    rests = outcome is not None and outcome.final and not o.identity.deleting
+    if rests or outcome != o.memory.outcome or isinstance(step, Conclude | Finish):
+        return replace(memory, delay=None, furthest_bytes=None)
+    if outcome is None and error is None and _is_new(o.memory, step):
+        return replace(memory, delay=None, furthest_bytes=None)
+    processed = job.progress.bytes_processed if isinstance(job, JobRunning) and job.progress else 0
+    if outcome is None and processed > (memory.furthest_bytes or 0):
+        memory = replace(memory, delay=None, furthest_bytes=processed)
+    found = _found(memory, o, step, error)
+    if found is None or (found.state is DelayState.QUEUED and not intents.has_created(memory)):
+        return replace(memory, delay=None)  # thousands may be queued, so that must cost no write
+    found = replace(found, worked_seconds=worked_seconds(memory, o.now) if found.state in HELD_UP else 0)
+    if memory.delay is None:
+        return memory if found.state is DelayState.WORKING else replace(memory, delay=found)
+    return replace(memory, delay=_counted(memory.delay, found, o.now, has_failed=isinstance(step, ForgetTransfer)))
+
+
+def _is_new(before: Memory, step: Step | None) -> bool:
+    """True if the success of this step brings the run further."""
+    if step is None or isinstance(step, Wait) or (isinstance(step, Effect) and not step.intent):
+        return False
+    if isinstance(step, DeleteImage) and before.outcome is None:
+        return False
+    return not step.intent.startswith(REPEATED) or intents.find(before, step.intent) is None
+
+
+def _found(memory: Memory, o: Observed, step: Step | None, error: CinderbankError | None) -> Delay | None:
+    """State and cause as this tick shows them."""
+    before, working = memory.delay, Delay(DelayState.WORKING, "", "", o.now)
+    if error := error or (step.error if isinstance(step, ForgetTransfer) else None):
+        needs_person = needs_human(error.reason, retryable=not isinstance(error, Permanent))
+        state = DelayState.UNOBSERVED if step is None else DelayState.FAILING
+        if not needs_person and (error.reason in QUEUES or error is o.no_room):
+            state = DelayState.QUEUED
+        last = memory.last_error  # it stays the same during a back-off, so that a tick in between writes nothing
+        message = last.message if last is not None and last.reason == error.reason else error.message
+        return Delay(state, error.reason, message, o.now, needs_person)
+    if memory.failures or _is_on_trial(before, o):
+        return before
+    if not isinstance(step, Wait) or step.reason == "Settling":
+        is_over = before is not None and before.state in (DelayState.UNOBSERVED, DelayState.QUEUED)
+        return working if is_over or _is_new(o.memory, step) else before
+    if step.reason in WORK and not step.lacks_timeout:
+        return working
+    return Delay(DelayState.QUEUED if step.reason in QUEUES else DelayState.WAITING, step.reason, step.message, o.now)
+
+
+def _is_on_trial(before: Delay | None, o: Observed) -> bool:
+    """True while a new attempt has not shown that the cause of the last failure is gone."""
+    job, begun = o.transfer, intents.find(o.memory, intents.COMPARE) or intents.find(o.memory, intents.TRANSFER)
+    if before is None or before.state is not DelayState.FAILING or begun is None or not isinstance(job, JobRunning):
+        return False
+    if job.obstacle or (not job.waiting and before.reason in ENDED_BY_A_START):
+        return False
+    return intents.age_seconds(begun, job.moved_at or o.now) < TRIAL_SECONDS
+
+
+def _counted(before: Delay, found: Delay, now: datetime, *, has_failed: bool) -> Delay:
+    """`found`, with the time of `before` and the time since."""
+    passed = int((now - before.at).total_seconds())
+    is_same = (before.state, before.reason, before.message) == (found.state, found.reason, found.message)
+    if is_same and 0 <= passed < COUNT_SECONDS:
+        return before
+    held, paused, more = before.held_seconds, before.paused_seconds, min(max(passed, 0), LONGEST_GAP_SECONDS)
+    held, paused = (held + more, paused) if before.state in HELD_UP else (held, paused + more)
+    if not is_same and DelayState.QUEUED in (before.state, found.state):
+        paused = 0  # the queue has moved
+    if has_failed:
+        held, paused = held + paused, 0
+    return replace(found, at=before.at + timedelta(seconds=passed), held_seconds=held, paused_seconds=paused)

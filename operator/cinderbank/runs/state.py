@@ -1,0 +1,313 @@
+"""The data of one tick: the request, what status remembers, what was observed, and the report.
+
+controllers/runs/reconciler.py creates a record from a custom resource, and writes memory and report into its status. The report is never
+read back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from enum import StrEnum
+from typing import TypeVar
+
+from cinderbank.errors import CinderbankError, ResourceFailed
+from cinderbank.facts import (
+    BackupId,
+    Condition,
+    DeviceFacts,
+    ImageFacts,
+    ImageId,
+    JobAbsent,
+    NoDevice,
+    SnapshotId,
+    TransferFacts,
+    TransferProgress,
+    UserMessage,
+    VolumeFacts,
+    VolumeId,
+)
+from cinderbank.runs.pvc.interface import ClaimedVolume
+from cinderbank.runs.quota import Shortage
+
+
+class Phase(StrEnum):
+    """The values of `status.phase`. A phase only moves forward, except for Queued. The last three never change."""
+
+    PENDING = "Pending"
+    # backup
+    SNAPSHOTTING = "Snapshotting"
+    CLONING = "Cloning"
+    IMAGING = "Imaging"
+    QUEUED = "Queued"
+    TRANSFERRING = "Transferring"
+    COMMITTING = "Committing"
+    # restore (Queued and Transferring are shared)
+    CREATING_VOLUME = "CreatingVolume"
+    # drill (Imaging is shared)
+    COMPARING = "Comparing"
+    # both
+    CLEANING_UP = "CleaningUp"
+    DELETING = "Deleting"
+    COMPLETED = "Completed"
+    FAILED = "Failed"
+    CANCELED = "Canceled"
+
+
+TERMINAL_PHASES = frozenset({Phase.COMPLETED, Phase.FAILED, Phase.CANCELED})
+
+
+class Transport(StrEnum):
+    """How a job reaches a volume: as a device, or as an image in Glance. A choice is never AUTO or GLANCE."""
+
+    AUTO = "Auto"
+    DEVICE = "Device"
+    GLANCE = "Glance"
+    """Like AUTO, but never a device."""
+    RAW = "Raw"
+    QCOW2 = "Qcow2"
+    """Only for restores."""
+    VDI = "Vdi"
+    """Only for backups, and for reading back the scratch volume of a drill."""
+
+    @property
+    def disk_format(self) -> str:
+        """Glance's name of the format. raw if none was chosen."""
+        return "raw" if self is Transport.AUTO else self.value.lower()
+
+    @property
+    def allows_any_format(self) -> bool:
+        """True if the operator chooses the format of the image, and may change it."""
+        return self in (Transport.AUTO, Transport.GLANCE)
+
+    @property
+    def is_sparse(self) -> bool:
+        """True if the image contains only used data, so that Cinder has to convert it."""
+        return self in (Transport.QCOW2, Transport.VDI)
+
+
+@dataclass(frozen=True, slots=True)
+class TransportChoice:
+    """The chosen transport, and why it was chosen."""
+
+    transport: Transport
+    reason: str
+    """One stable CamelCase word."""
+    message: str
+    no_device: NoDevice | None = field(default=None, kw_only=True)
+    """Why no device is used, if one could be. Only compat/transport_choice.py sets it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """Identifies the custom resource. `uid` distinguishes it from an earlier object of the same name."""
+
+    namespace: str
+    name: str
+    uid: str
+    generation: int
+    deleting: bool = False
+    has_finalizer: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Timeouts:
+    """How long a step may take before it counts as failed. `no_progress` applies to the transfer."""
+
+    snapshot: timedelta = timedelta(minutes=10)
+    clone: timedelta = timedelta(hours=1)
+    image: timedelta = timedelta(hours=6)
+    no_progress: timedelta = timedelta(minutes=15)
+    attach: timedelta = timedelta(minutes=5)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Request:
+    """The validated part of `spec` that backups and restores have in common."""
+
+    cancel: bool = False
+    timeouts: Timeouts = Timeouts()
+    retry_limit: int = 3
+    transport: Transport = Transport.AUTO
+
+
+@dataclass(frozen=True, slots=True)
+class Intent:
+    """A record that an effect was about to begin. It is written before a create, so that a lost answer is noticed.
+
+    Only the latest intent of each step is kept.
+    """
+
+    step: str
+    at: datetime
+    tries: int = 1
+    """How often this step was started because what it had created failed or disappeared. 0 if the earlier tries do not
+    count."""
+    resource_id: str = ""
+    """The id that the cloud returned or that a listing showed. Empty while it is unknown whether the resource
+    exists."""
+    seen: bool = False
+    """True once a later read has confirmed the effect. Nothing of this intent can appear late any more."""
+
+
+@dataclass(frozen=True, slots=True)
+class LastError:
+    reason: str
+    message: str
+    at: datetime
+    retryable: bool
+    request_id: str = ""
+
+
+class DelayState(StrEnum):
+    """What a delayed run does at present. The first three count towards its limit."""
+
+    UNOBSERVED = "Unobserved"
+    FAILING = "Failing"
+    WAITING = "Waiting"
+    QUEUED = "Queued"
+    WORKING = "Working"
+
+
+@dataclass(frozen=True, slots=True)
+class Delay:
+    """What has held a run up since its last progress; see runs/stall.py. Its seconds are counted up to `at`."""
+
+    state: DelayState
+    reason: str
+    message: str
+    at: datetime
+    needs_person: bool = False
+    held_seconds: int = 0
+    paused_seconds: int = 0
+    worked_seconds: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """How the run ends. It is written once. Until `final` is true, the clean-up is still in progress."""
+
+    phase: Phase
+    reason: str
+    message: str
+    at: datetime
+    final: bool = False
+    """True once no temporary resource is left. The object is then not worked on again unless it is deleted."""
+
+
+@dataclass(frozen=True, slots=True)
+class Memory:
+    """What status has to remember: only what cannot be observed in the cloud or in the bank."""
+
+    project: str | None = None
+    """The OpenStack project in which the run creates its resources."""
+    cloud: str | None = field(default=None, kw_only=True)
+    """The same for people."""
+    nodes_project: str | None = None
+    """Set if a volume has to be moved into this project before it can be attached."""
+    backup_id: BackupId | None = None
+    site: str | None = None
+    """The site that wrote the backup. For a backup this is our own site."""
+    started_at: datetime | None = None
+    source: VolumeFacts | None = None
+    """The source volume as it was when the run began. Its status is not current."""
+    claim: ClaimedVolume | None = None
+    """For a backup: the claim that led to the source volume. For a restore: the claim that gets the new volume."""
+    snapshot_taken_at: datetime | None = None
+    size_bytes: int | None = None
+    content_hash: str | None = None
+    content_format: str | None = None
+    """The disk image format that the volume's own bytes look like (qcow2, vmdk, luks, ...), if any."""
+    transport: Transport | None = None
+    """Set when it is chosen, before the first image is requested."""
+    transport_reason: str = ""
+    no_device: NoDevice | None = None
+    intents: tuple[Intent, ...] = ()
+    transfer_attempt: int = 0
+    failures: int = 0
+    """Number of failures in a row of the current step."""
+    next_try_at: datetime | None = None
+    last_error: LastError | None = None
+    outcome: Outcome | None = None
+    completed_at: datetime | None = None
+    delay: Delay | None = field(default=None, kw_only=True)
+    furthest_bytes: int | None = field(default=None, kw_only=True)
+    """The most that any attempt of the present transfer has processed."""
+
+
+T = TypeVar("T")
+M = TypeVar("M", bound=Memory)
+
+
+def known(value: T | None) -> T:
+    """A value that memory must contain at this point. Raises ResourceFailed (StatusLost) if it is missing."""
+    if value is None:
+        raise ResourceFailed(
+            "the status of this object was emptied or edited, and does not contain what the operator needs to"
+            " continue. Everything it created is deleted; create a new object",
+            reason="StatusLost",
+        )
+    return value
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    identity: Identity
+    request: Request
+    memory: Memory
+
+
+@dataclass(frozen=True, slots=True)
+class Observed(Record):
+    """Everything that the next step depends on, as it was observed in this tick.
+
+    Resources are those with cinderbank's tag or name for this object, oldest first. Volumes are read before images. So
+    if a volume was `available`, its upload had ended before the image was read, and an image that is not `active` has
+    failed.
+    """
+
+    now: datetime
+    is_offline: bool = False
+    """True if the cloud or the bank cannot be reached. Then nothing below was observed."""
+    no_room: CinderbankError | None = None
+    """Why nothing may be created in the cloud yet: others come first."""
+    shortage: Shortage | None = field(default=None, kw_only=True)
+    """Why the quota does not allow the next step."""
+    volumes: Sequence[VolumeFacts] = ()
+    images: Sequence[ImageFacts] = ()
+    transfer: TransferFacts = field(default_factory=JobAbsent)
+    messages: Sequence[UserMessage] = ()
+    """Cinder's messages about failed resources since their step began, newest first."""
+    can_attach: bool = False
+    """True if the volume can be used as a device. Observed only until a transport is chosen."""
+    runs_at_once: int = field(default=1, kw_only=True)
+    no_glance: str = field(default="", kw_only=True)
+    """This field and the one before it are never observed. They remain for compat/transport_choice.py and its callers."""
+    device: DeviceFacts | None = None
+    moved: frozenset[VolumeId] = frozenset()
+    """Those of `volumes` that are in the project of the nodes."""
+    unread: CinderbankError | None = field(default=None, kw_only=True)
+    """Why a part of the above is missing. Only a clean-up continues then, with the rest."""
+    unread_kinds: tuple[str, ...] = field(default=(), kw_only=True)
+
+
+@dataclass(frozen=True, slots=True)
+class Temporary:
+    """A resource that currently exists because of this object and that will be deleted."""
+
+    kind: str
+    """snapshot | volume | image | secret | persistentvolume | persistentvolumeclaim"""
+    id: SnapshotId | VolumeId | ImageId | str
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """What the status shows to users. It is computed again in every tick."""
+
+    phase: Phase
+    conditions: tuple[Condition, ...]
+    progress: TransferProgress | None = None
+    """None if there is no new progress. The status then keeps the last one."""
+    temporaries: tuple[Temporary, ...] = ()

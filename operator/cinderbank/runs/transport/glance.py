@@ -1,0 +1,229 @@
+"""Copies a volume into an image for a transfer to read: the temporary volume of a backup, or the scratch volume of a drill.
+
+If possible the image has the format VDI, which contains only used data. Cinder may unpack data that looks like a disk
+image when it converts the volume, and some clouds convert none. Then Auto continues with a raw image.
+
+A failed image is created again, up to `retry_limit` times. Cinder gives the image the volume's image properties, which
+Glance may refuse in many ways (Cinder bug 1945500). Nothing needs them there, so they are removed before a second try.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import timedelta
+
+from cinderbank.errors import (
+    CinderbankError,
+    DataCorrupt,
+    InvalidSpec,
+    Permanent,
+    ResourceFailed,
+    Retryable,
+    Unsupported,
+)
+from cinderbank.facts import ImageFacts, JobFailed, VolumeFacts
+from cinderbank.runs import intents
+from cinderbank.runs.image_format import CONVERTED, IMAGE_FORMAT_REFUSED, fallback, with_way_out
+from cinderbank.runs.retry import UPLOAD_TO_IMAGE, cinder_failure, poll_seconds
+from cinderbank.runs.rules import (
+    USELESS_IMAGE,
+    USELESS_VOLUME,
+    age_seconds,
+    before_fresh_try,
+    first_usable,
+    remove_failed,
+    settling,
+    still_there,
+    undeletable_volume,
+    unwanted_image,
+)
+from cinderbank.runs.state import M, Observed, Transport
+from cinderbank.runs.steps import DeleteImage, Effect, FallBack, Step, TickContext, Wait, refused_format
+
+NOT_THE_VOLUME = frozenset({"ImageSizeMismatch", "ImageUnsupported"})
+"""Reasons of a transfer that read a VDI image and found that it does not contain the volume."""
+
+REMOVAL_TRIES = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Upload:
+    """How one volume is copied."""
+
+    step: str
+    """The intent of the upload."""
+    reader: str
+    """The intent of the transfer that reads the image."""
+    asked: Transport
+    """AUTO if a raw image may take the place of a VDI one."""
+    transport: Transport
+
+
+@dataclass(frozen=True, slots=True)
+class UploadToImage(Effect):
+    intent = intents.IMAGE
+    durable = True
+    volume: VolumeFacts
+    image_name: str
+    upload: Upload
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        upload, disk_format = self.upload, self.upload.transport.disk_format
+        try:
+            image_id = context.cinder.upload_to_image(
+                self.volume.id, image_name=self.image_name, disk_format=disk_format
+            )
+        except (Unsupported, InvalidSpec) as error:
+            if not _is_about_format(error, self.volume) and _has_properties_to_remove(o, self.volume):
+                raise Retryable(error.message, reason=error.reason, request_id=error.request_id) from error
+            if not isinstance(error, Unsupported):
+                raise
+            return refused_format(error, upload.asked, upload.transport).perform(o, context, memory)
+        return intents.answered(memory, self.intent, image_id)
+
+
+@dataclass(frozen=True, slots=True)
+class RemoveImageProperties(Effect):
+    """Remove those image properties of the temporary volume that Cinder lets us. The backup has those of its source."""
+
+    intent = "image-properties"
+    volume: VolumeFacts
+
+    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+        for key in self.volume.image_metadata:
+            with suppress(Permanent):  # the next upload shows whether this one matters
+                context.cinder.delete_image_metadata(self.volume.id, [key])
+        return intents.answered(memory, self.intent, self.volume.id)
+
+
+def _is_about_format(error: CinderbankError, volume: VolumeFacts) -> bool:
+    """Glance's schema refuses a property with the same words as a format, but quotes its name."""
+    quoted = (f"'{key}'" in error.message for key in volume.image_metadata if key != "disk_format")
+    return error.reason == IMAGE_FORMAT_REFUSED and not any(quoted)
+
+
+def _has_properties_to_remove(o: Observed, volume: VolumeFacts) -> bool:
+    last = intents.find(o.memory, RemoveImageProperties.intent)
+    return bool(volume.image_metadata) and (
+        last is None or (last.resource_id != volume.id and last.tries < REMOVAL_TRIES)
+    )
+
+
+def finished_image(o: Observed, upload: Upload, found: Iterable[ImageFacts]) -> ImageFacts | Step | None:
+    """The image once it is active, or the step that it needs before. None if there is no image."""
+    images = still_there(found)
+    if upload.transport is Transport.RAW and (step := unwanted_image(o, images, upload.step, "UploadToImageFailed")):
+        return step
+    image = first_usable(images, USELESS_IMAGE)
+    if image is None or image.status == "active":
+        return image
+    if image.status == "deactivated":
+        message = f"image {image.id} was deactivated by an administrator, so it cannot be read"
+        raise ResourceFailed(message, reason="ImageDeactivated")
+    if image.status == "killed":
+        return _remake_image(o, upload, image, f"image {image.id} was killed")
+    age, limit = age_seconds(o, upload.step), o.request.timeouts.image
+    volume = first_usable(o.volumes, USELESS_VOLUME)
+    if (volume is None or volume.status != "uploading") and age > intents.SETTLE_SECONDS:
+        # Cinder ends `uploading` only once the image is active, and volumes are read before images.
+        what = f"image {image.id} is {image.status}, but Cinder no longer uploads to it"
+        return _remake_image(o, upload, image, what)
+    if age > limit.total_seconds():
+        raise timed_out("ImageTimeout", f"image {image.id} is still {image.status}", limit, volume)
+    return Wait(poll_seconds(age), "Imaging", f"image {image.id} is {image.status}")
+
+
+def upload_stage(o: Observed, create: UploadToImage) -> Step:
+    """Copy the volume into a new image, once it is `available`."""
+    volume, step, limit = create.volume, create.upload.step, o.request.timeouts.image
+    if volume.status != "available":
+        age = age_seconds(o, step if intents.find(o.memory, step) else intents.VOLUME)
+        if age > limit.total_seconds():
+            raise timed_out("VolumeTimeout", f"volume {volume.id} is still {volume.status}", limit, volume)
+        return Wait(poll_seconds(age), "Imaging", f"volume {volume.id} is {volume.status}")
+    if wait := settling(o, step):
+        return wait
+    if intents.find(o.memory, step) and _has_properties_to_remove(o, volume):
+        return RemoveImageProperties(volume)
+    if intents.made_something(o.memory, step) and (raw := _no_conversion(o, create.upload)):
+        return raw
+    error = _upload_failed(o, create.upload, f"Cinder deleted the image of volume {volume.id} again")
+    return before_fresh_try(o, step, error) or create
+
+
+def not_the_volume(o: Observed, upload: Upload, image: ImageFacts, size_bytes: int) -> FallBack | None:
+    """What follows if the image does not contain the volume, judged by its size. For a converted image that is the disk
+    size that Glance determined; if Glance did not, the transfer checks it."""
+    converted = image.disk_format in CONVERTED
+    found = image.virtual_size_bytes if converted else image.size_bytes
+    if found == size_bytes or (not found and converted):
+        return None
+    message = (
+        f"the image that Cinder created has a disk of {found} bytes, but the volume has {size_bytes}. "
+        "If a volume's data is a disk image (qcow2, vmdk, ...), Cinder unpacks it instead of copying the "
+        "bytes, so the image is not used"
+    )
+    if not converted:
+        message += ". This cloud cannot copy such a volume into an image"
+    return _unconverted(o, upload, DataCorrupt(message, reason="ImageSizeMismatch"))
+
+
+def not_readable(o: Observed, upload: Upload) -> FallBack | None:
+    """What follows if the transfer found that the image does not contain the volume."""
+    failed = o.transfer
+    if not isinstance(failed, JobFailed) or failed.reason not in NOT_THE_VOLUME:
+        return None
+    return _unconverted(o, upload, DataCorrupt(failed.message, reason=failed.reason))
+
+
+def _unconverted(o: Observed, upload: Upload, error: CinderbankError) -> FallBack:
+    """The converted image is wrong or unreadable: use a raw one next, or fail."""
+    reason, what = (
+        "ContentIsImage",
+        "Cinder unpacked a disk image that it found in the volume, or the back end rounds sizes up",
+    )
+    if error.reason == "ImageUnsupported":
+        reason, what = "ConversionFailed", "the image that Cinder created cannot be read"
+    if choice := fallback(upload.asked, upload.transport, reason, what):
+        return FallBack(choice)
+    error.message = with_way_out(error.message, upload.asked)
+    raise error
+
+
+def _no_conversion(o: Observed, upload: Upload) -> FallBack | None:
+    """Cinder could not create a converted image: use a raw one next, unless a transfer has already read an image."""
+    if intents.find(o.memory, upload.reader) is not None:
+        return None
+    what = f"Cinder created no {upload.transport.disk_format} image of the volume"
+    choice = fallback(upload.asked, upload.transport, "ConversionFailed", what)
+    return None if choice is None else FallBack(choice)
+
+
+def _remake_image(o: Observed, upload: Upload, image: ImageFacts, what: str) -> Step:
+    if step := _no_conversion(o, upload):
+        return step
+    error = _upload_failed(o, upload, what)
+    return remove_failed(o, upload.step, DeleteImage(image.id, because=error), error)
+
+
+def _upload_failed(o: Observed, upload: Upload, what: str) -> CinderbankError:
+    volume = first_usable(o.volumes, USELESS_VOLUME)
+    error = cinder_failure(o, what, "UploadToImageFailed", "" if volume is None else volume.id, UPLOAD_TO_IMAGE)
+    error.message = with_way_out(error.message, upload.asked)
+    return error
+
+
+def timed_out(reason: str, what: str, limit: timedelta, volume: VolumeFacts | None = None) -> ResourceFailed:
+    message = f"{what} after {limit}"
+    if volume is not None and volume.status == "uploading":
+        message += f"; {undeletable_volume(volume)}"
+    return ResourceFailed(message, reason=reason)
+
+
+def failed_uploads(o: Observed, step: str, images: Sequence[ImageFacts]) -> list[tuple[VolumeFacts, str]]:
+    """Volumes whose upload has produced no usable image, so that Cinder may have a message about them."""
+    if not intents.made_something(o.memory, step) or any(image.status == "active" for image in images):
+        return []
+    return [(v, step) for v in o.volumes if v.status not in USELESS_VOLUME and v.status != "uploading"]

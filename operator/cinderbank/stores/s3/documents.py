@@ -1,0 +1,182 @@
+"""Reads and writes the XML documents of S3. A document that is not complete raises S3Problem, and never looks empty."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime
+from itertools import pairwise
+from urllib.parse import unquote_plus
+from xml.etree import ElementTree
+from xml.parsers import expat
+
+import urllib3
+from minio.time import to_iso8601utc
+
+from cinderbank.bank.store.interface import Listed
+from cinderbank.bank.store.versions import BucketLock, LockMode, Retention, Version
+from cinderbank.stores.s3.errors import NO_FEATURE, S3Problem
+
+NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
+MOST_TAGS = 200_000
+"""The maximum number of tags and attributes in a response: 8 MiB of the shortest ones would become more than 100 MiB of
+objects; a page of 1000 keys has some 25,000."""
+
+
+def page_of(body: bytes) -> tuple[list[Listed], dict[str, str]]:
+    """Parse one page of a listing. Returns its rows, and the query for the next page (empty at the end). Keys include
+    the bank's prefix.
+
+    Raises S3Problem for anything but a complete ListBucketResult: it must not look like the end.
+    """
+    root = root_of(body, "ListBucketResult")
+    name, rows = _names_in(root), []
+    for each in root.iterfind("{*}Contents"):
+        key, moment = name(each, "Key"), _moment(each, "LastModified")
+        is_folder = key.endswith("/")  # what some tools put for an empty one
+        rows.append(Listed(key, _size_bytes(each), is_folder, moment, text_of(each, "StorageClass").upper()))
+    for each in root.iterfind("{*}CommonPrefixes"):
+        rows.append(Listed(name(each, "Prefix"), is_prefix=True))
+    if not _is_truncated(root):
+        return rows, {}
+    token = text_of(root, "NextContinuationToken")
+    if not token and rows and root.find("{*}Marker") is not None:
+        # The store knows only version 1 of this request.
+        return rows, {"marker": name(root, "NextMarker") or max(row.key for row in rows)}
+    if not token:
+        raise S3Problem.retryable("the listing is not complete and does not say where it continues")
+    return rows, {"continuation-token": token}
+
+
+def versions_page_of(body: bytes, moves_times: bool = False) -> tuple[list[Version], dict[str, str]]:
+    """As `page_of`, for a listing of versions: by key, and those of one key newest first. `moves_times` says that the
+    store changes the time of a version when it extends its lock."""
+    root = root_of(body, "ListVersionsResult")
+    name, rows, latest = _names_in(root), [], set()
+    for each in root:
+        if (kind := each.tag.rpartition("}")[2]) not in ("Version", "DeleteMarker"):
+            continue
+        key, version_id, moment = name(each, "Key"), text_of(each, "VersionId") or "null", _moment(each, "LastModified")
+        if moment is None:
+            raise S3Problem.retryable("the listing has a version without a time")
+        if kind == "DeleteMarker":
+            rows.append(Version(key, version_id, moment, is_marker=True))
+        else:
+            etag, storage_class = text_of(each, "ETag"), text_of(each, "StorageClass").upper()
+            rows.append(Version(key, version_id, moment, False, _size_bytes(each), etag, storage_class))
+        if text_of(each, "IsLatest").lower() == "true":
+            latest.add(rows[-1])
+    rows = _newest_first(rows, latest, moves_times)
+    if not _is_truncated(root):
+        return rows, {}
+    key, version_id = name(root, "NextKeyMarker"), text_of(root, "NextVersionIdMarker")
+    if not key:
+        raise S3Problem.retryable("the listing is not complete and does not say where it continues")
+    return rows, {"key-marker": key, **({"version-id-marker": version_id} if version_id else {})}
+
+
+def _newest_first(rows: list[Version], latest: set[Version], moves_times: bool) -> list[Version]:
+    """S3 promises that versions come newest first, but not how delete markers mix with them. Times alone cannot give the
+    order: some stores round them to seconds, and some change them. So they decide only what the document leaves open, or
+    where IsLatest contradicts it."""
+
+    def is_ordered(some: list[Version]) -> bool:
+        return all(a.key < b.key or (a.key == b.key and b not in latest) for a, b in pairwise(some))
+
+    are_apart = sum(a.is_marker != b.is_marker for a, b in pairwise(rows)) == 1
+    if is_ordered(rows) and (moves_times or not are_apart):
+        return rows
+    markers, versions = ([row for row in rows if row.is_marker is kind] for kind in (True, False))
+
+    def rank(row: Version) -> tuple[str, bool, float]:
+        return row.key, row not in latest, -row.last_modified.timestamp()
+
+    if are_apart and is_ordered(markers) and is_ordered(versions):
+        return list(heapq.merge(markers, versions, key=rank))
+    return sorted(rows, key=rank)
+
+
+def retention_of(body: bytes) -> Retention | None:
+    root = root_of(body, "Retention")
+    mode, until = text_of(root, "Mode").capitalize(), _moment(root, "RetainUntilDate")
+    return Retention(LockMode(mode), until) if until and mode in tuple(LockMode) else None
+
+
+def retention_document(retention: Retention) -> bytes:
+    fields = f"<Mode>{retention.mode.upper()}</Mode><RetainUntilDate>{to_iso8601utc(retention.until)}</RetainUntilDate>"
+    return f'<Retention xmlns="{NAMESPACE}">{fields}</Retention>'.encode()
+
+
+def bucket_lock_of(body: bytes) -> BucketLock:
+    root = root_of(body, "ObjectLockConfiguration")
+    days, years = ((root.findtext(f".//{{*}}{unit}") or "")[:6] for unit in ("Days", "Years"))
+    default_days = int(days) if days.isdecimal() else 0
+    default_days = default_days or (365 * int(years) if years.isdecimal() else 0)
+    return BucketLock(text_of(root, "ObjectLockEnabled") == "Enabled", default_days)
+
+
+def was_never_versioned(body: bytes) -> bool:
+    return not text_of(root_of(body, "VersioningConfiguration"), "Status")
+
+
+def _names_in(root: ElementTree.Element) -> Callable[[ElementTree.Element, str], str]:
+    """Return the function that reads a key in this listing."""
+    is_encoded = text_of(root, "EncodingType").lower() == "url"
+    return lambda element, tag: unquote_plus(text_of(element, tag)) if is_encoded else text_of(element, tag)
+
+
+def _size_bytes(element: ElementTree.Element) -> int:
+    if not (size := text_of(element, "Size")).isdecimal():
+        raise S3Problem.retryable("the listing has an object without a size")
+    return int(size)
+
+
+def _moment(element: ElementTree.Element, tag: str) -> datetime | None:
+    with suppress(ValueError):
+        moment = datetime.fromisoformat(text_of(element, tag))
+        return moment if moment.tzinfo else None
+    return None
+
+
+def _is_truncated(root: ElementTree.Element) -> bool:
+    if (said := text_of(root, "IsTruncated").lower()) not in ("true", "false"):
+        raise S3Problem.retryable("the listing does not say whether it is complete")
+    return said == "true"
+
+
+OUT_OF_MEMORY = expat.errors.codes[expat.errors.XML_ERROR_NO_MEMORY]
+
+
+def root_of(body: bytes, name: str) -> ElementTree.Element:
+    if body.count(b"<") + body.count(b"=") > MOST_TAGS:
+        raise S3Problem.final(f"the response has more than {MOST_TAGS} tags and attributes")
+    try:
+        # An entity could grow without bound; S3 has none.
+        root = None if b"<!DOCTYPE" in body else ElementTree.fromstring(body.strip())  # noqa: S314
+    except ElementTree.ParseError as error:
+        if error.code == OUT_OF_MEMORY:  # says nothing about the response
+            raise MemoryError from error
+        root = None
+    found = "" if root is None else root.tag.rpartition("}")[2]
+    if found == "ListBucketResult" != name:  # what remains of a request to a bucket when its subresource is ignored
+        raise S3Problem(NO_FEATURE, f"{NO_FEATURE.says}: it answers with a list of objects; {NO_FEATURE.way_out}")
+    if root is None or found != name:
+        raise S3Problem.retryable(f"the response does not come from an S3 server: no complete {name}")
+    return root
+
+
+def text_of(element: ElementTree.Element, tag: str) -> str:
+    return element.findtext(f"{{*}}{tag}") or ""
+
+
+ANSWER_BYTES = 8 << 20
+"""The maximum size of a response other than an object: a page of 1000 keys of 1 KiB takes some 4 MiB. Users choose the
+endpoint, and an endless response would use up the memory of the operator."""
+
+
+def whole(answer: urllib3.BaseHTTPResponse) -> bytes:
+    body = answer.read(ANSWER_BYTES + 1)
+    if len(body) > ANSWER_BYTES:
+        raise S3Problem.final(f"the response is longer than {ANSWER_BYTES} bytes")
+    return body

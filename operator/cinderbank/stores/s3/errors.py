@@ -1,0 +1,444 @@
+"""Translates error responses of S3 stores, and network failures, into the project's own exceptions.
+
+One table serves all stores. Its codes are those that AWS, Ceph RGW, MinIO, Google (XML API), Cloudflare R2, Backblaze
+B2, Swift's s3api, Alibaba OSS, Wasabi, SeaweedFS and Garage document or send.
+docs/reference/s3-stores.md shows this table.
+
+An error is permanent only when the store itself says so, in an S3 error document: the page of a proxy proves nothing,
+whatever its status. Messages contain only codes, statuses and our own words: texts of the HTTP client or of a store may
+repeat secrets that were sent.
+"""
+
+from __future__ import annotations
+
+import re
+import ssl
+from dataclasses import KW_ONLY, dataclass, field
+
+import urllib3.exceptions as http
+
+from cinderbank.address_filter import AddressDenied
+from cinderbank.bank.store.interface import DataWithheld
+from cinderbank.errors import (
+    AuthRefused,
+    CinderbankError,
+    Forbidden,
+    InvalidSpec,
+    Retryable,
+    StoreFull,
+    Unavailable,
+    Unsupported,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """One row of the table: how an error is recognised, and what it means."""
+
+    name: str
+    """For the documentation and the tests."""
+    error: type[CinderbankError]
+    reason: str
+    says: str
+    """The description of the problem, for the user."""
+    way_out: str
+    codes: frozenset[str] = field(default_factory=frozenset)
+    statuses: frozenset[int] = field(default_factory=frozenset)
+    """HTTP statuses, for responses whose code is in no row."""
+    phrase: re.Pattern[bytes] | None = None
+    """The fixed sentences of stores that have no code for this problem. They must begin the message: later on, a
+    message repeats names of permissions, buckets and keys, which can contain any word."""
+    try_again: bool = False
+    """True when the same request may succeed within seconds."""
+    without_document: bool = False
+    """True when the status alone is enough, without an S3 error document."""
+
+
+def _codes(names: str) -> frozenset[str]:
+    return frozenset(names.split())
+
+
+def _phrase(pattern: bytes) -> re.Pattern[bytes]:
+    return re.compile(pattern, re.IGNORECASE)
+
+
+FULL = Refusal(
+    "full",
+    StoreFull,
+    "BankFull",
+    "the store is full",
+    "delete backups, or give the bucket more room (its quota, the account's cap, the disks); backups wait"
+    " until there is room, and restores go on",
+    _codes(
+        "QuotaExceeded BucketQuotaExceeded InsufficientQuota InsufficientStorage StorageFull"
+        " StorageLimitExceeded StorageQuotaExceeded XMinioAdminBucketQuotaExceeded XMinioStorageFull"
+    ),
+    frozenset({507}),
+    # Backblaze: AccessDenied; Swift: EntityTooLarge; Garage: AccessDenied.
+    _phrase(
+        rb"(?:Cannot upload files, )?storage cap exceeded|Upload exceeds quota|(?:bucket )?quota exceeded"
+        rb"|Forbidden: (?:Object|Bucket size) quota is reached|no space left on device"
+    ),
+    without_document=True,
+)
+
+CAP = Refusal(
+    "cap used up",
+    Unavailable,
+    "BankUnavailable",
+    "a cap of the account on requests or downloads is used up",
+    "raise it at the provider, or wait until it is reset",
+    phrase=_phrase(
+        rb"(?:Cannot download file, )?(?:download (?:bandwidth )?or )?transaction (?:\(Class .\) )?cap exceeded"
+    ),
+)
+
+LOCKED = Refusal(
+    "object lock",
+    Forbidden,
+    "BankAccessDenied",
+    "the object is under an object lock, a retention rule or a legal hold",
+    "wait until that ends, or remove it",
+    _codes("FileImmutable ObjectLocked ObjectLockedByBucketPolicy ObjectUnderActiveHold RetentionPolicyNotMet"),
+    phrase=_phrase(
+        rb"Object is WORM protected|(?:Access Denied because object )?(?:protected|forbidden) by object lock"
+    ),
+)
+
+CLOCK = Refusal(
+    "clock skew",
+    Unavailable,
+    "BankUnavailable",
+    "the clocks of this node and of the S3 server differ by more than the server allows",
+    "synchronise both with NTP",
+    _codes("AccessDeniedRequestExpired ExpiredRequest RequestExpired RequestNotYetValid RequestTimeTooSkewed"),
+    phrase=_phrase(rb"Request (?:has|is) (?:expired|not valid yet)"),
+)
+
+TOO_LARGE = Refusal(
+    "too large",
+    Unsupported,
+    "BankObjectTooLarge",
+    "an object of this size is refused",
+    "let the proxy or ingress before the store pass bodies of at least 17 MiB (nginx: client_max_body_size,"
+    " ingress-nginx: the annotation proxy-body-size), or make a BackupBank with a smaller spec.chunkSizeMiB",
+    _codes("EntityTooLarge MaxMessageLengthExceeded PayloadTooLarge RequestEntityTooLarge"),
+    frozenset({413}),
+    without_document=True,
+)
+
+ARCHIVED = Refusal(
+    "archived",
+    DataWithheld,
+    "BankObjectArchived",
+    "the object was moved to an archive class and cannot be read",
+    "restore it with the store's own tools (AWS: restore-object), and remove the lifecycle rule that"
+    " moves objects of a bank",
+    _codes("InvalidObjectState ObjectArchived ObjectNotInActiveTierError"),
+)
+
+ACCOUNT = Refusal(
+    "account stopped",
+    Forbidden,
+    "BankAccessDenied",
+    "the store has stopped this account or bucket",
+    "ask the provider; often a bill is unpaid",
+    _codes(
+        "AccountDisabled AccountNotActivated AccountProblem AccountSuspended AllAccessDisabled"
+        " BillingDisabled NotEntitled NotSignedUp UserDisable UserSuspended"
+    ),
+    frozenset({402}),
+)
+
+CREDENTIALS = Refusal(
+    "wrong key",
+    AuthRefused,
+    "BankCredentialsRefused",
+    "the S3 credentials were refused",
+    "correct them",
+    _codes(
+        "AuthenticationLockout AuthenticationRequired ExpiredToken IncompleteSignature InvalidAccessKeyId"
+        " InvalidSecurity InvalidToken InvalidTokenId SignatureDoesNotMatch TokenRefreshRequired"
+        " Unauthorized UnauthorizedAccess"
+    ),
+    frozenset({401}),
+)
+
+NO_BUCKET = Refusal(
+    "no bucket",
+    Unavailable,
+    "BucketNotFound",
+    "there is no such bucket",
+    "create it, or correct endpoint and bucket",
+    _codes("NoSuchBucket"),
+)
+
+ELSEWHERE = Refusal(
+    "wrong region or endpoint",
+    InvalidSpec,
+    "BankServedElsewhere",
+    "the bucket is served elsewhere",
+    "correct region, endpoint or addressing of the bank",
+    _codes(
+        "AuthorizationHeaderMalformed AuthorizationQueryParametersError IllegalLocationConstraintException"
+        " InvalidAddressingHeader InvalidBucketName InvalidRegion PathStyleDomainForbidden PermanentRedirect"
+        " Redirect SecondLevelDomainForbidden"
+    ),
+    frozenset({301, 308}),
+)
+
+SLOW_DOWN = Refusal(
+    "slow down",
+    Unavailable,
+    "BankUnavailable",
+    "the store is overloaded",
+    "the request is retried, with fewer requests at once",
+    _codes(
+        "BandwidthLimitExceeded DownloadTrafficRateLimitExceeded ErrTooManyRequest QpsLimitExceeded"
+        " RequestLimitExceeded RequestRateLimitExceeded RequestThrottled SlowDown SlowDownRead"
+        " SlowDownWrite Throttling ThrottlingException TooManyRequests UploadTrafficRateLimitExceeded"
+    ),
+    frozenset({429, 503}),
+    try_again=True,
+    without_document=True,
+)
+
+NO_FEATURE = Refusal(
+    "feature not there",
+    Unsupported,
+    "BankFeatureMissing",
+    "the store does not support this request",
+    "docs/stores.md says what a bank needs",
+    _codes("MethodNotAllowed NotImplemented UnsupportedOperation"),
+    frozenset({405, 501}),
+)
+
+WRITING = Refusal(
+    "encryption or class refused",
+    InvalidSpec,
+    "BankWritingRefused",
+    "the store cannot encrypt or place objects as the bank asks",
+    "correct serverSideEncryption or storageClass of the bank, or the store's key management",
+    _codes(
+        "InvalidEncryptionAlgorithmError InvalidEncryptionMethod InvalidStorageClass KMS.DisabledException"
+        " KMS.KMSInvalidStateException KMS.NotFoundException kms:KeyNotFound"
+    ),
+    phrase=_phrase(rb"KMS is not configured|server.side.encryption (?:specified|is not|not)"),
+)
+
+OUTAGE = Refusal(
+    "outage",
+    Unavailable,
+    "BankUnavailable",
+    "the store is unavailable",
+    "the request is retried",
+    _codes(
+        "BadDigest ConditionalRequestConflict IncompleteBody InternalError InternalServerError"
+        " OperationAborted RequestTimeout ServerBusy ServiceUnavailable TemporaryRedirect Unavailable"
+        " XAmzContentSHA256Mismatch XMinioBackendDown XMinioServerNotInitialized"
+    ),
+    frozenset({307, 404, 408, 409, 425, 499, *(status for status in range(500, 600) if status not in (501, 503, 507))}),
+    try_again=True,
+    without_document=True,
+)
+
+NO_RIGHT = Refusal(
+    "missing right",
+    Forbidden,
+    "BankAccessDenied",
+    "access denied",
+    "the bank needs s3:ListBucket, s3:GetObject, and for ReadWrite s3:PutObject and s3:DeleteObject on its prefix; `lock`"
+    " and `at` need more, which `cinderbank bank policy` prints. A bucket policy may also demand serverSideEncryption",
+    _codes("AccessDenied AccessForbidden Forbidden RequestNotAuthorized UserProjectAccessDenied"),
+    frozenset({403}),
+)
+
+TABLE = (
+    FULL, CAP, LOCKED, CLOCK, TOO_LARGE, ARCHIVED, ACCOUNT, CREDENTIALS, NO_BUCKET, ELSEWHERE, SLOW_DOWN,
+    NO_FEATURE, WRITING, OUTAGE, NO_RIGHT,
+)  # fmt: skip
+"""In the order in which their phrases are tried."""
+
+UNKNOWN = Refusal(
+    "any other refusal",
+    Retryable,
+    "BankRefused",
+    "the store refused the request",
+    "it is retried a few times; the documentation of the store explains the code",
+)
+"""For an error document whose code is in no row. It is not proven to be permanent, so the request is retried; but each
+attempt counts, so a backup whose requests are always refused ends."""
+
+NOT_S3 = Refusal(
+    "not an answer of S3",
+    Unavailable,
+    "BankUnavailable",
+    "the response does not come from an S3 server",
+    "check the endpoint, and the proxy, ingress or firewall before the store",
+    try_again=True,
+)
+"""For the page of a proxy or of another server, whatever its status: counts as an outage."""
+_CODES = {code: row for row in TABLE for code in row.codes}
+
+
+def meaning(status: int, code: str, message: bytes = b"") -> Refusal:
+    """Return the row for an error response. `code` is empty when it has no S3 error document; `message` is the text of
+    that document.
+
+    Status 507 always means a full store. Otherwise the code decides, and the status when the code is in no row. A
+    phrase is tried only for codes that say little more than "no": the message of an outage may mention a quota, too,
+    and so may the name of a bucket.
+    """
+    if status == 507:
+        return FULL
+    known = _CODES.get(code)
+    if known is NO_FEATURE and WRITING.phrase is not None and WRITING.phrase.match(message):  # MinIO without a KMS
+        return WRITING
+    if message and 400 <= status < 500 and known in (None, NO_RIGHT, TOO_LARGE):
+        for row in TABLE:
+            if row.phrase is not None and row.phrase.match(message):
+                return row
+    if known is not None:
+        return known
+    by_status = next((row for row in TABLE if status in row.statuses), UNKNOWN)
+    return by_status if code or by_status.without_document else NOT_S3
+
+
+_DOCUMENT = re.compile(rb"<Error[\s>].*</Error>", re.DOTALL)
+_PLAIN = re.compile(r"(?:KMS\.|kms:)?[A-Za-z0-9_-]{1,64}", re.ASCII)
+_TUNNEL = re.compile(r"Tunnel connection failed: (\d{3})")
+# MinIO, SeaweedFS and others name the region only in their message.
+_EXPECTED_REGION = re.compile(rb"expect(?:ing|ed)[^<]{0,40}?['\"/]([a-z0-9-]{1,32})['\"/]")
+MAY_BE_A_FEATURE = frozenset({"InvalidArgument", "InvalidRequest", "InvalidHeader", "BadRequest"})
+"""Codes that some stores send, with status 400, for a header or a query parameter that they do not know. Others invent
+their own, so a code that is in no row counts as well."""
+
+
+@dataclass(eq=False)
+class S3Problem(Exception):
+    """One failed attempt at a request."""
+
+    refusal: Refusal
+    text: str
+    """Our own message."""
+    _: KW_ONLY
+    code: str = ""
+    status: int = 0
+    """0 when there was no response."""
+    region: str = ""
+    """The bucket's region according to the store."""
+    is_final: bool = False
+    """True when a retry within seconds does not help, whatever `refusal` says."""
+    is_about_checksum: bool = False
+    """True when the store may want a checksum of the body, or another kind of one. There is no code for that."""
+
+    @property
+    def try_again(self) -> bool:
+        return self.refusal.try_again and not self.is_final
+
+    @property
+    def may_be_a_feature(self) -> bool:
+        """True when the same request might succeed without its optional parts."""
+        is_vague = self.refusal is UNKNOWN or self.code in MAY_BE_A_FEATURE
+        return self.refusal is NO_FEATURE or (self.status == 400 and is_vague)
+
+    @classmethod
+    def retryable(cls, text: str) -> S3Problem:
+        """Return the problem for an unusable response that may be better in a few seconds; `text` is our own
+        message."""
+        return cls(OUTAGE, text)
+
+    @classmethod
+    def final(cls, text: str) -> S3Problem:
+        """Return the problem for an unusable response that a retry within seconds does not change."""
+        return cls(OUTAGE, text, is_final=True)
+
+    def to_domain(self, verb: str, key: str, where: str, source: str = "") -> CinderbankError:
+        """Return the exception for the user; its message names the bank, the request and the way out, and `source` if
+        the credentials were refused or lack a right."""
+        refusal = self.refusal
+        text = f"bank {where}: {verb} {key or '/'}: {self.text}"
+        if source and refusal in (ACCOUNT, CREDENTIALS, NO_RIGHT):
+            text += f"; the credentials are those of {source}"
+        return refusal.error(text, reason=refusal.reason, status_code=self.status or None)
+
+
+def problem_of_answer(status: int, body: bytes, region: str = "") -> S3Problem:
+    """Return the problem that an HTTP error response describes. `region` is the value of its header
+    x-amz-bucket-region."""
+    document = _DOCUMENT.search(body)
+    text = document.group() if document else b""
+    # Codes are plain words: nothing else gets into a message.
+    code = (_plain(text, b"Code") or "NoCode") if text else ""
+    return _problem(status, code, text, region if _PLAIN.fullmatch(region) else "")
+
+
+def problem_of_code(code: str, message: str = "") -> S3Problem:
+    """Return the problem of one key in the response to a request for many."""
+    plain = code if _PLAIN.fullmatch(code) else "NoCode"
+    return _problem(400, plain, f"<Message>{message}</Message>".encode())
+
+
+def _problem(status: int, code: str, text: bytes, region: str = "") -> S3Problem:
+    refusal = meaning(status, code, _raw(text, b"Message").strip())
+    says, way_out = refusal.says, refusal.way_out
+    if storage_class := _plain(text, b"StorageClass"):
+        says += f" (class {storage_class})"
+    region = region or _plain(text, b"Region")
+    if not region and refusal is ELSEWHERE and (expected := _EXPECTED_REGION.search(_raw(text, b"Message"))):
+        region = expected.group(1).decode("ascii")
+    if region and refusal.reason == "BankServedElsewhere":
+        way_out = f"the store says that its region is {region}; {way_out}"
+    detail = f"{code}, HTTP {status}" if code else f"HTTP {status}"
+    wants = status in (400, 501) and refusal in (UNKNOWN, NO_FEATURE)
+    said = f"{says} ({detail}); {way_out}"
+    return S3Problem(refusal, said, code=code, status=status, region=region, is_about_checksum=wants)
+
+
+def _plain(document: bytes, name: bytes) -> str:
+    text = _raw(document, name).strip().decode("ascii", "replace")
+    return text if _PLAIN.fullmatch(text) else ""
+
+
+def _raw(document: bytes, name: bytes) -> bytes:
+    _, _, rest = document.partition(b"<" + name + b">")
+    return rest.partition(b"</" + name + b">")[0]
+
+
+def problem_of_exception(error: Exception) -> S3Problem | None:
+    """Return the problem for a network failure; None for any other exception."""
+    if isinstance(error, S3Problem):
+        return error
+    if not isinstance(error, http.HTTPError | OSError):
+        return None
+    certificate = _certificate_error(error)
+    if certificate is not None:
+        return S3Problem.final(
+            f"its TLS certificate is not trusted ({certificate.verify_message}); name a Secret with the "
+            "CA in the bank's caSecretRef"
+        )
+    if isinstance(error, http.ProxyError):
+        refused = _TUNNEL.search(str(error.original_error))
+        why = f"returned HTTP {refused.group(1)}" if refused else "cannot be reached"
+        return S3Problem.retryable(
+            f"the proxy of HTTP_PROXY or HTTPS_PROXY {why}; correct it, or name the store in NO_PROXY"
+        )
+    if isinstance(error, http.SSLError | ssl.SSLError):
+        return S3Problem.retryable("TLS failed; does the endpoint speak https on this port?")
+    if isinstance(error, AddressDenied):
+        return S3Problem.final(error.text)
+    if isinstance(error, http.ConnectTimeoutError | http.NewConnectionError):
+        return S3Problem.retryable("no connection (refused, unknown host or timed out)")
+    if isinstance(error, http.TimeoutError):
+        return S3Problem.retryable("no response in time")
+    return S3Problem.retryable(f"the connection was interrupted ({type(error).__name__})")
+
+
+def _certificate_error(error: BaseException | None) -> ssl.SSLCertVerificationError | None:
+    """Return the certificate error in the chain of causes, if any; urllib3 keeps it in args or __cause__."""
+    for _ in range(8):
+        if error is None or isinstance(error, ssl.SSLCertVerificationError):
+            return error
+        inner = [arg for arg in error.args if isinstance(arg, BaseException)]
+        error = inner[0] if inner else (error.__cause__ or error.__context__)
+    return None

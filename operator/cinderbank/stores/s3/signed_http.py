@@ -1,0 +1,452 @@
+"""Sends signed HTTP requests to one S3 bucket.
+
+This includes region, proxies, TLS and bandwidth. Failed requests are not retried here (see s3.store).
+
+The SDK of MinIO creates the signatures. Its own requests are not used: they hash every body (five times the CPU of
+everything else), cannot send If-None-Match with one, and take any 404 for a missing object. The signature is sent in a
+header and not in a presigned URL: proxies write URLs into their logs, and some stores (Cloudflare R2) accept presigned
+URLs for some methods only. docs/adr/0040 compares the libraries.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from ipaddress import IPv4Address, IPv4Network
+from typing import Any, cast
+from urllib.parse import SplitResult, quote, unquote, urlencode, urlsplit
+from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
+
+import urllib3
+from minio.credentials.credentials import Credentials
+from minio.signer import sign_v4_s3
+from minio.time import to_amz_date, utcnow
+from urllib3.exceptions import HTTPError, ProtocolError, SSLError
+
+from cinderbank.address_filter import checked
+from cinderbank.bank.store.concurrency import MOST_REQUESTS
+from cinderbank.bank.store.interface import Body, Buffer, body_bytes
+from cinderbank.errors import InvalidSpec
+from cinderbank.stores.s3.aws_hosts import REGION, regional_host, s3_host
+from cinderbank.stores.s3.errors import S3Problem, problem_of_answer
+from cinderbank.stores.s3.put_headers import Writing
+
+ADDRESSINGS = ("auto", "path", "virtual")
+DEFAULT_REGION = "us-east-1"
+MAX_PREFIX_BYTES = 512
+"""S3 keys have at most 1024 bytes, and the longest of a bank some 200."""
+# AWS buckets created before 2018, and those of other stores, may have upper case, _ and up to 255 characters; Ceph has
+# tenant:bucket.
+_BUCKET = re.compile(r"[A-Za-z0-9._:-]{1,255}", re.ASCII)
+_HOST_NAME = re.compile(r"[a-z0-9][a-z0-9-]{1,61}[a-z0-9]", re.ASCII)
+_PATH = re.compile(r"(?:/[A-Za-z0-9._~-]+)*", re.ASCII)
+_CONTROL = re.compile(r"[\x00-\x1f\x7f]")
+_REGION_OF_HOST = re.compile(rf"s3[.-](?:dualstack\.)?({REGION})\.", re.ASCII)
+
+
+@dataclass(frozen=True, slots=True)
+class S3Credentials:
+    """S3 credentials; their repr contains no secret."""
+
+    access_key: str
+    secret_key: str = field(repr=False)
+    session_token: str | None = field(default=None, repr=False)
+    source: str = ""
+    """Where they come from, for messages: the Secret and its fields."""
+
+    def __post_init__(self) -> None:
+        """Raises InvalidSpec for what cannot be sent in a header. The error of the HTTP client would quote it."""
+        in_header = self.access_key + (self.session_token or "")
+        if not (in_header.isascii() and in_header.isprintable()) or "\n" in self.secret_key:
+            raise InvalidSpec(
+                f"{self.source or 'S3 keys'}: a key has a line break, a byte order mark or another character that keys"
+                " do not have; it must be the key alone",
+                reason="BankCredentialsRefused",
+            )
+
+
+@dataclass(frozen=True, slots=True)
+class S3Location:
+    """The place of a bank. Slashes at the ends of endpoint and prefix are ignored. `addressing` is auto, path or
+    virtual; `region` may be empty. `ca_file` replaces the system's CAs."""
+
+    endpoint_url: str
+    bucket: str
+    prefix: str = ""
+    region: str = ""
+    addressing: str = "auto"
+    ca_file: str | None = None
+    insecure_skip_tls_verify: bool = False
+    writing: Writing = field(default=Writing(), repr=False)
+    """Not in the repr, which identifies the place."""
+
+    def check(self) -> None:
+        """Raise InvalidSpec, which names the invalid field."""
+        self._check_endpoint()
+        self.writing.check()
+        if not _BUCKET.fullmatch(self.bucket) or self.bucket in (".", ".."):
+            raise _invalid("bucket", self.bucket, "1 to 255 letters, digits and . _ - (Ceph: tenant:bucket)")
+        folder = self.folder
+        if _CONTROL.search(folder) or len(folder.encode("utf-8", "replace")) > MAX_PREFIX_BYTES:
+            raise _invalid("prefix", self.prefix, f"at most {MAX_PREFIX_BYTES} bytes without control characters")
+        if folder and {"", ".", ".."} & set(folder.split("/")):
+            raise _invalid("prefix", self.prefix, "names between single slashes, none of them . or ..")
+        if self.addressing not in ADDRESSINGS:
+            raise _invalid("addressing", self.addressing, "one of " + ", ".join(ADDRESSINGS))
+        if self.addressing == "virtual" and not _HOST_NAME.fullmatch(self.bucket.replace(".", "-")):
+            raise _invalid("addressing", "virtual", f"path: bucket {self.bucket!r} is not a valid host name")
+
+    def _check_endpoint(self) -> None:
+        wanted = "https://host, https://host:port or https://host/path"
+        try:
+            url = urlsplit(self.endpoint_url)
+            port = url.port
+        except ValueError:
+            raise _invalid("endpoint", self.endpoint_url, wanted) from None
+        if url.username is not None or url.query or url.fragment:
+            raise InvalidSpec(
+                f"bank endpoint: holds credentials or a query; it must be {wanted}, credentials belong in the Secret"
+            )
+        if self.bucket and url.path.rstrip("/").rpartition("/")[2] == self.bucket:
+            raise _invalid("endpoint", self.endpoint_url, "without the bucket, which has a field of its own")
+        good = url.scheme in ("http", "https") and url.hostname and port != 0
+        if not good or not _PATH.fullmatch(url.path.rstrip("/")):
+            raise _invalid("endpoint", self.endpoint_url, wanted)
+
+    @property
+    def folder(self) -> str:
+        """The prefix as it is used in keys."""
+        return self.prefix.strip("/")
+
+    @property
+    def first_region(self) -> str:
+        """The region to sign for, until the store names another one."""
+        return self.region or self._region_of_host() or DEFAULT_REGION
+
+    @property
+    def may_learn_region(self) -> bool:
+        """True when neither the spec nor the endpoint names the region."""
+        return not self.region and not self._region_of_host()
+
+    def _region_of_host(self) -> str:
+        host = urlsplit(self.endpoint_url).hostname or ""
+        if aws := s3_host(host):
+            return aws.region
+        named = _REGION_OF_HOST.match(host)  # other providers imitate the names of AWS
+        return named[1] if named else ""
+
+    def address(self, region: str) -> SplitResult:
+        """Return the URL of the bucket if it is in this region. Its path is quoted and does not end with a slash."""
+        url = urlsplit(self.endpoint_url)
+        host, path = url.hostname or "", url.path.rstrip("/")
+        if host == "s3.amazonaws.com" and region != DEFAULT_REGION:
+            # The global host name belongs to us-east-1, which only redirects.
+            host = regional_host("s3", region)
+        host = f"[{host}]" if ":" in host else host
+        if self._is_virtual(url):
+            host = f"{self.bucket}.{host}"
+        else:
+            path = f"{path}/{quote(self.bucket, safe='')}"
+        # As the header Host has it: with the port only when it is not the scheme's own.
+        if url.port not in (None, {"http": 80, "https": 443}[url.scheme]):
+            host = f"{host}:{url.port}"
+        return SplitResult(url.scheme, host, path, "", "")
+
+    def _is_virtual(self, url: SplitResult) -> bool:
+        if self.addressing != "auto":
+            return self.addressing == "virtual"
+        host = url.hostname or ""
+        # These providers refuse path style, or will. A bucket name with a dot matches no wildcard certificate.
+        aws = s3_host(host)
+        wants = aws.is_public if aws else host.endswith((".aliyuncs.com", ".myqcloud.com"))
+        return wants and _HOST_NAME.fullmatch(self.bucket) is not None
+
+
+def _invalid(name: str, value: str, wanted: str) -> InvalidSpec:
+    return InvalidSpec(f"bank {name} {value[:200]!r}: it must be {wanted}")
+
+
+@dataclass(frozen=True, slots=True)
+class Proxy:
+    url: str
+    """Without credentials."""
+    user_and_password: str | None = field(default=None, repr=False)
+
+
+def proxy_for(url: str) -> Proxy | None:
+    """Return the proxy that the environment names for this URL; None for a direct connection.
+
+    Raises InvalidSpec for an invalid value, which the message does not repeat: it may contain a password.
+    """
+    proxies = getproxies_environment()
+    address = urlsplit(url)
+    named = proxies.get(address.scheme) or proxies.get("all")
+    if not named or _is_exempt(address, proxies):
+        return None
+    with suppress(ValueError):
+        proxy = urlsplit(named if "://" in named else f"http://{named}")
+        port = f":{proxy.port}" if proxy.port else ""
+        if proxy.scheme in ("http", "https") and proxy.hostname:
+            host = f"[{proxy.hostname}]" if ":" in proxy.hostname else proxy.hostname
+            secret = f"{unquote(proxy.username or '')}:{unquote(proxy.password or '')}"
+            return Proxy(f"{proxy.scheme}://{host}{port}", secret if proxy.username else None)
+    raise InvalidSpec(
+        f"the environment variable {address.scheme.upper()}_PROXY (or ALL_PROXY) is not an http:// or https:// URL of a"
+        " proxy; correct it, or name the store in NO_PROXY",
+        reason="InvalidConfiguration",
+    )
+
+
+def _is_exempt(address: SplitResult, proxies: dict[str, str]) -> bool:
+    """Return True when NO_PROXY covers this address; it lists names, and networks such as 10.0.0.0/8."""
+    places = address.netloc, address.hostname or ""  # of IPv6 the latter has no brackets
+    if any(proxy_bypass_environment(place, proxies) for place in places):
+        return True
+    with suppress(ValueError):
+        host = IPv4Address(address.hostname or "")
+        for name in proxies.get("no", "").split(","):
+            with suppress(ValueError):
+                if "/" in name and host in IPv4Network(name.strip(), strict=False):
+                    return True
+    return False
+
+
+CONNECT_SECONDS = 10.0
+READ_SECONDS = 60.0
+POOL_CONNECTIONS = MOST_REQUESTS
+"""So many are kept once they were needed: at a distance a new one costs several round trips."""
+SENT_BYTES = 256 << 10
+"""A body is given to the socket in pieces of this size, as the timeout holds for each piece as a whole."""
+CA_VARIABLE = "AWS_CA_BUNDLE"
+
+
+def connections(location: S3Location) -> urllib3.PoolManager:
+    """Return a connection pool that does not retry, and follows no redirect unless a request asks for it.
+
+    CAs are those of `location.ca_file`, else of AWS_CA_BUNDLE, else of SSL_CERT_FILE or the system. Raises InvalidSpec
+    for an invalid proxy or CA file in the environment.
+    """
+    options: dict[str, Any] = {
+        "num_pools": 4,
+        "maxsize": POOL_CONNECTIONS,
+        "retries": False,  # counted once, in s3.Retries
+        "timeout": urllib3.Timeout(connect=CONNECT_SECONDS, read=READ_SECONDS),
+        **_tls(location),
+    }
+    proxy = proxy_for(location.endpoint_url)
+    if proxy is None:
+        return checked(urllib3.PoolManager(**options))
+    headers = None
+    if proxy.user_and_password is not None:
+        headers = urllib3.make_headers(proxy_basic_auth=proxy.user_and_password)
+    return urllib3.ProxyManager(proxy.url, proxy_headers=headers, **options)
+
+
+def _tls(location: S3Location) -> dict[str, Any]:
+    if location.endpoint_url.startswith("http://"):
+        return {}
+    if location.insecure_skip_tls_verify:
+        return {"cert_reqs": "CERT_NONE", "assert_hostname": False}
+    ca_file = location.ca_file or os.environ.get(CA_VARIABLE)
+    if ca_file is None:
+        return {"cert_reqs": "CERT_REQUIRED"}
+    if not os.access(ca_file, os.R_OK):
+        raise InvalidSpec(f"the CA file {ca_file} cannot be read; correct caFile or {CA_VARIABLE}")
+    return {"cert_reqs": "CERT_REQUIRED", "ca_certs": ca_file}
+
+
+ERROR_BODY_BYTES = 16 * 1024
+UNSIGNED = "UNSIGNED-PAYLOAD"
+"""Replaces the hash of a body in the signature."""
+LARGE_BYTES = 512 << 10
+"""No known proxy refuses smaller bodies."""
+ASK_SECONDS = 5.0
+
+
+class S3Requests:
+    """Sends requests to one bucket. Thread-safe. Keys include the bank's prefix; an empty key means the bucket."""
+
+    def __init__(
+        self,
+        location: S3Location,
+        credentials: S3Credentials | Callable[[], S3Credentials],
+        bandwidth: Bandwidth | None,
+    ) -> None:
+        """A function is asked for the credentials of each request. Raises InvalidSpec for an invalid location."""
+        location.check()
+        self._location = location
+        region = location.first_region
+        self._place = region, location.address(region)
+        """One tuple, so that both change together: another thread may change the region while this one signs a
+        request."""
+        self._credentials = credentials
+        self._bandwidth = bandwidth
+        self._pool = connections(location)
+
+    def close(self) -> None:
+        self._pool.clear()
+
+    @property
+    def region(self) -> str:
+        """The region for which the next request is signed."""
+        return self._place[0]
+
+    def learnt_region(self, region: str) -> bool:
+        """Use the region that the store names from now on. Returns False when that changes nothing, or when the bank's
+        spec names a region."""
+        known, _ = self._place
+        if region in ("", known) or not self._location.may_learn_region:
+            return False
+        self._place = region, self._location.address(region)
+        return True
+
+    def send(
+        self,
+        method: str,
+        key: str,
+        query: Mapping[str, str] | None = None,
+        body: Body | None = None,
+        headers: dict[str, str] | None = None,
+        wait: float | None = None,
+    ) -> urllib3.BaseHTTPResponse:
+        """Send a request and return the response before its body is read. Reading the body to its end returns the
+        connection to the pool; otherwise it is closed."""
+        region, address = self._place
+        path = f"{address.path}/{quote(key, safe='/~')}"
+        asked = urlencode(sorted((query or {}).items()), safe="~", quote_via=quote)
+        # The content of an object is hashed already; a second hash would cost more than everything else.
+        payload = UNSIGNED if method == "PUT" else hashlib.sha256(cast("bytes", body or b"")).hexdigest()
+        url = address._replace(path=path, query=asked)
+        headers = dict(headers or {})
+        sent: Iterable[Buffer] | None = None
+        if body is not None:
+            # The pieces are never joined. Without a length they would be sent chunked, which S3 refuses with 411.
+            headers.setdefault("Content-Length", str(body_bytes(body)))
+            sent = body if isinstance(body, tuple) else (body,)
+            sent = _pieces(sent, SENT_BYTES) if self._bandwidth is None else self._bandwidth.pieces(sent)
+        # urllib3 passes each piece to the socket unchanged, whatever its annotation says.
+        pieces = cast("Iterable[bytes] | None", sent)
+        return self._pool.urlopen(
+            method,
+            url.geturl(),
+            body=pieces,
+            headers=self._signed(method, url, region, payload, headers),
+            preload_content=False,
+            redirect=False,
+            **({} if wait is None else {"timeout": wait}),
+        )
+
+    def _signed(
+        self, method: str, url: SplitResult, region: str, payload: str, given: dict[str, str]
+    ) -> dict[str, str]:
+        """Return all headers of a request, with their signature. Stores refuse headers that are sent and not signed. The
+        exception is Expect, which is meant for the next hop: a proxy removes it."""
+        keys = self._credentials() if callable(self._credentials) else self._credentials
+        now = utcnow()
+        headers: dict[str, str | list[str] | tuple[str]] = {
+            **{name: value for name, value in given.items() if name != "Expect"},
+            "Host": url.netloc,  # for a proxy, urllib3 adds a second one unless it has this spelling
+            "x-amz-content-sha256": payload,
+            "x-amz-date": to_amz_date(now),
+        }
+        if keys.session_token:
+            headers["x-amz-security-token"] = keys.session_token
+        signed = sign_v4_s3(
+            method=method,
+            url=url,
+            region=region,
+            headers=headers,
+            credentials=Credentials(keys.access_key, keys.secret_key, keys.session_token),
+            content_sha256=payload,
+            date=now,
+        )
+        return given | cast("dict[str, str]", signed)
+
+    def put(self, key: str, body: Body, headers: dict[str, str]) -> urllib3.BaseHTTPResponse:
+        """Send a PUT and return the response. Some servers refuse a large body by its length and close the connection:
+        with TLS the response is then lost, and looks like a network failure, so the server is asked again without a
+        body."""
+        try:
+            return self.send("PUT", key, body=body, headers=headers)
+        except (SSLError, ProtocolError):
+            if body_bytes(body) < LARGE_BYTES:
+                raise
+            refused = self._ask_first(key, body_bytes(body), headers)
+            if refused is None:
+                raise
+        raise refused
+
+    def _ask_first(self, key: str, length: int, headers: dict[str, str]) -> S3Problem | None:
+        """Return the server's refusal of the headers alone; None when it accepts them, or the connection fails
+        again."""
+        headers = {**headers, "Content-Length": str(length), "Expect": "100-continue"}
+        try:
+            with self.send("PUT", key, headers=headers, body=(), wait=ASK_SECONDS) as answer:
+                return None if answer.status < 400 else refusal_of(answer)
+        except HTTPError:
+            return None
+
+
+def refusal_of(answer: urllib3.BaseHTTPResponse) -> S3Problem:
+    """Return the problem that an error response describes; reads its body."""
+    region = answer.headers.get("x-amz-bucket-region", "")
+    return problem_of_answer(answer.status, answer.read(ERROR_BODY_BYTES), region)
+
+
+# The bandwidth to and from a bank, shared by all threads of a process.
+
+PIECE_BYTES = 64 << 10
+"""A body is sent in pieces of this size, so that no server waits long for the next one."""
+
+BURST_SECONDS = 0.25
+"""Unused bandwidth can be used later, but at most this much of it."""
+
+
+class Bandwidth:
+    """Limits the bandwidth with a token bucket. Thread-safe. Callers are served in the order of their requests."""
+
+    def __init__(
+        self,
+        bytes_per_second: int,
+        clock: Callable[[], float] = time.monotonic,
+        sleep: Callable[[float], None] = time.sleep,
+    ) -> None:
+        if bytes_per_second < 1:
+            raise ValueError(f"the bandwidth must be at least 1 byte per second, not {bytes_per_second}")
+        self._rate = float(bytes_per_second)
+        self._clock = clock
+        self._sleep = sleep
+        self._lock = threading.Lock()
+        self._paid_until = clock()
+
+    def take(self, count: int) -> None:
+        """Wait until `count` bytes may be transferred."""
+        pause = self._reserve(count)
+        if pause > 0:
+            self._sleep(pause)
+
+    def _reserve(self, count: int) -> float:
+        with self._lock:
+            now = self._clock()
+            begin = max(self._paid_until, now - BURST_SECONDS)
+            self._paid_until = begin + count / self._rate
+            return self._paid_until - now
+
+    def pieces(self, body: Iterable[Buffer]) -> Iterator[memoryview]:
+        """Yield the same bytes in pieces, each when it may be sent."""
+        for piece in _pieces(body, PIECE_BYTES):
+            self.take(len(piece))
+            yield piece
+
+
+def _pieces(body: Iterable[Buffer], piece_bytes: int) -> Iterator[memoryview]:
+    for buffer in body:
+        view = memoryview(buffer)
+        for first in range(0, len(view), piece_bytes):
+            yield view[first : first + piece_bytes]

@@ -1,0 +1,586 @@
+"""Implements the object store of a bank (`bank.store.ObjectStore`) on S3.
+
+An object, or a bucket, is absent only when an S3 error document says so: other responses with status 404 count as an
+outage. A listing ends only with a complete response that says it is the last page. Features that a store lacks are
+replaced: see `S3Store` and docs/stores.md. Failed requests are retried here and nowhere else.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+import re
+import time
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass, replace
+from operator import attrgetter
+from typing import TypeVar
+from xml.sax.saxutils import escape
+
+import urllib3
+
+from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, OutOfTime, Peeked, body_bytes
+from cinderbank.bank.store.parallel import Line, Outcome
+from cinderbank.bank.store.versions import NO_IDS, BucketLock, Retention, Version
+from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
+from cinderbank.stores.s3.credential_renewal import MOST_RENEWALS, Keys, Renewal, StoredKeys
+from cinderbank.stores.s3.documents import (
+    NAMESPACE,
+    bucket_lock_of,
+    page_of,
+    retention_document,
+    retention_of,
+    root_of,
+    text_of,
+    versions_page_of,
+    was_never_versioned,
+    whole,
+)
+from cinderbank.stores.s3.errors import (
+    CREDENTIALS,
+    LOCKED,
+    NO_FEATURE,
+    NO_RIGHT,
+    OUTAGE,
+    SLOW_DOWN,
+    UNKNOWN,
+    S3Problem,
+    problem_of_answer,
+    problem_of_code,
+    problem_of_exception,
+)
+from cinderbank.stores.s3.put_headers import Checksum, lock_headers
+from cinderbank.stores.s3.signed_http import (
+    ERROR_BODY_BYTES,
+    PIECE_BYTES,
+    Bandwidth,
+    S3Credentials,
+    S3Location,
+    S3Requests,
+    refusal_of,
+)
+from cinderbank.stores.s3.web_identity import AssumedKeys, WebIdentity
+
+T = TypeVar("T")
+Row = TypeVar("Row", bound=Listed | Version)
+ABSENT = ("NoSuchKey", "NoSuchVersion")
+MOVES_TIMES = re.compile(r"SeaweedFS|Ceph|tx[0-9a-f]{21}-[0-9a-f]{10}-")
+"""The names of these two servers, and the request ids of radosgw, which may not send its name."""
+NOT_LOCKED = ("NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError")
+
+
+@dataclass(frozen=True, slots=True)
+class Retries:
+    """How often and after which pause a request is retried. The pause is random between `base_seconds` and
+    `base_seconds` * 2^n, at most `cap_seconds`."""
+
+    tries: int = 5
+    base_seconds: float = 0.2
+    cap_seconds: float = 20.0
+    sleep: Callable[[float], None] = time.sleep
+    jitter: Callable[[float, float], float] = random.uniform
+
+    def pause(self, attempt: int) -> None:
+        """Wait after this attempt: 1, 2, ..."""
+        highest = min(self.cap_seconds, self.base_seconds * 2.0 ** (attempt + 1))
+        self.sleep(self.jitter(self.base_seconds, highest))
+
+
+DELETES_AT_ONCE = 8
+
+
+class S3Store:
+    """`bank.versions.VersionedStore` on one bucket and prefix; thread-safe. Close it when done.
+
+    When a store refuses `If-None-Match`, it is not used again: PUTs then overwrite. When a store refuses to delete many
+    objects at once, each is deleted with a request of its own. A PUT that is refused without a specific code is repeated
+    with a checksum, which is sent from then on if that helps.
+    """
+
+    def __init__(
+        self,
+        location: S3Location,
+        credentials: S3Credentials | WebIdentity,
+        retries: Retries | None = None,
+        slow_down: Callable[[], None] = lambda: None,
+        bandwidth: Bandwidth | None = None,
+        listing_seconds: float = math.inf,
+        line: Line | None = None,
+        renewal: Renewal | None = None,
+    ) -> None:
+        """Sends no request. Raises InvalidSpec for an invalid location.
+
+        `slow_down` is called for each response that asks for fewer requests. `bandwidth` limits the transfer of
+        objects; listings and short responses are not counted. A listing that takes longer than `listing_seconds` raises
+        OutOfTime, because a faulty store can list without an end. `line` measures and limits all requests.
+        With `renewal`, a request whose keys are refused is repeated if their source has other ones.
+        """
+        self._keys: Keys = (
+            AssumedKeys(credentials, location)
+            if isinstance(credentials, WebIdentity)
+            else StoredKeys(credentials, renewal)
+        )
+        self._http = S3Requests(location, self._keys.current, bandwidth)
+        self._location = location
+        self._source = credentials.source
+        self._root = f"{location.folder}/" if location.folder else ""
+        self._retries = retries or Retries()
+        self._slow_down = slow_down
+        self._bandwidth = bandwidth
+        self._listing_seconds = listing_seconds
+        self.line = line
+        self._takes_conditions = True
+        self._deletes_many = True
+        self._knows_retention: bool | None = None
+        """None until a response has shown whether the store understands or ignores `?retention`."""
+        self._checksum = Checksum.NONE
+        self.has_named_version = self.moves_times = False
+
+    def close(self) -> None:
+        self._http.close()
+        self._keys.close()
+
+    def where(self) -> str:
+        endpoint = self._location.endpoint_url.rstrip("/")
+        return f"{endpoint}/{self._location.bucket}/{self._root}".rstrip("/")
+
+    def get(self, key: str, max_bytes: int) -> bytes | None:
+        return self._try("GET", key, lambda: self._get(key, max_bytes))
+
+    def get_version(self, version: Version, max_bytes: int) -> bytes | None:
+        return self._try("GET", version.key, lambda: self._get(version.key, max_bytes, version.id))
+
+    def _get(self, key: str, max_bytes: int, version_id: str = "") -> bytes | None:
+        with self._http.send("GET", self._root + key, _of_version(version_id)) as answer:
+            self.has_named_version |= "x-amz-version-id" in answer.headers
+            if answer.status != 200:
+                if _is_there(answer):
+                    raise S3Problem.retryable("the store has the object, but does not send it")
+                return None
+            if version_id not in NO_IDS and answer.headers.get("x-amz-version-id", version_id) != version_id:
+                raise S3Problem(NO_FEATURE, "the store sends another version than the requested one")
+            return self._read(answer, key, max_bytes)
+
+    def _read(self, answer: urllib3.BaseHTTPResponse, key: str, most_bytes: int) -> bytes:
+        """Read the whole body. The stated length may be wrong: never more than the limit is read."""
+        length = _object_length(answer)
+        if length is not None and length > most_bytes:
+            raise DataCorrupt(f"{key} has {length} bytes, at most {most_bytes} were expected")
+        pieces, left = list[bytes](), most_bytes + 1
+        # urllib3 copies what it has read, unless that is exactly what it was asked for.
+        step = (length or left) if self._bandwidth is None else PIECE_BYTES
+        while left > 0 and (piece := answer.read(min(step, left))):
+            if self._bandwidth is not None:
+                # Counted after it has arrived: a wrong length must not make other threads wait.
+                self._bandwidth.take(len(piece))
+            pieces.append(piece)
+            left -= len(piece)
+        body = pieces[0] if len(pieces) == 1 else b"".join(pieces)
+        if len(body) > most_bytes:
+            raise DataCorrupt(f"{key} has more than the {most_bytes} bytes that were expected")
+        if length is not None and len(body) != length:
+            raise S3Problem.retryable(f"the body ended after {len(body)} of {length} bytes")
+        return body
+
+    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+        return self._try("GET", row.key, lambda: self._peek(row, count_bytes))
+
+    def peek_version(self, version: Version, count_bytes: int) -> Peeked | None:
+        return self._try("GET", version.key, lambda: self._peek(version.row, count_bytes, version.id))
+
+    def _peek(self, row: Listed, count_bytes: int, version_id: str = "") -> Peeked | None:
+        # Not HEAD, which also succeeds for an object in an archive.
+        first_bytes = {"Range": f"bytes=0-{count_bytes - 1}"}
+        with self._http.send("GET", self._root + row.key, _of_version(version_id), headers=first_bytes) as answer:
+            if answer.status not in (200, 206):
+                return Peeked(b"") if _is_there(answer) else None
+            body = self._read(answer, row.key, row.size_bytes)  # a store may ignore the range
+            return Peeked(body[:count_bytes], "expiry-date" in answer.headers.get("x-amz-restore", ""))
+
+    def head(self, key: str) -> int | None:
+        return self._try("HEAD", key, lambda: self._head(key))
+
+    def _head(self, key: str) -> int | None:
+        with self._http.send("HEAD", self._root + key) as answer:
+            answer.read()
+            if answer.status == 200 and "ETag" in answer.headers:
+                length = answer.headers.get("Content-Length", "")
+                if length.isdecimal():
+                    return int(length)
+            if answer.status == 429 or answer.status >= 500:
+                raise problem_of_answer(answer.status, b"")
+        # The response to a HEAD has no body: only the error document of a GET shows the problem.
+        first_byte = {"Range": "bytes=0-0"}
+        with self._http.send("GET", self._root + key, headers=first_byte) as answer:
+            if answer.status not in (200, 206):
+                return 0 if _is_there(answer) else None
+            length = str(_object_length(answer))
+            if answer.status == 206:
+                answer.read(1)
+                length = answer.headers.get("Content-Range", "").rpartition("/")[2]
+            if not length.isdecimal():
+                raise S3Problem.retryable("the store does not say how long the object is")
+            return int(length)
+
+    def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
+        return self._store(key, body, if_absent, {})
+
+    def put_locked(self, key: str, body: Body, retention: Retention, if_absent: bool = False) -> bool:
+        return self._store(key, body, if_absent, lock_headers(retention))
+
+    def _store(self, key: str, body: Body, if_absent: bool, lock: dict[str, str]) -> bool:
+        send = self._create if if_absent and self._takes_conditions else self._put
+        headers = {"Content-Type": "application/octet-stream", **self._location.writing.headers(key, body), **lock}
+        return self._try("PUT", key, lambda: send(key, body, headers), body_bytes(body))
+
+    def _create(self, key: str, body: Body, headers: dict[str, str]) -> bool:
+        """Write with the condition, or detect that the store does not support it."""
+        for _ in range(2):
+            # Two refusals are needed, because without the condition a PUT overwrites: one strange response is not
+            # enough.
+            try:
+                return self._put(key, body, {**headers, "If-None-Match": "*"})
+            except S3Problem as problem:
+                if not problem.may_be_a_feature:
+                    raise
+        stored = self._put(key, body, headers)
+        self._takes_conditions = False
+        return stored
+
+    def _put(self, key: str, body: Body, headers: dict[str, str]) -> bool:
+        """Write with the cheapest checksum that the store accepts. S3 demands one of an object that is locked."""
+        checksum = max(self._checksum, Checksum.CRC32 if "x-amz-object-lock-mode" in headers else Checksum.NONE)
+        is_learnt = False
+        while True:
+            try:
+                stored = self._send_object(key, body, {**headers, **checksum.headers(body)})
+            except S3Problem as problem:
+                lacks_another_feature = checksum is Checksum.NONE and problem.refusal is NO_FEATURE
+                if checksum is Checksum.MD5 or lacks_another_feature or not problem.is_about_checksum:
+                    raise
+                checksum, is_learnt = Checksum(checksum + 1), True
+            else:
+                if is_learnt:
+                    self._checksum = max(self._checksum, checksum)
+                return stored
+
+    def _send_object(self, key: str, body: Body, headers: dict[str, str]) -> bool:
+        with self._http.put(self._root + key, body, headers) as answer:
+            self.has_named_version |= "x-amz-version-id" in answer.headers
+            if answer.status == 412 and "If-None-Match" in headers:
+                answer.read(ERROR_BODY_BYTES)
+                return False
+            if not 200 <= answer.status < 300:
+                raise refusal_of(answer)
+            answer.read(ERROR_BODY_BYTES)
+            is_stored = "ETag" in answer.headers
+        if not is_stored and self._head(key) != body_bytes(body):
+            # A proxy may return 200 for anything.
+            raise S3Problem.retryable("the response does not come from an S3 server, and the object was not stored")
+        return True
+
+    def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
+        if not keys:
+            return []
+        if self._deletes_many:
+            what = f"{len(keys)} objects from {keys[0]}"
+            with suppress(Unsupported):  # the store ignores `?delete`
+                if (failures := self._try("DELETE", what, lambda: self._delete_at_once(keys))) is not None:
+                    return failures
+        with ThreadPoolExecutor(DELETES_AT_ONCE, thread_name_prefix="delete") as pool:
+            each = list(pool.map(self._delete, keys))
+        self._deletes_many = False
+        return [failure for failure in each if failure is not None]
+
+    def _delete_at_once(self, keys: Sequence[str]) -> list[DeleteFailure] | None:
+        """None when the store does not support it."""
+        objects = "".join(f"<Object><Key>{escape(self._root + key)}</Key></Object>" for key in keys)
+        body = f'<Delete xmlns="{NAMESPACE}"><Quiet>true</Quiet>{objects}</Delete>'.encode()
+        with self._http.send("POST", "", {"delete": ""}, body, _of_document(body)) as answer:
+            if answer.status != 200:
+                problem = refusal_of(answer)
+                # Deleting one at a time has the same effect, so a wrong guess is harmless. Ceph refuses the whole request
+                # unless a policy allows to delete in all of the bucket.
+                if problem.refusal in (NO_FEATURE, NO_RIGHT, UNKNOWN) or problem.status in (405, 501):
+                    return None
+                raise problem
+            refused = root_of(whole(answer), "DeleteResult").iterfind("{*}Error")
+        failures = []
+        asked = set(keys)
+        for each in refused:
+            code = text_of(each, "Code")
+            problem = problem_of_code(code, text_of(each, "Message"))
+            if problem.try_again:
+                raise problem
+            # Only a requested key gets into a message, not any text that the store sends.
+            key = text_of(each, "Key").removeprefix(self._root)
+            if code != "NoSuchKey":
+                failures.append(DeleteFailure(key if key in asked else "?", problem.code))
+        return failures
+
+    def _delete(self, key: str) -> DeleteFailure | None:
+        def delete() -> DeleteFailure | None:
+            with self._http.send("DELETE", self._root + key) as answer:
+                if answer.status == 204 or (answer.status == 200 and not answer.read(1)):
+                    return None
+                problem = refusal_of(answer)
+            if problem.status == 404 and problem.code == "NoSuchKey":
+                return None
+            if problem.refusal in (NO_RIGHT, LOCKED, UNKNOWN):
+                return DeleteFailure(key, problem.code)
+            raise problem
+
+        return self._try("DELETE", key, delete)
+
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+        if delimiter not in ("", "/"):
+            raise ValueError("S3 is listed flat or by '/'")
+        # XML cannot represent every key that foreign objects may have.
+        asked = {"list-type": "2", "encoding-type": "url", "prefix": self._root + prefix}
+        if delimiter:
+            asked["delimiter"] = delimiter
+        after = self._root + start_after if start_after else ""
+        for row in self._listing(prefix, asked, {"start-after": after} if after else {}, page_of, attrgetter("key")):
+            # Needed for a store that does not support start-after.
+            if row.is_prefix or row.key > after:
+                yield self._in_bank(row)
+
+    def list_versions(self, prefix: str, start_after: str = "") -> Iterator[Version]:
+        asked = {"versions": "", "encoding-type": "url", "prefix": self._root + prefix}
+        after = self._root + start_after if start_after > prefix else ""
+        first = {"key-marker": after} if after else {}
+
+        def parse(body: bytes) -> tuple[list[Version], dict[str, str]]:
+            return versions_page_of(body, self.moves_times)
+
+        for row in self._listing(prefix, asked, first, parse, attrgetter("key", "id")):
+            if row.key > after:
+                yield self._in_bank(row)
+
+    def _in_bank(self, row: Row) -> Row:
+        storage_class = self._location.writing.listed_class(row.storage_class)
+        return replace(row, key=row.key.removeprefix(self._root), storage_class=storage_class)
+
+    def _listing(
+        self,
+        prefix: str,
+        asked: dict[str, str],
+        going_on: dict[str, str],
+        parse: Callable[[bytes], tuple[list[Row], dict[str, str]]],
+        name_of: Callable[[Row], Hashable],
+    ) -> Iterator[Row]:
+        """Yield the rows of all pages. Keys include the bank's prefix."""
+        # The start of each page: a faulty store, or a cache before it, could repeat pages for ever. Takes two short
+        # texts for 1000 rows.
+        been: set[Hashable] = set()
+
+        def next_page() -> tuple[list[Row], dict[str, str]]:
+            with self._http.send("GET", "", {**asked, **going_on}) as answer:
+                if answer.status != 200:
+                    raise refusal_of(answer)
+                signs = (answer.headers.get(name, "") for name in ("Server", "x-amz-request-id"))
+                self.moves_times |= any(map(MOVES_TIMES.match, signs))
+                found, further = parse(whole(answer))
+            if any(not row.key.startswith(asked["prefix"]) for row in found):
+                raise S3Problem.retryable("the listing contains a key that was not requested")
+            if found and name_of(found[0]) in been:
+                raise S3Problem.retryable("the listing repeats a page")
+            if frozenset(further.items()) in been:
+                raise S3Problem.retryable("the listing is not complete and does not say where it continues")
+            return found, further
+
+        ends_at = time.monotonic() + self._listing_seconds
+        while True:
+            if time.monotonic() > ends_at:
+                raise OutOfTime(
+                    f"bank {self.where()}: LIST {prefix} was not at its end after {self._listing_seconds:.0f} s: the"
+                    " store is slow, lists without an end, or somebody has put very much into the bank"
+                )
+            rows, going_on = self._try("LIST", prefix, next_page)
+            yield from rows
+            if not going_on:
+                return
+            been.update((frozenset(going_on.items()), *map(name_of, rows[:1])))
+
+    def retention(self, key: str, version_id: str = "") -> Retention | None:
+        def ask() -> Retention | None:
+            with self._http.send("GET", self._root + key, {"retention": "", **_of_version(version_id)}) as answer:
+                if answer.status == 200:
+                    return self._retention_in(answer, key, version_id)
+                problem = refusal_of(answer)
+            if problem.code in NOT_LOCKED:
+                self._knows_retention = True
+            # The last two: a delete marker, and a bucket without object lock.
+            if problem.code in (*ABSENT, *NOT_LOCKED, "MethodNotAllowed", "InvalidRequest"):
+                return None
+            raise problem
+
+        return self._try("GET retention of", key, ask)
+
+    def _retention_in(self, answer: urllib3.BaseHTTPResponse, key: str, version_id: str) -> Retention | None:
+        """A store that ignores `?retention`, as Swift does, sends the object itself, with its ETag."""
+        if "ETag" in answer.headers:
+            body, is_object = answer.read(ERROR_BODY_BYTES), False
+            try:
+                root_of(body, "Retention")
+            except S3Problem:
+                is_object = True
+            with suppress(DataCorrupt):  # an object can hold such a document, too
+                is_object = is_object or body == self._get(key, len(body), version_id)
+            if is_object:
+                self._knows_retention = False
+                return None
+        else:
+            body = whole(answer)
+        found = retention_of(body)
+        self._knows_retention = True
+        return found
+
+    def retain(self, version: Version, retention: Retention, *, bypasses: bool = False) -> bool:
+        """With `bypasses` it asks the store to override Governance.
+
+        A store that ignores `?retention` would store the document in place of the object. So nothing is written until the
+        answer to a GET has proven that the store understands it. Raises Unsupported if it does not."""
+        if self._knows_retention is None:
+            with suppress(Forbidden):
+                self.retention(version.key, version.id)
+        if self._knows_retention is None:  # the version is gone, or we lack the right
+            return False
+        if not self._knows_retention:
+            raise Unsupported(
+                f"the store at {self.where()} ignores requests for the retention of an object, so it cannot lock. Use a"
+                " store with S3 Object Lock, or remove `lock`",
+                reason="BankCannotLock",
+            )
+        body, query = retention_document(retention), {"retention": "", "versionId": version.id}
+        headers = _of_document(body) | ({"x-amz-bypass-governance-retention": "true"} if bypasses else {})
+
+        def ask() -> bool:
+            with self._http.send("PUT", self._root + version.key, query, body, headers) as answer:
+                if answer.status not in (200, 204):
+                    problem = refusal_of(answer)
+                    if problem.refusal in (LOCKED, NO_RIGHT, UNKNOWN) or problem.code in ABSENT:
+                        return False
+                    raise problem
+                if answer.read(ERROR_BODY_BYTES).strip():  # a proxy may return 200 for anything
+                    raise S3Problem.retryable("the response does not come from an S3 server")
+                return True
+
+        return self._try("PUT retention of", version.key, ask)
+
+    def may_delete_versions(self, absent_key: str) -> bool:
+        """Ask by deleting a version of an object that does not exist: a store checks the right first."""
+
+        def ask() -> bool:
+            with self._http.send("DELETE", self._root + absent_key, _of_version("null")) as answer:
+                if answer.status in (200, 204):
+                    return True
+                problem = refusal_of(answer)
+            if problem.refusal in (NO_RIGHT, UNKNOWN) or problem.code in ABSENT:
+                return problem.refusal is not NO_RIGHT
+            raise problem
+
+        return self._try("DELETE a version of", absent_key, ask)
+
+    def is_unversioned(self) -> bool:
+        """True only if the store says that versioning was never turned on for the bucket."""
+
+        def ask() -> bool:
+            with self._http.send("GET", "", {"versioning": ""}) as answer:
+                if answer.status == 200:
+                    with suppress(S3Problem):  # any other document proves nothing
+                        return was_never_versioned(whole(answer))
+                    return False
+                problem = refusal_of(answer)
+            if problem.refusal in (NO_RIGHT, UNKNOWN) or problem.may_be_a_feature:
+                return False
+            raise problem
+
+        return self._try("GET versioning of", "", ask)
+
+    def bucket_lock(self) -> BucketLock:
+        def ask() -> BucketLock:
+            with self._http.send("GET", "", {"object-lock": ""}) as answer:
+                if answer.status == 200:
+                    return bucket_lock_of(whole(answer))
+                problem = refusal_of(answer)
+            if problem.code in NOT_LOCKED or problem.may_be_a_feature:
+                return BucketLock(False)
+            raise problem
+
+        try:
+            return self._try("GET object lock of", "", ask)
+        except Unsupported:  # the store ignores `?object-lock`
+            return BucketLock(False)
+
+    def _try(self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
+        """Call until it succeeds, and return the result. Raises the last problem as one of our exceptions. `call` MUST
+        be safe to repeat."""
+        attempt, renewals = 1, 0
+        while True:
+            keys, region = None, self._http.region
+            with self.line.request(sent_bytes) if self.line else nullcontext(Outcome()) as outcome:
+                try:
+                    keys = self._keys.current()
+                    found = call()
+                    self._keys.worked(keys)
+                    outcome.received_bytes = len(found) if isinstance(found, bytes) else 0
+                    return found
+                except CinderbankError:
+                    raise
+                except Exception as error:
+                    problem = problem_of_exception(error)
+                    if problem is None:
+                        raise
+                    if problem.refusal is SLOW_DOWN:
+                        outcome.is_slow_down = True
+                        self._slow_down()
+            self._http.learnt_region(problem.region)
+            may_work = problem.try_again or self._http.region != region  # another thread may have learnt it first
+            if may_work and attempt != self._retries.tries:
+                self._retries.pause(attempt)
+                attempt += 1
+                continue
+            # Some stores answer an expired token with AccessDenied.
+            is_about_keys = problem.refusal in (CREDENTIALS, NO_RIGHT) and renewals < MOST_RENEWALS
+            if not (keys and is_about_keys and self._keys.renew(keys, is_certain=problem.refusal is CREDENTIALS)):
+                # No `from`: an exception of the HTTP client may hold what was sent.
+                raise problem.to_domain(verb, key, self.where(), self._source) from None
+            renewals += 1
+
+
+def _of_version(version_id: str) -> dict[str, str]:
+    return {"versionId": version_id} if version_id else {}
+
+
+def _of_document(body: bytes) -> dict[str, str]:
+    """S3 demands a checksum of each request with a document."""
+    return {"Content-Type": "application/xml", **Checksum.MD5.headers(body)}
+
+
+def _is_there(answer: urllib3.BaseHTTPResponse) -> bool:
+    """For an error response to a GET: return True when the object exists, but ends before the requested range; False
+    when the store itself says that it does not exist. Raises S3Problem for any other response."""
+    problem = refusal_of(answer)
+    if problem.status == 416 and (problem.code == "InvalidRange" or "Content-Range" in answer.headers):
+        return True
+    if problem.status == 404 and problem.code in ABSENT:
+        return False
+    raise problem
+
+
+def _object_length(answer: urllib3.BaseHTTPResponse) -> int | None:
+    """Return the length of the body; None when the store does not state it, and the body marks its own end.
+
+    Raises S3Problem when the response is not an S3 object: the page of a proxy has no ETag.
+    """
+    if "ETag" not in answer.headers:
+        raise S3Problem(OUTAGE, "the response does not come from an S3 server: an object without an ETag")
+    length = answer.headers.get("Content-Length", "")
+    if length.isdecimal() and "Content-Encoding" not in answer.headers:
+        return int(length)
+    if "chunked" not in answer.headers.get("Transfer-Encoding", "") and not length:
+        raise S3Problem.retryable("the response does not say where it ends")
+    return None

@@ -1,0 +1,194 @@
+"""Exchanges a token in a file for temporary S3 keys (AssumeRoleWithWebIdentity), and renews them before they expire.
+
+minio's provider makes the request and reads the answer. It is sent through our pool, only to the named endpoint, and with
+the token in the body: proxies write URLs into their logs. No message has the token, or a text of the server.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC
+from pathlib import Path
+from typing import Any
+from xml.etree.ElementTree import ParseError
+
+import urllib3
+from minio.credentials.providers import WebIdentityProvider
+
+from cinderbank.config import ENDPOINT_PATTERN, ROLE_PATTERN
+from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec
+from cinderbank.stores.s3.errors import S3Problem, problem_of_answer, problem_of_exception
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location, connections
+from cinderbank.text_files import read_text
+
+log = logging.getLogger(__name__)
+
+SESSION_SECONDS = 3600
+"""The longest session that every role of AWS allows."""
+RETRY_SECONDS = 30.0
+"""The least time between two renewals of keys that still work."""
+MOST_BYTES = 64 << 10
+"""Of a token, and of an answer."""
+_PASSING = ("IDPCommunicationError",)
+
+
+@dataclass(frozen=True, slots=True)
+class WebIdentity:
+    """A role, and how to assume it. It holds no secret."""
+
+    role_arn: str
+    token_file: str
+    """Read for each exchange, as the token is renewed, too."""
+    sts_endpoint: str
+    session_name: str = "cinderbank"
+    """Appears in the audit log of the store."""
+    trusts_as_store: bool = False
+    """True: the certificate of the STS is checked as that of the store. Never where the store is chosen by somebody who
+    does not own the token."""
+
+    def __post_init__(self) -> None:
+        """Raises InvalidSpec, without the value: it may be a misplaced secret."""
+        if not re.fullmatch(ROLE_PATTERN, self.role_arn):
+            raise InvalidSpec("web identity: the role must be an ARN, such as arn:aws:iam::123456789012:role/backups")
+        if not re.fullmatch(ENDPOINT_PATTERN, self.sts_endpoint):
+            raise InvalidSpec("web identity: the STS endpoint must be a URL, such as https://sts.amazonaws.com")
+
+    @property
+    def source(self) -> str:
+        """For messages."""
+        return f"role {self.role_arn}"
+
+
+class AssumedKeys:
+    """`renewal.Keys` of a role. They are renewed after half of their life; while that fails, they serve to its end."""
+
+    def __init__(self, identity: WebIdentity, store: S3Location, clock: Callable[[], float] = time.time) -> None:
+        """Sends no request. Raises InvalidSpec as `connections` does."""
+        self._identity = identity
+        self._clock = clock
+        sts = S3Location(identity.sts_endpoint, "")
+        if identity.trusts_as_store:
+            sts = S3Location(
+                identity.sts_endpoint,
+                "",
+                ca_file=store.ca_file,
+                insecure_skip_tls_verify=store.insecure_skip_tls_verify,
+            )
+        self._pool = connections(sts)
+        self._lock = threading.Lock()
+        self._keys: S3Credentials | None = None
+        self._worked: S3Credentials | None = None
+        self._renews_at = self._expires_at = 0.0
+
+    def current(self) -> S3Credentials:
+        keys = self._valid()
+        if keys is None:
+            with self._lock:
+                return self._valid() or self._exchange()
+        # One thread renews; the others go on with the keys that they have.
+        if self._clock() >= self._renews_at and self._lock.acquire(blocking=False):
+            try:
+                self._renews_at = self._clock() + RETRY_SECONDS
+                return self._exchange()
+            except (S3Problem, CinderbankError) as error:
+                why = error.text if isinstance(error, S3Problem) else error.message
+                log.warning("the keys of %s are not renewed yet: %s", self._identity.source, why)
+            finally:
+                self._lock.release()
+        return keys
+
+    def _valid(self) -> S3Credentials | None:
+        return self._keys if self._clock() < self._expires_at else None
+
+    def worked(self, keys: S3Credentials) -> None:
+        if keys is self._keys:
+            self._worked = keys
+
+    def renew(self, refused: S3Credentials, *, is_certain: bool) -> bool:
+        with self._lock:
+            # If the store has never accepted them, it will not accept the next ones of the same STS.
+            if is_certain and refused is self._keys and refused is self._worked:
+                self._keys = None
+            return self._valid() is not refused
+
+    def close(self) -> None:
+        self._pool.clear()
+
+    def _exchange(self) -> S3Credentials:
+        identity, token = self._identity, self._token()
+        # A new provider each time: one keeps its keys until 10 seconds before their end.
+        provider = WebIdentityProvider(
+            jwt_provider_func=lambda: {"access_token": token},
+            sts_endpoint=identity.sts_endpoint,
+            duration_seconds=SESSION_SECONDS,
+            role_arn=identity.role_arn,
+            role_session_name=identity.session_name,
+            http_client=_AsForm(self._pool, identity),
+        )
+        try:
+            found = provider.retrieve()
+            keys = S3Credentials(found.access_key, found.secret_key, found.session_token, identity.source)
+        except (ValueError, ParseError, InvalidSpec):
+            raise S3Problem.retryable(f"the answer of the STS {identity.sts_endpoint} has no keys") from None
+        now = self._clock()
+        life = found.expiration.replace(tzinfo=UTC).timestamp() - now if found.expiration else SESSION_SECONDS
+        # With a wrong clock here, new keys may look expired. The store decides that.
+        life = min(max(life, 2 * RETRY_SECONDS), SESSION_SECONDS)
+        self._keys, self._renews_at, self._expires_at = keys, now + life / 2, now + life
+        return keys
+
+    def _token(self) -> str:
+        path = self._identity.token_file
+        try:
+            token = read_text(Path(path), MOST_BYTES).strip()
+        except OSError as error:
+            why = f"cannot be read: {error.strerror}"
+        except InvalidSpec:
+            why = "is not a short text"
+        else:
+            if token and not re.search(r"\s", token):
+                return token
+            why = "must have one token, and nothing else"
+        raise _refused(f"the token file {path} for {self._identity.source} {why}")
+
+
+class _AsForm(urllib3.PoolManager):
+    """What the provider takes for its pool. It raises S3Problem or AuthRefused in place of an error response."""
+
+    def __init__(self, pool: urllib3.PoolManager, identity: WebIdentity) -> None:
+        super().__init__()
+        self._pool = pool
+        self._identity = identity
+
+    def urlopen(self, method: str, url: str, redirect: bool = True, **kw: Any) -> urllib3.BaseHTTPResponse:  # type: ignore[override]
+        endpoint, _, form = url.partition("?")
+        sts, headers = f"the STS {endpoint}", {"Content-Type": "application/x-www-form-urlencoded"}
+        try:
+            with self._pool.urlopen(
+                method, endpoint, body=form, headers=headers, redirect=False, preload_content=False
+            ) as answer:
+                status, body = answer.status, answer.read(MOST_BYTES)
+        except (urllib3.exceptions.HTTPError, OSError) as error:
+            problem = problem_of_exception(error)
+            assert problem is not None
+            problem.text = f"{sts}: {problem.text.partition('; name a Secret')[0]}"  # caSecretRef is for the store
+            raise problem from None
+        if status == 200:
+            return urllib3.HTTPResponse(body, status=status)
+        problem = problem_of_answer(status, body)
+        detail = f"{problem.code}, HTTP {status}" if problem.code else f"HTTP {status}"
+        if problem.try_again or problem.code in _PASSING:
+            raise S3Problem.retryable(f"{sts} gives no keys ({detail})")
+        raise _refused(
+            f"{sts} refused {self._identity.source} ({detail}); the role must exist, and trust the issuer, the audience"
+            f" and the subject of the token in {self._identity.token_file}"
+        )
+
+
+def _refused(message: str) -> AuthRefused:
+    return AuthRefused(message, reason="BankCredentialsRefused")

@@ -1,0 +1,1 @@
+"""Imports a disk image, a block device or a stream as a backup."""

@@ -1,0 +1,113 @@
+"""Stores a disk that is no Cinder volume as an ordinary backup: all steps of `bank.data.commit`, in one process."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from uuid import UUID, uuid5
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.data.heartbeats import heartbeats
+from cinderbank.bank.data.patching import geometry_for
+from cinderbank.bank.data.writer import sweep_journal
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import Manifest, SourceHash
+from cinderbank.bank.layout import SealKey
+from cinderbank.bank.metadata import state
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import BackupId, VolumeId
+from cinderbank.lineage import IMPORTER_TAG
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.transfer.backup import keep_first
+from cinderbank.transfer.device import device_limits
+from cinderbank.transfer.disk_import.image_formats import format_of_content
+from cinderbank.transfer.disk_import.local_disk import LocalDisk
+from cinderbank.transfer.image_reader import cut
+from cinderbank.transfer.pipeline import Attempt
+from cinderbank.transfer.progress import ProgressMeter
+
+log = logging.getLogger(__name__)
+
+_NAMESPACE = UUID("b1f0c7a4-52d3-4e8b-9a66-0d7c3e5f2a19")
+"""Of the ids of imported volumes. With another one, no import would continue those of an earlier release."""
+
+
+@dataclass(frozen=True, slots=True)
+class Import:
+    """What the user says about a disk."""
+
+    owner: str
+    name: str
+    description: str = ""
+    bootable: bool = False
+    image_properties: Mapping[str, str] = field(default_factory=dict)
+    tags: Mapping[str, str] = field(default_factory=dict)
+    is_incremental: bool = True
+
+    @property
+    def volume_id(self) -> VolumeId:
+        """The same for the same owner and name. It has version 5, so it is never that of a Cinder volume."""
+        return VolumeId(str(uuid5(uuid5(_NAMESPACE, self.owner), self.name)))
+
+
+def run_import(asked: Import, disk: LocalDisk, bank: StoredBank, backup_id: BackupId, meter: ProgressMeter) -> Manifest:
+    """Write and commit the backup, and return its manifest. After any failure or interruption before the commit, what
+    was written is discarded. Raises what the disk and the bank raise."""
+    key = SealKey(bank.site, backup_id, asked.volume_id)
+    try:
+        bank.open_session(*key, incremental=asked.is_incremental)
+        with heartbeats(partial(bank.heartbeat, backup_id)):
+            manifest = _write(_description(asked, disk.size_bytes, key, bank), disk, bank, meter)
+        sweep_journal(bank.store, key.session)
+        bank.seal(*key)
+    except BaseException:
+        _close_session(bank, key)
+        raise
+    return manifest
+
+
+def _write(about: BackupDescription, disk: LocalDisk, bank: StoredBank, meter: ProgressMeter) -> Manifest:
+    geometry = geometry_for(Geometry(about.size_bytes), has_patches=bank.has_patches)
+    intent = state.read_intent(bank.store, about.site, about.backup_id)
+    source, limits = (about.volume_id, None, None), device_limits(geometry.chunk_bytes)
+    attempt = Attempt(bank, about, source, 1, intent, geometry, bank.writing_keys(), meter, limits, None)
+    first = bytearray()
+    attempt.store(cut(keep_first(disk.extents, first), geometry))
+    return attempt.finish(SourceHash(), None, None, format_of_content(first))
+
+
+def _close_session(bank: StoredBank, key: SealKey) -> None:
+    """Discard the session, or complete its commit if it has a seal already."""
+    try:
+        if state.is_sealed_ok(bank.store, key):
+            bank.seal(*key)
+            log.warning("backup %s was committed before that", key.backup_id)
+            return
+        while not bank.discard(*key.session):
+            pass
+    except CinderbankError as error:
+        log.warning("session %s is left to `cinderbank bank gc --run`: %s", key.backup_id, error.message)
+
+
+def _description(asked: Import, size_bytes: int, key: SealKey, bank: StoredBank) -> BackupDescription:
+    return BackupDescription(
+        backup_id=key.backup_id,
+        volume_id=key.volume_id,
+        site=key.site,
+        size_bytes=size_bytes,
+        backup_name=f"import-{key.backup_id.lower()}",
+        description=asked.description,
+        snapshot_at=bank.now(),
+        content_hash="",  # computed when the index is complete
+        volume_name=asked.name,
+        volume_description="",
+        volume_type="",
+        availability_zone="",
+        bootable=asked.bootable,
+        volume_metadata={},
+        image_metadata=dict(asked.image_properties),
+        tags={**asked.tags, IMPORTER_TAG: asked.owner},
+        stored_bytes=0,
+    )

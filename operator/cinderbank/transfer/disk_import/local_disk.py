@@ -1,0 +1,216 @@
+"""Reads the input of an import as extents: a file, a block device, a stream, or the disk in a container image."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import select
+import stat
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from typing import NamedTuple
+
+from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
+from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec
+from cinderbank.facts import MIB
+from cinderbank.transfer.disk_import.image_formats import (
+    HEAD_BYTES,
+    RAW,
+    VHD_FOOTER_BYTES,
+    require_format,
+    require_self_contained,
+)
+from cinderbank.transfer.disk_import.qemu import open_container
+from cinderbank.transfer.image_reader import Extent
+
+STDIN = "-"
+READ_BYTES = DEFAULT_CHUNK_BYTES
+"""Reads are aligned to this, so that a chunk is not copied."""
+
+
+class LocalDisk(NamedTuple):
+    size_bytes: int
+    extents: Iterator[Extent]
+    """Raises OSError, DataCorrupt (ImageUnreadable, InputSizeMismatch) or Conflict (InputChanged), also after the last one."""
+    is_in_use: bool = False
+    """True for a block device that is mounted, or that the kernel or a program holds exclusively."""
+
+
+@contextmanager
+def open_disk(path: str, stated_format: str | None, stated_bytes: int | None) -> Iterator[LocalDisk]:
+    """Open the input, and check what can be checked before it is read. Raises InvalidSpec, DataCorrupt, OSError."""
+    name = "standard input" if path == STDIN else path
+    with ExitStack() as stack:
+        descriptor = os.dup(0) if path == STDIN else os.open(path, os.O_RDONLY | os.O_NOCTTY)
+        stack.callback(os.close, descriptor)
+        file = _File(name, descriptor)
+        if stat.S_ISDIR(file.mode) or os.isatty(descriptor):
+            what = "a directory" if stat.S_ISDIR(file.mode) else "a terminal"
+            raise InvalidSpec(f"{name} is {what}; give a disk image, a block device, or a pipe")
+        if path == STDIN or not (stat.S_ISREG(file.mode) or stat.S_ISBLK(file.mode)):
+            yield _stream(file, stated_format, stated_bytes)
+            return
+        is_in_use = stat.S_ISBLK(file.mode) and not _claim(stack, path)
+        size_bytes, extents = _seekable(stack, file, stated_format)
+        if not size_bytes:
+            raise InvalidSpec(f"{name} is empty; there is nothing to import")
+        if stated_bytes not in (None, size_bytes):
+            raise InvalidSpec(f"--size is {stated_bytes} bytes, but {name} has {size_bytes}; leave it out for a file")
+        yield LocalDisk(size_bytes, extents, is_in_use)
+
+
+def _claim(stack: ExitStack, path: str) -> bool:
+    """Keep a block device from being mounted. Returns False if it is in use already."""
+    try:
+        stack.callback(os.close, os.open(path, os.O_RDONLY | os.O_EXCL))
+    except OSError as error:
+        if error.errno != errno.EBUSY:
+            raise
+        return False
+    return True
+
+
+class _File:
+    """An open input. Its errors have its name."""
+
+    def __init__(self, name: str, descriptor: int) -> None:
+        self.name, self.descriptor = name, descriptor
+        self.mode = os.fstat(descriptor).st_mode
+
+    @contextmanager
+    def _named_errors(self) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            raise OSError(error.errno, error.strerror, self.name) from error
+
+    def version(self) -> tuple[int, int]:
+        """The size, and the time of the last write. A block device has no such time."""
+        with self._named_errors():
+            written_ns = os.fstat(self.descriptor).st_mtime_ns if stat.S_ISREG(self.mode) else 0
+            return os.lseek(self.descriptor, 0, os.SEEK_END), written_ns
+
+    def read_at(self, offset: int, length: int) -> bytes:
+        """Returns fewer bytes only at the end of the file."""
+        data = b""
+        with self._named_errors():
+            while len(data) < length and (more := os.pread(self.descriptor, length - len(data), offset + len(data))):
+                data += more
+        return data
+
+    def read_next(self, length: int) -> memoryview:
+        """Returns fewer bytes only at the end of the stream."""
+        buffer, filled = memoryview(bytearray(length)), 0
+        with self._named_errors():
+            while filled < length:
+                try:
+                    count = os.readv(self.descriptor, [buffer[filled:]])
+                except BlockingIOError:  # another process has made the shared pipe non-blocking
+                    select.select([self.descriptor], [], [])
+                    continue
+                if not count:
+                    break
+                filled += count
+        return buffer[:filled]
+
+    def data_ranges(self, size_bytes: int) -> Iterator[tuple[int, int]]:
+        """Yield start and end of each range that is not a hole. Where holes cannot be found, all is data."""
+        end = 0
+        while end < size_bytes:
+            try:
+                start = os.lseek(self.descriptor, end, os.SEEK_DATA)
+                following = os.lseek(self.descriptor, start, os.SEEK_HOLE)
+            except OSError as error:
+                if error.errno == errno.ENXIO:  # only a hole follows
+                    return
+                start = following = end
+            if not end <= start < following:
+                start, following = end, size_bytes
+            end = min(following, size_bytes)
+            yield start, end
+
+
+def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> tuple[int, Iterator[Extent]]:
+    version = file.version()
+    file_bytes = version[0]
+
+    def peek(offset: int, length: int) -> bytes:
+        return file.read_at(offset, length) if 0 <= offset < file_bytes else b""
+
+    def unchanged(extents: Iterable[Extent]) -> Iterator[Extent]:
+        try:
+            for extent in extents:
+                require_unchanged()
+                yield extent
+        except DataCorrupt:
+            require_unchanged()
+            raise
+        require_unchanged()
+
+    def require_unchanged() -> None:
+        if file.version() != version:
+            raise Conflict(
+                f"{file.name} has changed while it was read, so no backup was made. Stop what writes to it, or import"
+                " a snapshot",
+                reason="InputChanged",
+            )
+
+    def read(offset: int, length: int) -> bytes:
+        if len(data := file.read_at(offset, length)) < length:
+            raise _wrong_size(f"{file.name} ends after {offset + len(data)} bytes, but its size is {file_bytes}")
+        return data
+
+    require_format(file.name, stated_format, peek(0, HEAD_BYTES), peek(file_bytes - VHD_FOOTER_BYTES, VHD_FOOTER_BYTES))
+    if stated_format is None or stated_format == RAW:
+        return file_bytes, unchanged(_extents(file.data_ranges(file_bytes), read))
+    require_self_contained(file.name, stated_format, peek)
+    is_device = stat.S_ISBLK(file.mode)
+    disk = stack.enter_context(open_container(file.name, file.descriptor, stated_format, is_device=is_device))
+    return disk.size_bytes, unchanged(_extents(disk.data_ranges(), disk.read))
+
+
+def _extents(ranges: Iterable[tuple[int, int]], read: Callable[[int, int], bytes]) -> Iterator[Extent]:
+    for start, end in ranges:
+        offset = start
+        while offset < end:
+            length = min(end - offset, READ_BYTES - offset % READ_BYTES)
+            yield Extent(offset, read(offset, length))
+            offset += length
+
+
+def _stream(file: _File, stated_format: str | None, size_bytes: int | None) -> LocalDisk:
+    if stated_format not in (None, RAW):
+        raise InvalidSpec(
+            f"a {stated_format} image cannot be read from a stream ({file.name}); give the name of a file"
+        )
+    if size_bytes is None:
+        raise InvalidSpec(f"{file.name} is a stream: give its exact length with --size, for example --size 20GiB")
+    with suppress(OSError):  # it may be no pipe
+        fcntl.fcntl(file.descriptor, fcntl.F_SETPIPE_SZ, MIB)
+    head = file.read_next(READ_BYTES)
+    require_format(file.name, stated_format, bytes(head[:HEAD_BYTES]), is_stream=True)
+
+    def ended_after(count: int) -> DataCorrupt:
+        return _wrong_size(f"{file.name} has ended after {count} of the {size_bytes} bytes of --size")
+
+    if len(head) < min(size_bytes, READ_BYTES):  # before a bank is created
+        raise ended_after(len(head))
+
+    def extents(data: memoryview) -> Iterator[Extent]:
+        offset, tail = 0, b""
+        while data:
+            if offset + len(data) > size_bytes:
+                raise _wrong_size(f"{file.name} has more than the {size_bytes} bytes of --size")
+            yield Extent(offset, data)
+            offset, tail = offset + len(data), (tail + data[-VHD_FOOTER_BYTES:])[-VHD_FOOTER_BYTES:]
+            data = file.read_next(READ_BYTES)
+        if offset < size_bytes:
+            raise ended_after(offset)
+        require_format(file.name, stated_format, b"", tail, is_stream=True)
+
+    return LocalDisk(size_bytes, extents(head))
+
+
+def _wrong_size(what: str) -> DataCorrupt:
+    return DataCorrupt(f"{what}, so no backup was made", reason="InputSizeMismatch")

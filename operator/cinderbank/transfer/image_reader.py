@@ -1,0 +1,426 @@
+"""Reads the Glance image of a volume, raw or VDI, and cuts it into chunks."""
+
+from __future__ import annotations
+
+import hashlib
+import struct
+import sys
+import threading
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from itertools import chain
+from queue import SimpleQueue
+from types import TracebackType
+from typing import NamedTuple, Protocol, TypeVar
+
+import numpy as np
+
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import SourceHash
+from cinderbank.bank.store.interface import Buffer
+from cinderbank.errors import DataCorrupt, Forbidden, SourceGone, Unavailable, Unsupported
+from cinderbank.facts import ImageFacts
+from cinderbank.ports.cloud import ImageData
+
+# Extents: the pieces of a volume that the image readers produce.
+
+
+class Extent(NamedTuple):
+    """A piece of a volume: `data` starts at byte `offset`.
+
+    Extents come in ascending order and never overlap. The gaps between them, before the first and after the last are
+    zeros that need not be transferred.
+    """
+
+    offset: int
+    data: Buffer
+
+
+# Cuts extents of a volume into whole chunks and runs of holes.
+
+
+@dataclass(frozen=True, slots=True)
+class Chunk:
+    """A chunk with its bytes, which may still be all zeros."""
+
+    index: int
+    plain: Buffer
+
+
+@dataclass(frozen=True, slots=True)
+class Holes:
+    """`count` chunks from `first` on that no extent covers: they are all zeros."""
+
+    first: int
+    count: int
+
+
+def cut(extents: Iterable[Extent], geometry: Geometry) -> Iterator[Chunk | Holes]:
+    """Yield every chunk of the volume exactly once, in order. A hole costs no work, whatever its length.
+
+    A chunk within one extent is a view of it. Any other chunk is assembled in memory that the kernel provides as zeros,
+    so parts without an extent are neither written nor resident. Raises DataCorrupt when extents overlap, go back, or
+    reach beyond the end of the volume.
+    """
+    step, index, filled = geometry.chunk_bytes, 0, 0
+    buffer: bytearray | None = None
+    for extent in extents:
+        offset, data = extent
+        if offset < index * step + filled or offset + len(data) > geometry.size_bytes:
+            raise DataCorrupt(
+                f"{len(data)} bytes at {offset} do not follow {index * step + filled} in a volume of "
+                f"{geometry.size_bytes} bytes"
+            )
+        rest = memoryview(data)
+        while rest:
+            number, start = divmod(offset, step)
+            if buffer is not None and number > index:
+                yield _put_together(buffer, index, geometry)
+                buffer, index, filled = None, index + 1, 0
+            if number > index:
+                yield Holes(index, number - index)
+                index = number
+            length = geometry.chunk_length(index)
+            piece = rest[: length - start]
+            rest, offset = rest[len(piece) :], offset + len(piece)
+            if len(piece) == length:
+                yield Chunk(index, piece)
+                index += 1
+                continue
+            if buffer is None:
+                buffer = bytearray(step)
+            # Assigning to a slice of the bytearray itself would copy `piece` first.
+            with memoryview(buffer) as view:
+                view[start : start + len(piece)] = piece
+            filled = start + len(piece)
+            if filled == length:
+                yield _put_together(buffer, index, geometry)
+                buffer, index, filled = None, index + 1, 0
+    if buffer is not None:
+        yield _put_together(buffer, index, geometry)
+        index += 1
+    if index < geometry.chunk_count:
+        yield Holes(index, geometry.chunk_count - index)
+
+
+def _put_together(buffer: bytearray, index: int, geometry: Geometry) -> Chunk:
+    return Chunk(index, memoryview(buffer)[: geometry.chunk_length(index)])
+
+
+def raw_extents(blocks: Iterable[bytes], size_bytes: int) -> Iterator[Extent]:
+    """Yield the bytes of a raw image as extents. Raises DataCorrupt when there are fewer or more than `size_bytes`."""
+    total = 0
+    for block in blocks:
+        if total + len(block) > size_bytes:
+            raise DataCorrupt(f"the image has more than the expected {size_bytes} bytes")
+        yield Extent(total, block)
+        total += len(block)
+    if total != size_bytes:
+        raise DataCorrupt(f"the image ended after {total} of {size_bytes} bytes")
+
+
+# Computes the hash that Glance states for an image. It covers the transferred bytes in their order: raw blocks, or a
+# VDI or qcow2 file.
+
+AnyBuffer = TypeVar("AnyBuffer", bytes, Buffer)
+
+WAITING_BYTES = 8 << 20
+"""The maximum number of bytes that wait to be hashed (and one block, however large)."""
+
+
+class ImageHash:
+    """Hashes the bytes of an image with the algorithm that Glance used. NOT thread-safe. Does nothing when Glance
+    states no hash, or one with an unknown algorithm."""
+
+    def __init__(self, image: ImageFacts) -> None:
+        self._image = image
+        self._theirs = None
+        if image.hash_value:
+            with suppress(ValueError):
+                found = hashlib.new((image.hash_algo or "").lower(), usedforsecurity=False)
+                # Algorithms without a fixed length (shake_128) return 0.
+                self._theirs = found if found.digest_size else None
+
+    def update(self, block: Buffer) -> None:
+        if self._theirs is not None:
+            self._theirs.update(block)
+
+    def compare(self) -> SourceHash:
+        """Return the hash that Glance states, and whether the bytes match it. Raises DataCorrupt when they do not. An
+        image without a hash, or with an unknown algorithm, is recorded as not verified."""
+        image = self._image
+        if image.hash_value is None or self._theirs is None:
+            return SourceHash(image.hash_algo, image.hash_value, verified=False)
+        found = self._theirs.hexdigest()
+        if found != image.hash_value.lower():
+            raise DataCorrupt(
+                f"image {image.id}: {image.hash_algo} of the bytes read is {found[:16]}..., Glance "
+                f"says {image.hash_value[:16]}...; the image changed or was damaged on the way"
+            )
+        return SourceHash(image.hash_algo, image.hash_value, verified=True)
+
+
+class _Hash(Protocol):
+    """An ImageHash, or a hash of hashlib."""
+
+    def update(self, block: Buffer, /) -> None: ...
+
+
+class HashThread:
+    """Hashes blocks in a thread of its own, in order: SHA-512 is slower than everything else in the thread that
+    transfers the bytes. The hash is complete when the `with` block was left without an error."""
+
+    def __init__(self, hashes: _Hash) -> None:
+        self._hashes = hashes
+        self._blocks: SimpleQueue[Buffer | None] = SimpleQueue()
+        self._changed = threading.Condition()
+        self._waiting_bytes = 0
+        self._failure: BaseException | None = None
+        self._thread = threading.Thread(target=self._work, name="image-hash", daemon=True)
+
+    def __enter__(self) -> HashThread:
+        self._thread.start()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._blocks.put(None)
+        self._thread.join()
+        if error is None and self._failure is not None:
+            raise self._failure
+
+    def through(self, blocks: Iterable[AnyBuffer]) -> Iterator[AnyBuffer]:
+        """Yield the same blocks, and hash each of them."""
+        for block in blocks:
+            self.update(block)
+            yield block
+
+    def update(self, block: Buffer) -> None:
+        """Hash `block` after the earlier ones; it MUST NOT be changed. Blocks while WAITING_BYTES are waiting."""
+        with self._changed:
+            while self._waiting_bytes >= WAITING_BYTES:
+                self._changed.wait()
+            self._waiting_bytes += len(block)
+        self._blocks.put(block)
+
+    def _work(self) -> None:
+        while (block := self._blocks.get()) is not None:
+            try:
+                if self._failure is None:
+                    self._hashes.update(block)
+            # The error must reach the caller's thread, and that must not wait for room for ever.
+            except BaseException as error:  # noqa: BLE001
+                self._failure = error
+            length = len(block)
+            del block  # not kept while the next one is waited for
+            with self._changed:
+                self._waiting_bytes -= length
+                self._changed.notify_all()
+
+
+# Reads a VDI image as extents of the volume. Cinder creates VDI images without compression, and their only table comes
+# first.
+#
+# The layout is that of QEMU (block/vdi.c, which Cinder uses): a header of 512 bytes, a map with one number for each MiB
+# of the disk, then the MiBs that are not all zeros, in the order in which they were written.
+# docs/adr/0008-vdi-for-backups.md explains the choice of this format.
+
+VDI_HEADER_BYTES = 512
+VDI_BLOCK_BYTES = 1 << 20
+VDI_SIGNATURE = 0xBEDA107F
+VDI_VERSION = 0x0001_0001
+UNALLOCATED, DISCARDED = 0xFFFF_FFFF, 0xFFFF_FFFE
+"""Values in the map; both mean zeros."""
+
+VDI_HEADER = struct.Struct("<64sIIIII256sIIIIIIIQIIII16s16s16s16s")
+_DYNAMIC, _STATIC = 1, 2
+_NO_UUID = bytes(16)
+
+
+def decode_vdi(blocks: Iterable[Buffer], image_bytes: int, size_bytes: int) -> Iterator[Extent]:
+    """Yield the extents of a volume of `size_bytes`, from a VDI image of `image_bytes` whose bytes are `blocks`.
+
+    They are ascending and never overlap; the gaps are zeros. Data are slices of the blocks, which MUST NOT be changed
+    while they are used. After the iteration the stream was read to its end, and its length was checked.
+
+    Raises DataCorrupt (ImageSizeMismatch right after the header; ImageCorrupt), Unsupported (ImageUnsupported, also
+    when the MiBs are not in the order of the volume, as `qemu-img convert` writes them), and what `blocks` raises.
+    Memory: a few copies of the map, with 4 bytes for each MiB of the volume.
+    """
+    stream = _counted(blocks, image_bytes)
+    held = _read_until(stream, bytearray(), VDI_HEADER_BYTES)
+    map_offset, data_offset, block_count = _parse(held, image_bytes, size_bytes)
+    map_end = map_offset + block_count * 4
+    held = _read_until(stream, held, map_end)
+    table = memoryview(held)[map_offset:map_end]
+    numbers, offsets = _read_map(table, data_offset, image_bytes)
+    if not bool(np.all(offsets[1:] > offsets[:-1])):
+        raise _unsupported("its data in another order than the volume")
+    mibs = zip(numbers.tolist(), offsets.tolist(), strict=True)
+    yield from _extents(chain((held,), stream), mibs, size_bytes)
+
+
+def _counted(blocks: Iterable[Buffer], total_bytes: int) -> Iterator[Buffer]:
+    """Yield the blocks that are not empty. Raises DataCorrupt when they have fewer or more bytes than `total_bytes`."""
+    come = 0
+    for block in blocks:
+        come += len(block)
+        if come > total_bytes:
+            raise _corrupt(f"it has more than the expected {total_bytes} bytes")
+        if len(block):
+            yield block
+    if come < total_bytes:
+        raise _corrupt(f"it ended after {come} of {total_bytes} bytes")
+
+
+def _read_until(blocks: Iterator[Buffer], held: bytearray, length: int) -> bytearray:
+    while len(held) < length and (block := next(blocks, None)) is not None:
+        held += block
+    return held
+
+
+def _extents(blocks: Iterable[Buffer], mibs: Iterator[tuple[int, int]], size_bytes: int) -> Iterator[Extent]:
+    """Yield the data of these MiBs. `mibs` has the number of each in the volume, and its offset in the image,
+    ascending."""
+    none = 0, sys.maxsize
+    number, start = next(mibs, none)
+    position = 0
+    for block in blocks:
+        rest = memoryview(block)
+        while start < position + len(rest):
+            skipped = max(0, start - position)
+            piece = rest[skipped : start + VDI_BLOCK_BYTES - position]
+            offset = number * VDI_BLOCK_BYTES + position + skipped - start
+            # The image contains the last block completely, even when the disk ends within it.
+            if kept := piece[: max(0, size_bytes - offset)]:
+                yield Extent(offset, kept)
+            rest, position = rest[skipped + len(piece) :], position + skipped + len(piece)
+            if position < start + VDI_BLOCK_BYTES:
+                break
+            number, start = next(mibs, none)
+        position += len(rest)
+
+
+def _parse(head: Buffer, image_bytes: int, size_bytes: int) -> tuple[int, int, int]:
+    """Parse the header. Returns the offsets of map and data, and the number of blocks; all are checked against the
+    sizes of image and volume."""
+    if len(head) < VDI_HEADER.size:
+        raise _corrupt("its header is cut off")
+    fields = VDI_HEADER.unpack_from(head)
+    _, signature, version, _, kind, _, _, map_offset, data_offset = fields[:9]
+    _, _, _, sector_bytes, _, disk_bytes, block_bytes, extra_bytes, block_count, _ = fields[9:19]
+    _, _, link, parent = fields[19:]
+    if signature != VDI_SIGNATURE:
+        raise _corrupt("it does not start with a VDI header")
+    if version != VDI_VERSION:
+        raise _unsupported(f"version {version:#x}")
+    if disk_bytes != size_bytes:
+        raise DataCorrupt(
+            f"the image unpacks to {disk_bytes} bytes, its volume has {size_bytes}. The volume probably "
+            "holds a disk image (qcow2, vmdk, ...) as its content, and Cinder has unpacked it while it "
+            "uploaded: the image is not the volume, and is not backed up",
+            reason="ImageSizeMismatch",
+        )
+    if kind not in (_DYNAMIC, _STATIC):
+        raise _unsupported(f"type {kind}")
+    if link != _NO_UUID or parent != _NO_UUID:
+        raise _unsupported("a parent image")
+    if (block_bytes, extra_bytes, sector_bytes) != (VDI_BLOCK_BYTES, 0, 512):
+        raise _unsupported(f"blocks of {block_bytes} and {extra_bytes} bytes, sectors of {sector_bytes}")
+    if block_count != -(-size_bytes // VDI_BLOCK_BYTES):
+        raise _corrupt(f"it has {block_count} blocks for {size_bytes} bytes")
+    if not VDI_HEADER_BYTES <= map_offset <= data_offset - block_count * 4 or data_offset > image_bytes:
+        raise _corrupt(f"its map at {map_offset} and its data at {data_offset} overlap or exceed the image")
+    return map_offset, data_offset, block_count
+
+
+Numbers = np.ndarray[tuple[int], np.dtype[np.int64]]
+
+
+def _read_map(table: Buffer, data_offset: int, image_bytes: int) -> tuple[Numbers, Numbers]:
+    """Return the numbers of the blocks that have data, ascending, and their offsets in the image, which are
+    distinct."""
+    entries = np.frombuffer(table, dtype="<u4").astype(np.int64)
+    numbers = np.flatnonzero(entries < DISCARDED)
+    places = entries[numbers]
+    there = (image_bytes - data_offset) // VDI_BLOCK_BYTES
+    if len(places) and (places.max() >= there or len(np.unique(places)) != len(places)):
+        raise _corrupt("its map names a block twice, or one that does not exist")
+    return numbers, data_offset + places * VDI_BLOCK_BYTES
+
+
+def _corrupt(message: str) -> DataCorrupt:
+    return DataCorrupt(f"vdi: {message}; the image is damaged", reason="ImageCorrupt")
+
+
+def _unsupported(feature: str) -> Unsupported:
+    return Unsupported(
+        f"vdi: the image has {feature}, which is not supported; use `transport: Raw`", reason="ImageUnsupported"
+    )
+
+
+# Combines the above: reads an image from Glance as extents of the volume, and hashes it.
+
+TRANSPORTS = {"raw": "Raw", "vdi": "Vdi"}
+"""The transport by the image's disk_format in Glance."""
+
+
+class ImageSource:
+    """The Glance image of a volume of `size_bytes`."""
+
+    def __init__(self, glance: ImageData, image: ImageFacts, size_bytes: int) -> None:
+        """Check that the image is active, in format raw or vdi, and (raw) has exactly the size of the volume. Raises
+        Unavailable, SourceGone, Forbidden, Unsupported, DataCorrupt (ImageSizeMismatch)."""
+        _require_active(image)
+        self._glance = glance
+        self._image = image
+        self._size_bytes = size_bytes
+        self.hash = ImageHash(image)
+        """To be compared after the `with` block of `extents`."""
+        self._image_bytes = _checked_size(image, size_bytes)
+        self.transport = TRANSPORTS[image.disk_format]
+
+    @contextmanager
+    def extents(self, block_bytes: int) -> Iterator[Iterator[Extent]]:
+        """Yield the extents of the volume, in order; those of a raw image are blocks of `block_bytes`. Call it once.
+
+        Exhausting them reads the image to its end. Raises DataCorrupt when the image is longer or shorter than
+        expected, belongs to another volume (ImageSizeMismatch, before the first extent) or is damaged (ImageCorrupt);
+        Unsupported (ImageUnsupported); and what Glance raises.
+        """
+        with (
+            self._glance.download(self._image.id, self._image_bytes, block_bytes) as blocks,
+            HashThread(self.hash) as hasher,
+        ):
+            sent = hasher.through(blocks)
+            if self.transport == "Vdi":
+                yield decode_vdi(sent, self._image_bytes, self._size_bytes)
+            else:
+                yield raw_extents(sent, self._size_bytes)
+
+
+def _checked_size(image: ImageFacts, size_bytes: int) -> int:
+    if image.disk_format not in TRANSPORTS:
+        raise Unsupported(f"image {image.id} is {image.disk_format or 'of no format'}, neither raw nor vdi")
+    if image.size_bytes is None:
+        raise DataCorrupt(f"image {image.id} is active and Glance does not say its size")
+    if image.disk_format == "raw" and image.size_bytes != size_bytes:
+        raise DataCorrupt(
+            f"image {image.id} has {image.size_bytes} bytes, its volume {size_bytes}. The volume "
+            "probably holds a disk image (qcow2, vmdk, ...) as its content, and Cinder has unpacked "
+            "it while it uploaded: the image is not the volume, and is not backed up",
+            reason="ImageSizeMismatch",
+        )
+    return image.size_bytes
+
+
+def _require_active(image: ImageFacts) -> None:
+    """Raise unless the image can be read."""
+    if image.status in ("deleted", "pending_delete", "killed"):
+        raise SourceGone(f"image {image.id} is {image.status}")
+    if image.status == "deactivated":
+        raise Forbidden(f"image {image.id} is deactivated; an administrator can reactivate it")
+    if image.status != "active":
+        raise Unavailable(f"image {image.id} is {image.status}, not active yet")

@@ -1,0 +1,120 @@
+"""Decides what is proven of each backup, and of each night of a volume. Pure functions.
+
+A mark is "good", "partly" or "bad", and empty if nothing is known. It needs an object that says so, of that very backup.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from cinderbank.api.bank_check import CheckLevel
+from cinderbank.api.view import BankCheck, VolumeRestore
+from cinderbank.ui.object_cache import Item, unix_time
+
+DAY_SECONDS = 86400
+PROOFS = ("consistent", "checked", "drilled")
+
+_Backup = Mapping[str, Any]
+"""A row of the list of backups."""
+_WORTH = {"bad": -1, "": 0, "partly": 1, "good": 2}
+_OF_LEVEL = {CheckLevel.FULL: "good", CheckLevel.SAMPLE: "partly", CheckLevel.EXISTENCE: "partly"}
+"""Level Manifest looks at no chunk, so it proves nothing about the data."""
+
+
+class _Check(NamedTuple):
+    started_at: float
+    backup_id: str
+    """Empty for the whole bank."""
+    mark: str
+    """For each backup that was in the bank at its start."""
+    damaged: frozenset[tuple[str, str]]
+    """Sites and ids."""
+    is_cut: bool
+    """True if it has found more damaged backups than it names."""
+
+
+class Proofs:
+    """What BankChecks and drills have found."""
+
+    def __init__(self, checks: Iterable[Item] = (), restores: Iterable[Item] = ()) -> None:
+        self._checks: dict[tuple[str, str], list[_Check]] = defaultdict(list)
+        for namespace, bank, check in sorted(_completed(checks), key=lambda each: each[2].started_at):
+            self._checks[namespace, bank].append(check)
+        self._drills: dict[tuple[str, ...], str] = {}
+        for item in restores:
+            drill = VolumeRestore(item.raw)
+            resolved, is_equal = drill.status.resolved, drill.holds("Verified")
+            if drill.spec.drill and resolved and is_equal is not None:
+                key = item.namespace, resolved.bank_name, resolved.site, resolved.backup_id
+                self._drills[key] = "good" if is_equal and self._drills.get(key) != "bad" else "bad"
+
+    def of(self, backup: _Backup) -> dict[str, str]:
+        """Returns a mark for each of PROOFS. A backup that cannot be used has only the bad ones."""
+        marks = {
+            "consistent": {True: "good", False: "bad", None: ""}[backup["consistent"]],
+            "checked": self._checked(backup),
+            "drilled": self._drills.get((backup["namespace"], backup["bank"], backup["site"], backup["backupID"]), ""),
+        }
+        return {name: "" if backup["fault"] and mark != "bad" else mark for name, mark in marks.items()}
+
+    def _checked(self, backup: _Backup) -> str:
+        mark = ""
+        for check in self._checks.get((backup["namespace"], backup["bank"]), ()):
+            if (backup["site"], backup["backupID"]) in check.damaged:
+                mark = "bad"
+            elif check.backup_id in ("", backup["backupID"]) and 0 < backup["inBankAt"] < check.started_at:
+                # Only a check that reads everything takes back what an earlier one has found.
+                mark = check.mark if check.mark == "good" else mark or check.mark
+                mark = "" if check.is_cut and mark != "bad" else mark
+        return mark
+
+
+def _completed(checks: Iterable[Item]) -> Iterator[tuple[str, str, _Check]]:
+    """A check that is not Intact names only some of its findings, so it proves nothing about the other backups."""
+    for item in (each for each in checks if each.phase == "Completed"):
+        check = BankCheck(item.raw)
+        damaged = frozenset((it.site, it.backup_id) for it in check.status.damaged or () if it.outcome == "damaged")
+        mark = _OF_LEVEL.get(check.spec.level, "") if check.holds("Intact") else ""
+        is_cut = bool(check.status.progress and check.status.progress.damaged > len(damaged))
+        yield (
+            item.namespace,
+            item.bank,
+            _Check(unix_time(check.status.started_time), item.backup_id, mark, damaged, is_cut),
+        )
+
+
+def nights_of(
+    backups: Iterable[_Backup], attempts: Iterable[tuple[float, str]], proofs: Proofs, noon: float, count: int
+) -> list[dict[str, Any]]:
+    """Returns `count` nights, from noon to noon; the last one begins at `noon`. `attempts` has the time of each backup
+    that is "running" or has "failed"."""
+    first = noon - (count - 1) * DAY_SECONDS
+    made, tried = defaultdict[float, list[_Backup]](list), defaultdict[float, set[str]](set)
+    for backup in backups:
+        made[(backup["time"] - first) // DAY_SECONDS].append(backup)
+    for time, state in attempts:
+        tried[(time - first) // DAY_SECONDS].add(state)
+    return [{"from": first + at * DAY_SECONDS, **_night(made[at], tried[at], proofs)} for at in range(count)]
+
+
+def _night(backups: Sequence[_Backup], tried: set[str], proofs: Proofs) -> dict[str, Any]:
+    """The good marks are all of one backup, so that several do not add up to one that does not exist. A bad mark of any
+    backup is shown."""
+    marks = [proofs.of(each) for each in backups]
+    best = max(marks, key=lambda each: sum(map(_WORTH.__getitem__, each.values())), default=dict.fromkeys(PROOFS, ""))
+    usable = sum(not each["fault"] for each in backups)
+    if "failed" in tried or usable < len(backups):
+        made = "partly" if usable else "bad"
+    else:
+        made = "good" if usable else "running" if tried else ""
+    # A copy in another bank has the id of its backup.
+    stored = {each["backupID"]: each["storedBytes"] for each in backups[::-1] if each["storedBytes"] is not None}
+    is_known = stored and len(stored) == len({each["backupID"] for each in backups})
+    return {
+        "made": made,
+        **{name: "bad" if any(each[name] == "bad" for each in marks) else best[name] for name in PROOFS},
+        "backups": len({each["backupID"] for each in backups if not each["fault"]}),
+        "storedBytes": sum(stored.values()) if is_known else None,
+    }

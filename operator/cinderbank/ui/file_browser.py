@@ -1,0 +1,177 @@
+"""What the page can ask about the files of a backup. Each part of a path travels as base64, beside its text for people."""
+
+from __future__ import annotations
+
+import base64
+import secrets
+import threading
+from collections.abc import Callable, Generator
+from contextlib import closing
+from typing import Annotated
+
+from pydantic import Field
+
+from cinderbank.bank import layout
+from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone, Unsupported
+from cinderbank.file_restore.archive import as_tar, shown
+from cinderbank.file_restore.filesystems import File, Volume, top_name
+from cinderbank.kube.objects import Raw
+from cinderbank.model import ApiModel, ObjectName
+from cinderbank.ui.appliance import Machine, NotYet
+from cinderbank.ui.downloads import Download, Downloads
+
+ROWS = 100
+WAIT_SECONDS = 1.0
+"""Then the page is told to ask again: a browser has only six connections for all its requests."""
+
+
+class Source(ApiModel):
+    """A backup in one bank."""
+
+    namespace: ObjectName
+    bank: ObjectName
+    site: str
+    backup_id: str
+
+
+class _Visit(ApiModel):
+    visit: str
+
+
+class _Place(_Visit):
+    file_system: str | None = None
+    path: tuple[str, ...] = ()
+    start: Annotated[int, Field(ge=0)] = 0
+
+    def raw_path(self) -> bytes:
+        """Raises InvalidSpec."""
+        try:
+            parts = [base64.b64decode(each, validate=True) for each in self.path]
+        except ValueError:
+            raise InvalidSpec("request.path: each name must be base64") from None
+        for each in parts:
+            if each in (b"", b".", b"..") or b"/" in each or b"\0" in each:
+                raise InvalidSpec(f"request.path: '{shown(each)}' is no name of a file")
+        return b"/" + b"/".join(parts)
+
+
+class _Ticket(ApiModel):
+    ticket: str
+
+
+class Browsing:
+    """Each method takes the JSON of a request. It raises InvalidSpec, SourceGone, and what Volume and its start raise. The
+    answer `waiting` means that the same request is to be sent again. Thread-safe."""
+
+    def __init__(self, machine: Machine[Source, Volume], downloads: Downloads) -> None:
+        self._machine, self._downloads = machine, downloads
+        self._lock = threading.Lock()
+        self._visit: tuple[str, Source] | None = None
+
+    def open_files(self, request: object) -> Raw:
+        """Begins a visit, and ends the one before: two tabs must not take the machine from each other in turns."""
+        source, visit = Source.read(request, "request"), secrets.token_hex(16)
+        if not (layout.is_backup_id(source.backup_id) and layout.is_site(source.site)):
+            raise InvalidSpec(f"request: site {source.site!r} and id {source.backup_id!r} cannot be those of a backup")
+        with self._lock:
+            self._visit = visit, source
+            self._machine.choose(source)
+        return {"visit": visit}
+
+    def close_files(self, request: object) -> Raw:
+        """A running download goes on to its end."""
+        visit = _Visit.read(request, "request").visit
+        with self._lock:
+            if self._visit and self._visit[0] == visit:
+                self._visit = None
+                self._machine.choose(None)
+        return {}
+
+    def list_files(self, request: object) -> Raw:
+        """Returns a part of a folder. If its file system cannot be read, the answer still names the others."""
+        place = _Place.read(request, "request")
+        path = place.raw_path()
+
+        def listing(_: Source, volume: Volume) -> Raw:
+            systems = [
+                {"name": each.name, "type": each.type, "label": each.label, "sizeBytes": each.size_bytes}
+                for each in volume.file_systems
+                if each.type not in ("", "swap", "LVM2_member")
+            ]
+            try:
+                mounted = volume.mount(place.file_system)
+            except (DataCorrupt, Unsupported) as error:
+                return {"fileSystems": systems, "fileSystem": place.file_system, "refusal": error.message}
+            try:
+                folder, names = volume.names(path.rstrip(b"/") + b"/")
+            except SourceGone as error:
+                if error.reason != "FileNotFound":
+                    raise
+                raise SourceGone(f"{shown(path)} leads to no folder of this file system") from None
+            start = max(0, min(place.start, (len(names) - 1) // ROWS * ROWS))
+            return {
+                "fileSystems": systems,
+                "fileSystem": mounted.name,
+                "caveat": mounted.caveat,
+                "path": [_name(each) for each in folder.split(b"/") if each],
+                "total": len(names),
+                "start": start,
+                "size": ROWS,
+                "rows": [_row(each) for each in volume.files(folder, names[start : start + ROWS])],
+            }
+
+        return self._with_volume(place, listing)
+
+    def download(self, request: object) -> Raw:
+        """Returns the ticket for the bytes of a file, or for a tar archive of a folder."""
+        place = _Place.read(request, "request")
+        path = place.raw_path()
+
+        def ticket(source: Source, volume: Volume) -> Raw:
+            system = volume.mount(place.file_system).name
+            real, file = volume.find(path)
+            top, is_folder = top_name(real, source.backup_id), file.kind == "folder"
+            if file.kind not in ("file", "folder"):
+                raise Unsupported(f"{shown(real)} has no content of its own; download the folder that holds it")
+
+            def pieces() -> Generator[bytes, None, None]:
+                with self._machine.lent(source, None) as lent:
+                    lent.mount(system)
+                    members = (each for each in lent.members(real, file, top))
+                    with closing(members):  # before the next request gets the machine
+                        yield from as_tar(members) if is_folder else (it for each in members for it in each.content)
+
+            download = Download(top + b".tar", None, pieces) if is_folder else Download(top, file.size_bytes, pieces)
+            return {"ticket": self._downloads.issue(download), "sizeBytes": download.size_bytes}
+
+        return self._with_volume(place, ticket)
+
+    def downloaded(self, request: object) -> Raw:
+        """Says how far a download is, or why it has failed."""
+        return self._downloads.outcome(_Ticket.read(request, "request").ticket)
+
+    def _with_volume(self, place: _Place, work: Callable[[Source, Volume], Raw]) -> Raw:
+        with self._lock:
+            if self._visit is None or self._visit[0] != place.visit:
+                raise SourceGone("these files were closed, or others were opened since; open them again")
+            source = self._visit[1]
+            self._machine.wake(source)
+        try:
+            with self._machine.lent(source, WAIT_SECONDS) as volume:
+                return work(source, volume)
+        except NotYet as why:
+            return {"waiting": why.reason}
+
+
+def _name(raw: bytes) -> Raw:
+    return {"name": shown(raw), "base64": base64.b64encode(raw).decode()}
+
+
+def _row(file: File) -> Raw:
+    return {
+        **_name(file.name),
+        "kind": file.kind,
+        "sizeBytes": file.size_bytes,
+        "time": file.modified_ns // 10**9,
+        "target": None if file.target is None else shown(file.target),
+    }

@@ -1,0 +1,310 @@
+"""Keeps a summary of each of our objects in memory, and follows their changes with one watch for each kind.
+
+So the page never waits for the API server, and still shows the last known state while the API server is away.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+from typing import NamedTuple
+
+from cinderbank import lineage
+from cinderbank.api.kinds import PLURALS
+from cinderbank.api.run_status import ClaimStatus, RunStatus, SourceVolume
+from cinderbank.api.view import (
+    BackupBank,
+    BankCheck,
+    Ours,
+    RecoveryPoint,
+    Task,
+    VolumeBackup,
+    VolumeRestore,
+    or_empty,
+    time_of,
+    typed,
+)
+from cinderbank.api.volume_backup import ClaimSource
+from cinderbank.backup.sets import CONSISTENT_TAG
+from cinderbank.bank.catalog.selector import Point, lean
+from cinderbank.client.advice import problems
+from cinderbank.client.catalog.from_cluster import claim_in, point_of
+from cinderbank.client.cluster import NOT_INSTALLED, Cluster
+from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
+from cinderbank.kube.objects import Raw
+from cinderbank.kube.paths import collection_path
+from cinderbank.kube.summaries import child_of
+from cinderbank.policy.volume_selection import POLICY_LABEL
+
+WATCH_SECONDS = 10
+"""Watches are short, because only their end shows that a silent API server is still there."""
+RETRY_SECONDS = 2
+FORBIDDEN_RETRY_SECONDS = 15
+FIRST_ITEMS = 50
+"""They are read by themselves at the start: a whole page of each kind takes seconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class Item:
+    """The summary of one object. Times are Unix times. What the object does not say is empty or 0."""
+
+    kind: str
+    namespace: str
+    name: str
+    phase: str
+    ready: bool
+    reason: str
+    created_at: float
+    ended_at: float
+    snapshot_at: float
+    volume_id: str
+    volume_name: str
+    size_gib: int
+    bank: str
+    site: str
+    backup_id: str
+    policy: str
+    raw: Raw | None
+    """The whole object. None for a good backup or RecoveryPoint: there are thousands of these."""
+    claim: str = ""
+    point: Point | None = None
+    """The backup that it shows."""
+    run: str = ""
+    """What the backups of one run have in common."""
+    consistent: bool | None = None
+    """None for a backup without hooks."""
+    stored_bytes: int | None = None
+    """What the backup has added to the bank."""
+    locked_until: float = 0
+
+
+def unix_time(value: object) -> float:
+    """Takes a time or its text; returns 0 for anything else."""
+    found = value if isinstance(value, datetime) else time_of(value)
+    return found.timestamp() if found else 0
+
+
+def item_of(raw: Raw) -> Item:
+    raw["metadata"].pop("managedFields", None)
+    found = typed(raw)
+    metadata, ready = found.metadata, found.condition("Ready")
+    phase = found.status.phase if isinstance(found, Task) else None
+    is_backup = isinstance(found, VolumeBackup | RecoveryPoint)
+    is_good = is_backup and ready.status == "True" and not problems(raw)
+    point = point_of(raw) if is_backup else None
+    return Item(
+        kind=raw["kind"],
+        namespace=metadata.namespace,
+        name=metadata.name,
+        phase="Deleting" if found.is_deleting else str(phase or "Pending"),
+        ready=ready.status == "True",
+        reason=ready.reason or "Pending",
+        created_at=unix_time(metadata.creation_timestamp),
+        **_subject_of(found)._asdict(),
+        raw=None if is_good else raw,
+        claim=claim_in(raw),
+        point=point and lean(point),
+        run=(point and lineage.run_of(point.tags, point.backup_name)) or "",
+    )
+
+
+class _Subject(NamedTuple):
+    """The fields of an Item that each kind keeps in another place."""
+
+    ended_at: float = 0
+    snapshot_at: float = 0
+    volume_id: str = ""
+    volume_name: str = ""
+    size_gib: int = 0
+    bank: str = ""
+    site: str = ""
+    backup_id: str = ""
+    policy: str = ""
+    consistent: bool | None = None
+    stored_bytes: int | None = None
+    locked_until: float = 0
+
+
+def _subject_of(found: Ours) -> _Subject:
+    match found:
+        case VolumeBackup():
+            return _of_backup(found)
+        case VolumeRestore():
+            of_run, claim = _of_run(found.status), found.spec.target.persistent_volume_claim
+            return of_run._replace(volume_name=of_run.volume_name or (claim.name if claim else ""))
+        case RecoveryPoint(spec=spec, status=status):
+            return _Subject(
+                snapshot_at=unix_time(status.snapshot_time),
+                volume_id=spec.volume_id,
+                volume_name=status.volume_name or "",
+                size_gib=status.size_gib or 0,
+                bank=spec.bank_ref.name,
+                site=spec.site,
+                backup_id=spec.backup_id,
+                consistent={"true": True, "false": False}.get(status.tags.get(CONSISTENT_TAG, "")),
+                stored_bytes=status.stored_bytes,
+                locked_until=unix_time(status.locked_until),
+            )
+        case BankCheck():
+            ended_at = unix_time(found.status.completed_time)
+            return _Subject(ended_at, bank=found.spec.bank_ref.name, backup_id=found.spec.backup_id or "")
+        case BackupBank():
+            return _Subject(site=found.spec.site)
+    return _Subject()
+
+
+def _of_run(status: RunStatus) -> _Subject:
+    source = or_empty(status.source, SourceVolume)
+    return _Subject(
+        ended_at=unix_time(status.completed_at),
+        snapshot_at=unix_time(status.snapshot_taken_at),
+        volume_id=source.id,
+        volume_name=or_empty(status.claim, ClaimStatus).name or source.name,
+        size_gib=source.size_gib,
+        site=status.site or "",
+        backup_id=status.backup_id or "",
+    )
+
+
+def _of_backup(backup: VolumeBackup) -> _Subject:
+    """Its spec and its policy name the volume before its status does."""
+    found, wanted, child = _of_run(backup.status), backup.spec.source, child_of(backup.raw)
+    name = found.volume_name or backup.volume_name or or_empty(wanted.persistent_volume_claim, ClaimSource).name
+    return found._replace(
+        snapshot_at=child.point_at.timestamp() if child else found.snapshot_at,
+        volume_id=found.volume_id or (child.volume_id if child else ""),
+        volume_name=name,
+        bank=backup.spec.bank_ref.name,
+        policy=backup.metadata.labels[POLICY_LABEL] if child else "",
+        consistent=backup.holds("Consistent"),
+        stored_bytes=progress.bytes_stored if (progress := backup.status.progress) else None,
+        locked_until=unix_time(backup.status.locked_until),
+    )
+
+
+class Collection:
+    """The objects of one kind. One thread runs `follow`; others may read the attributes, and copy `items`."""
+
+    def __init__(self, cluster: Cluster, kind: str, *, everywhere: bool) -> None:
+        self._cluster = cluster
+        self._wants_everywhere = everywhere
+        self.kind = kind
+        self.everywhere = everywhere
+        self.items: dict[str, Item] = {}
+        self.changes = 0
+        self.current_at = 0.0
+        """When the items were last known to be current; 0 before the first complete list."""
+        self.error: Exception | None = None
+
+    def follow(self) -> None:
+        """Lists and watches until the process ends."""
+        while True:
+            try:
+                self._watch(self._list_what_is_allowed())
+            except Forbidden as error:
+                self.error, self.items = error, {}
+                self.changes += 1
+                time.sleep(FORBIDDEN_RETRY_SECONDS)
+            except Exception as error:  # noqa: BLE001 - the page must say that it is outdated, whatever the cause
+                self.error = error
+            time.sleep(RETRY_SECONDS)
+
+    def _list_what_is_allowed(self) -> str:
+        if self._wants_everywhere:
+            with suppress(Forbidden):
+                return self._list(everywhere=True)
+        self.everywhere = False
+        return self._list(everywhere=False)
+
+    def _path(self, everywhere: bool) -> str:
+        return collection_path(self.kind, None if everywhere else self._cluster.namespace)
+
+    def _list(self, *, everywhere: bool) -> str:
+        """Returns the resourceVersion of the list. The first list is visible while it grows, later ones when whole."""
+        if not self.current_at and (first := self._cluster.api.get(f"{self._path(everywhere)}?limit={FIRST_ITEMS}")):
+            self.items = {raw["metadata"]["uid"]: item_of(raw) for raw in first["items"]}
+            self.changes += 1
+        found: dict[str, Item] = {}
+        for page in self._cluster.api.pages(self._path(everywhere)):
+            found.update({raw["metadata"]["uid"]: item_of(raw) for raw in page["items"]})
+            if not self.current_at or not page["metadata"].get("continue"):
+                self.items, self.everywhere, self.error = found, everywhere, None
+                self.changes += 1
+        self.current_at = time.time()
+        return str(page["metadata"]["resourceVersion"])
+
+    def _watch(self, version: str) -> None:
+        """Returns when a new list is needed."""
+        try:
+            while True:
+                next_at = time.monotonic() + RETRY_SECONDS  # a proxy may end each watch at once
+                for change, raw in self._cluster.api.watch(self._path(self.everywhere), version, WATCH_SECONDS):
+                    version = raw["metadata"]["resourceVersion"]
+                    if change == "DELETED":
+                        self.items.pop(raw["metadata"]["uid"], None)
+                    elif change != "BOOKMARK":
+                        self.items[raw["metadata"]["uid"]] = item_of(raw)
+                    self.changes += 1
+                self.current_at = time.time()
+                time.sleep(max(0, next_at - time.monotonic()))
+        except SourceGone:  # the version is too old
+            return
+        except Forbidden:  # a user who may only list
+            time.sleep(FORBIDDEN_RETRY_SECONDS)
+
+
+class Mirror:
+    """All our kinds. With `everywhere` in all namespaces, if the user may list them there. Thread-safe."""
+
+    def __init__(self, cluster: Cluster, *, everywhere: bool) -> None:
+        self._cluster = cluster
+        self._collections = [Collection(cluster, kind, everywhere=everywhere) for kind in PLURALS]
+        for each in self._collections:
+            threading.Thread(target=each.follow, name=each.kind, daemon=True).start()
+
+    @property
+    def changes(self) -> int:
+        return sum(each.changes for each in self._collections)
+
+    def items(self) -> list[Item]:
+        return [item for each in self._collections for item in each.items.copy().values()]
+
+    def state(self) -> Raw:
+        """Says how complete and how current the items are."""
+        allowed = [each for each in self._collections if not isinstance(each.error, Forbidden)]
+        failing = [(each.current_at, error) for each in allowed if (error := each.error)]
+        everywhere = any(each.everywhere for each in allowed)
+        return {
+            "server": self._cluster.api.address,
+            "namespace": None if everywhere else self._cluster.namespace,
+            "complete": bool(allowed) and all(each.current_at for each in allowed),
+            "loading": not failing and not all(each.current_at for each in allowed),
+            "objects": sum(len(each.items) for each in allowed),
+            "outage": _outage(failing[0][1]) if failing else None,
+            "currentAt": min((since for since, _ in failing), default=None),
+            "forbidden": list(self._missing_rights(allowed, everywhere)),
+        }
+
+    def _missing_rights(self, allowed: list[Collection], everywhere: bool) -> Iterator[str]:
+        namespace = self._cluster.namespace
+        if kinds := ", ".join(PLURALS[each.kind] for each in self._collections if each not in allowed):
+            yield (
+                f"You may not list {kinds} in namespace {namespace}, so this page is incomplete. Ask for the"
+                " ClusterRole `cinderbank-view` there, or run `cinderbank ui --namespace NAME`."
+            )
+        if everywhere and (kinds := ", ".join(PLURALS[each.kind] for each in allowed if not each.everywhere)):
+            yield f"You may list {kinds} only in namespace {namespace}, so this page is incomplete."
+
+
+def _outage(error: Exception) -> dict[str, str]:
+    if isinstance(error, SourceGone) and error.status_code == 404:
+        return {"title": "The cluster does not know our kinds.", "detail": NOT_INSTALLED}
+    if isinstance(error, AuthRefused):
+        detail = "Log in to the cluster, then start `cinderbank ui` again."
+        return {"title": "The API server refuses your credentials.", "detail": detail}
+    detail = error.message if isinstance(error, CinderbankError) else type(error).__name__
+    return {"title": "The API server cannot be read.", "detail": detail}
