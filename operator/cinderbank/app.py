@@ -22,10 +22,10 @@ from cinderbank.controllers.bank.copies import CopyReconciler
 from cinderbank.controllers.bank.reconciler import BankReconciler, CheckReconciler
 from cinderbank.controllers.context.clients import Banks, Clouds, Context, DeviceSettings
 from cinderbank.controllers.context.iam_roles import AllowedRoles
-from cinderbank.controllers.context.orphans import LeftInCloud
-from cinderbank.controllers.context.restore_index import ClaimRestores
+from cinderbank.controllers.context.orphans import OrphanCleaner
+from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.controllers.context.set_index import SetIndex
-from cinderbank.controllers.error_status import FailingTicks
+from cinderbank.controllers.error_status import ErrorReporter
 from cinderbank.controllers.policy.reconciler import PolicyReconciler
 from cinderbank.controllers.pvc.populator import CLAIM_LIST, Populator
 from cinderbank.controllers.runs.devices import delete_device
@@ -55,10 +55,10 @@ from cinderbank.kube.objects import (
 from cinderbank.kube.pvc.watch import ClaimWatches
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter, WriteLimit
 from cinderbank.kube.watch import Informer, Resync
-from cinderbank.kube.work_queue import Turns, Work, Workers, WorkQueue, reconcile
+from cinderbank.kube.work_queue import RunQueue, Work, Workers, WorkQueue, reconcile
 from cinderbank.logs import configure_logs, redact
 from cinderbank.metrics import Gauges, Metrics
-from cinderbank.openstack.rate_limit import Budget
+from cinderbank.openstack.rate_limit import RateLimiter
 from cinderbank.process import SystemClock, UlidMint, private_folder
 
 log = logging.getLogger(__name__)
@@ -150,7 +150,7 @@ class Operator:
             VOLUME_RESTORE: self._runs[VOLUME_RESTORE].reconcile,
             BANK_CHECK: CheckReconciler(self._context).reconcile,
         }
-        self._failing = FailingTicks(self._context)
+        self._failing = ErrorReporter(self._context)
         self._works: dict[str, Work] = {
             VOLUME_BACKUP_POLICY: PolicyReconciler(self._context).reconcile,  # it reports its failures itself
             **{kind: partial(self._failing.run, work) for kind, work in works.items()},
@@ -371,7 +371,7 @@ class Operator:
         as_pods = runner == "kubernetes" or (runner == "auto" and is_in_pod())
         transfer_slots = settings.max_concurrent_transfers or TRANSFERS_AT_ONCE[as_pods]
         secrets = self._secrets = KubeSecrets(api, self._on_secret)
-        budget = Budget(
+        budget = RateLimiter(
             settings.cloud_requests_per_second, lambda outcome: metrics.cloud_requests.labels(outcome).inc()
         )
         transfers = self._runner(api, TRANSFER, transfer_slots, as_pods)
@@ -404,12 +404,12 @@ class Operator:
             identities=UlidMint(clock),
             transfer_slots=transfer_slots,
             retry_seconds=settings.blocked_retry_seconds,
-            left=LeftInCloud(api, own_namespace(), events, clock, clouds.projects, metrics.left_in_cloud.set),
-            turns=Turns(transfer_slots, self._queue.wake),
+            left=OrphanCleaner(api, own_namespace(), events, clock, clouds.projects, metrics.left_in_cloud.set),
+            turns=RunQueue(transfer_slots, self._queue.wake),
             sets=SetIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
             csi_auth_urls=settings.csi_auth_urls,
             devices=DeviceSettings(settings.devices and as_pods, own_namespace(), settings.cross_az_attach),
-            claim_restores=ClaimRestores(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
+            claim_restores=RestoreIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
             started_at=clock.now(),
         )
 

@@ -67,7 +67,7 @@ CSI_CLAIM_NAME = "csi.storage.k8s.io/pvc/name"
 CSI_PERSISTENT_VOLUME = "csi.storage.k8s.io/pv/name"
 
 
-class Maker(NamedTuple):
+class BackupOrigin(NamedTuple):
     """Who has made a backup, as far as it records that."""
 
     namespace: str = ""
@@ -75,9 +75,9 @@ class Maker(NamedTuple):
     project: str = ""
 
 
-def maker_of(tags: Mapping[str, str]) -> Maker:
+def maker_of(tags: Mapping[str, str]) -> BackupOrigin:
     found = tags.get(OBJECT_TAG, "").partition("/")[0], tags.get(NAMESPACE_UID_TAG, ""), tags.get(PROJECT_TAG, "")
-    return Maker(*(sys.intern(each[:64]) for each in found))
+    return BackupOrigin(*(sys.intern(each[:64]) for each in found))
 
 
 def owner_of(tags: Mapping[str, str]) -> str:

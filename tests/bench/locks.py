@@ -25,7 +25,7 @@ from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.bank.format.index import MOST_WIDE_PART_ENTRIES, Geometry
 from cinderbank.bank.metadata import state
 from cinderbank.bank.object_lock.locks import Lock, both_copies, index_parts, named_objects, shared_versions
-from cinderbank.bank.store.interface import side_by_side
+from cinderbank.bank.store.interface import run_parallel
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.facts import BackupId
 from cinderbank.process import SystemClock, UlidMint
@@ -186,6 +186,6 @@ def require_locked(store: S3Store, keys: Set[str], until: datetime) -> None:
         if found is None or found.until < until:
             raise ValueError(f"{key} has the lock {found}, but its backup claims one until {until}")
 
-    with closing(side_by_side((partial(require, key) for key in keys), 8)) as asked:
+    with closing(run_parallel((partial(require, key) for key in keys), 8)) as asked:
         for each in asked:
             each.result()

@@ -18,7 +18,7 @@ from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReco
 from cinderbank.errors import Unavailable
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.work_queue import Turns, WorkQueue
+from cinderbank.kube.work_queue import RunQueue, WorkQueue
 from cinderbank.runs.quota_reservations import Reservations
 from cinderbank.runs.reconcile import tick
 from cinderbank.runs.state import Phase, Transport
@@ -67,7 +67,7 @@ class Project(House):
 
     def restart(self):
         context, self.queue = self.context, WorkQueue(clock=lambda: self.clock.now().timestamp())
-        context.transfer_slots, context.turns = self.slots, Turns(self.slots, self.queue.wake)
+        context.transfer_slots, context.turns = self.slots, RunQueue(self.slots, self.queue.wake)
         context.sets = SetIndex(self.queue.add)
         self.of = {VOLUME_BACKUP: BackupReconciler(context), VOLUME_RESTORE: RestoreReconciler(context)}
         for key in reversed(self.keys):

@@ -20,7 +20,7 @@ from cinderbank.errors import OutcomeUnknown, OverQuota, Unavailable
 from cinderbank.facts import QuotaLeft
 from cinderbank.kube.objects import VOLUME_BACKUP, Key, Raw, key_of
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.work_queue import Turns, WorkQueue, reconcile
+from cinderbank.kube.work_queue import RunQueue, WorkQueue, reconcile
 from cinderbank.lineage import OBJECT_TAG
 from cinderbank.policy.volume_selection import RUN_LABEL
 from tests.crash.simulation import every
@@ -94,7 +94,7 @@ class Shop(House):
     def restart(self) -> None:
         super().restart()
         self.queue = WorkQueue[Key](clock=lambda: self.clock.now().timestamp())
-        self.context.turns, self.context.sets = Turns(1, self.queue.wake), SetIndex(self.queue.add)
+        self.context.turns, self.context.sets = RunQueue(1, self.queue.wake), SetIndex(self.queue.add)
         self.watch: list[tuple[datetime, Raw]] = []
         for key in self.keys:
             self.see(key)

@@ -7,11 +7,11 @@ from typing import Any
 
 from cinderbank.cache import Cache
 from cinderbank.controllers.context.clients import Context, DeviceSettings
-from cinderbank.controllers.context.owner_cache import Surveys
-from cinderbank.controllers.context.restore_index import ClaimRestores
+from cinderbank.controllers.context.owner_cache import OwnerCache
+from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.kube.inventory import Inventory
 from cinderbank.kube.objects import Raw
-from cinderbank.kube.work_queue import Turns
+from cinderbank.kube.work_queue import RunQueue
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 
@@ -34,13 +34,13 @@ class FakeContext(Context):
             "inventory": Inventory(),
             "clock": FakeClock(),
             "transfer_slots": 1,
-            "turns": Turns(1, lambda key: None),
+            "turns": RunQueue(1, lambda key: None),
             "retry_seconds": 60.0,
             "csi_auth_urls": (),
             "devices": DeviceSettings(),
-            "surveys": Surveys(),
+            "surveys": OwnerCache(),
             "makers": Cache(1000),
-            "claim_restores": ClaimRestores(),
+            "claim_restores": RestoreIndex(),
         }
         super().__init__(**usual | {name: given[name] for name in given.keys() & names})
         for name in given.keys() - names:

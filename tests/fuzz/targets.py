@@ -20,7 +20,7 @@ from cinderbank.bank.format.chunk import HASH_BYTES, MAX_CHUNK_BYTES, Envelope, 
 from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey
 from cinderbank.bank.format.index import Entry, Geometry, Named, StoredObject
 from cinderbank.bank.format.patch import decode_pack, patched
-from cinderbank.bank.format.records import BankHeader, Intent, Seal, Tomb
+from cinderbank.bank.format.records import BankHeader, Intent, Seal, Tombstone
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.metadata.damage_reports import Damage, Ranges, Report
@@ -239,7 +239,7 @@ def _without_sum(body: bytes) -> bytes:
 # Marks: the first byte says which.
 
 _MARKS: tuple[Callable[[bytes, str], object], ...] = (
-    BankHeader.parse, Intent.parse, Seal.parse, Tomb.parse, WrappedKey.parse,
+    BankHeader.parse, Intent.parse, Seal.parse, Tombstone.parse, WrappedKey.parse,
 )  # fmt: skip
 
 
@@ -253,7 +253,7 @@ def _mark_samples() -> tuple[bytes, ...]:
     store = _bank(encrypted=True)
     intent = Intent(VOLUME)
     store.objects[layout.intent(SITE, BACKUP)] = intent.dump()
-    store.objects[layout.tomb(SITE, BACKUP)] = Tomb(VOLUME).dump()
+    store.objects[layout.tomb(SITE, BACKUP)] = Tombstone(VOLUME).dump()
     return tuple(
         bytes([number]) + body
         for name, number in prefixes.items()

@@ -11,7 +11,7 @@ import pytest
 from cinderbank.api.recovery_point import point_name
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.format.records import Tombstone
 from cinderbank.facts import PointKey
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
@@ -182,7 +182,7 @@ def test_gone_from_the_bank_is_gone_here(
     site: Site, home: Namespace, operator: OperatorProcess, store: S3Store
 ) -> None:
     synced(home, recoveryPoints=6)
-    store.put(layout.tomb(OTHER_SITE, numbered_id(1)), Tomb(VOLUME).dump())
+    store.put(layout.tomb(OTHER_SITE, numbered_id(1)), Tombstone(VOLUME).dump())
     synced(home, recoveryPoints=5)
     assert point_name("main", numbered(1, OTHER_SITE)) not in points(home)
     home.apply(a_bank(site, home, maxEntries=0))

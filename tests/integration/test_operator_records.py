@@ -14,7 +14,7 @@ import pytest
 from kubernetes.client import ApiClient, Configuration
 
 from cinderbank.api.volume_backup import VolumeBackupStatus
-from cinderbank.controllers.context.orphans import LeftInCloud
+from cinderbank.controllers.context.orphans import OrphanCleaner
 from cinderbank.errors import Conflict, SourceGone, Unavailable
 from cinderbank.facts import BackupId, Condition
 from cinderbank.kube.client import KubeApi, KubeSecrets
@@ -259,7 +259,7 @@ def test_what_a_deleted_namespace_left_is_remembered_until_it_is_gone(site: Site
     clock = FakeClock(datetime.now(UTC))
     cloud = FakeCloud(clock, Faults())
     projects = {"p-1": (FakeCinder(cloud), FakeGlance(cloud))}
-    left = LeftInCloud(
+    left = OrphanCleaner(
         api, OPERATOR_NAMESPACE, KubeEvents(api, "test"), clock, lambda: projects, lambda number: None
     )  # fmt: skip
     uid = str(uuid.uuid4())

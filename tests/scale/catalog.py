@@ -22,9 +22,9 @@ from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.format.records import Tombstone
 from cinderbank.bank.store.interface import Listed
-from cinderbank.controllers.bank.recovery_points import Catalogue
+from cinderbank.controllers.bank.recovery_points import CatalogSync
 from cinderbank.kube.client import KubeApi, connect
 from cinderbank.kube.objects import BACKUP_BANK, Key
 from cinderbank.process import SystemClock
@@ -91,7 +91,7 @@ class Run:
             write_if_worth_it=self.write,
             say=lambda *said, **more: print("Event:", *said[1:]),
         )
-        self.catalogue = Catalogue(context)
+        self.catalogue = CatalogSync(context)
 
     def write(self, raw: dict[str, Any], status: dict[str, Any]) -> None:
         self.status = BackupBankStatus.read(status, "status")
@@ -149,7 +149,7 @@ def measure(
         told("first sync", entries, run, store)
         told("sync, nothing new", entries, run, store)
         newest = numbered(options.backups - 1, f"site-{(options.backups - 1) % options.sites}")
-        store.put(layout.tomb(newest.site, newest.backup_id), Tomb(newest.volume_id).dump())
+        store.put(layout.tomb(newest.site, newest.backup_id), Tombstone(newest.volume_id).dump())
         told("sync, one deleted", entries, run, store)
         store.delete_many([layout.tomb(newest.site, newest.backup_id)])
         started = time.monotonic()

@@ -22,7 +22,7 @@ from cinderbank.facts import JobFailed  # noqa: E402
 from cinderbank.kube.client import connect_as_user  # noqa: E402
 from cinderbank.kube.paths import object_path  # noqa: E402
 from cinderbank.ui.lists import lists_of  # noqa: E402
-from cinderbank.ui.mutations import Deeds  # noqa: E402
+from cinderbank.ui.mutations import Mutations  # noqa: E402
 from cinderbank.ui.object_cache import item_of  # noqa: E402
 from tests.life.cluster import copied  # noqa: E402
 from tests.life.memo import remember_results  # noqa: E402
@@ -47,7 +47,7 @@ class Page:
         self.site.cloud.quotas[""]["volumes"] = 100
         self.lacks, self.loses_answer = None, False
         self._answer, self.kube.answer = self.kube.answer, self.answer
-        self.deeds = Deeds(Cluster(*connect_as_user(None, None)), self.lists)
+        self.deeds = Mutations(Cluster(*connect_as_user(None, None)), self.lists)
         for text in ("first", "second", "live"):
             for disk in self.team.of("db"):
                 self.team.volume_of(disk).content = text

@@ -15,7 +15,7 @@ import pytest
 
 from cinderbank.cli import registry
 from cinderbank.cli.command import flattened
-from cinderbank.cli.help_cache import words_of
+from cinderbank.cli.help_cache import cached_help
 from tests.stage.releases import RELEASES
 
 ROOT = Path(__file__).parents[2]
@@ -58,7 +58,7 @@ def test_every_abbreviation_of_the_last_release_means_the_same_option():
     """If a new option takes one away, add the abbreviation as a hidden option."""
     released = re.findall(r"^option cinderbank (.+) (--[\w-]+)$", (FOLDER / f"{RELEASES[-1]}.txt").read_text(), re.M)
     for command in {command for command, _ in released} - set(registry.GROUPS):
-        meanings = {flag: each.attribute for each in flattened(words_of(command).options) for flag in each.names}
+        meanings = {flag: each.attribute for each in flattened(cached_help(command).options) for flag in each.names}
         was = abbreviations({flag: meanings[flag] for of, flag in released if of == command} | {"--help": "help"})
         assert was.items() - abbreviations(meanings | {"--help": "help"}).items() == set(), command
 

@@ -25,17 +25,17 @@ from cinderbank.bank.catalog import volume_listing
 from cinderbank.bank.catalog.absence import Absence
 from cinderbank.bank.catalog.listing import FUTURE, first_id
 from cinderbank.bank.catalog.search import Search, read_point
-from cinderbank.bank.catalog.search_cache import Recall
+from cinderbank.bank.catalog.search_cache import SearchCache
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.data import commit
-from cinderbank.bank.data.commit import Beats, choose_base, previous_backup
+from cinderbank.bank.data.commit import HeartbeatWriter, choose_base, previous_backup
 from cinderbank.bank.data.reader import BackupReader, find_chunks
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import is_envelope
 from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey, key_missing, list_keys
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES
 from cinderbank.bank.format.records import BankHeader, BaseRef, Intent
-from cinderbank.bank.history.point_in_time import AsOf
+from cinderbank.bank.history.point_in_time import PointInTimeStore
 from cinderbank.bank.maintenance import deletion
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
@@ -112,7 +112,7 @@ CORRECT_THE_PLACE = "correct its location (endpoint, bucket and prefix, or direc
 def no_bank(store: ObjectStore) -> InvalidSpec:
     """The error for a place at which `find_header` has found none."""
     why = f"{CORRECT_THE_PLACE}. {SEE_THE_PAST}"
-    if isinstance(store, AsOf) and redundancy.is_there(store.originals, layout.BANK):
+    if isinstance(store, PointInTimeStore) and redundancy.is_there(store.originals, layout.BANK):
         why = "it was created later, or emptied before. `cinderbank bank history` gives a time for `at`"
     return InvalidSpec(f"{store.where()} holds no bank; {why}", reason="BankNotFound")
 
@@ -232,13 +232,13 @@ class StoredBank:
 
     def __post_init__(self) -> None:
         if self.at is not None:
-            self.store, self.read_only = AsOf(versioned(self.store), self.at, self.now()), True
+            self.store, self.read_only = PointInTimeStore(versioned(self.store), self.at, self.now()), True
             self.newest_data_key = None  # it may be younger
         self._can_lock = False
-        self._heartbeats = Beats(self.store)
+        self._heartbeats = HeartbeatWriter(self.store)
         self._header: BankHeader | None = None
         self._keys: Keyring | None = None
-        self._recall = Recall(self.now)
+        self._recall = SearchCache(self.now)
 
     def open(self) -> BankHeader:
         """Read bank.json, or create it at an empty place. The result is cached.

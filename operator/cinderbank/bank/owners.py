@@ -1,6 +1,6 @@
 """Finds out which VolumeBackups have made the backups of our site, for a cluster that has lost these objects.
 
-Only a manifest tells, so a `Survey` reads each one once, in slices, and none of a backup that still has its object.
+Only a manifest tells, so a `OwnerScan` reads each one once, in slices, and none of a backup that still has its object.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.records import to_json
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.metadata import state
-from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, OutOfTime, side_by_side
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, OutOfTime, run_parallel
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import Made
@@ -43,7 +43,7 @@ class _Round:
     """Number of backups that could not be read before. Limited: without their key, that is all of them."""
 
 
-class Survey:
+class OwnerScan:
     """The backups of one site that have no object; some 500 bytes for each. `advance` is for one thread at a time, the
     rest for any."""
 
@@ -78,7 +78,7 @@ class Survey:
         at = self._round = self._round or _Round(now)
         unread, cursor, is_last = self._list(bank.within(SLICE_SECONDS), bank.site, at, has_object)
         store = bank.within(SLICE_SECONDS)
-        with closing(side_by_side(partial(_read, bank, store, key) for key in unread)) as reading, suppress(OutOfTime):
+        with closing(run_parallel(partial(_read, bank, store, key) for key in unread)) as reading, suppress(OutOfTime):
             for future in reading:
                 if (made := future.result()) is not None:
                     at.found[made.backup_id] = made

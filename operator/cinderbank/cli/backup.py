@@ -14,7 +14,7 @@ from cinderbank.cli.cluster import say
 from cinderbank.cli.command import AGREEMENT, Option, names, options, pairs
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import Row, print_json
-from cinderbank.cli.restore.confirm import Sheet, show_sheet
+from cinderbank.cli.restore.confirm import PlanTable, show_sheet
 from cinderbank.cli.volume_lookup import Named, project_if_reachable, resolved
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import new
@@ -123,7 +123,7 @@ def _show(
 ) -> int:
     rows = [_row(label, named.volumes.get(label)) for label in specs if label not in problems]
     clouds = [named.project.whereabouts] if named.project else []
-    show_sheet(Sheet("volume volumeID sizeBytes", rows * arguments.dry_run, [], problems, clouds), arguments)
+    show_sheet(PlanTable("volume volumeID sizeBytes", rows * arguments.dry_run, [], problems, clouds), arguments)
     if not arguments.dry_run:
         say("Nothing was backed up.")
         if arguments.output == "json":

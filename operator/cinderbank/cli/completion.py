@@ -9,7 +9,7 @@ from contextlib import suppress
 from cinderbank.cli import registry
 from cinderbank.cli.command import CLUSTER, Option, flattened, options, parser_of
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.help_cache import words_of
+from cinderbank.cli.help_cache import cached_help
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.errors import CinderbankError
 
@@ -55,7 +55,7 @@ def _candidates(before: list[str], last: str) -> Iterable[str]:
             return ()
         names = (name.rpartition(" ") for name in registry.COMMANDS if name not in registry.DEPRECATED)
         return [word for group, _, word in names if group == line.name]
-    declared = [each for each in flattened(words_of(line.name).options) if each.is_offered]
+    declared = [each for each in flattened(cached_help(line.name).options) if each.is_offered]
     known = {word: option for option in declared for word in option.names}
     if last.startswith("-"):
         return known

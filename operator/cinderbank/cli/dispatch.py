@@ -10,7 +10,7 @@ from itertools import takewhile
 from cinderbank.cli import registry
 from cinderbank.cli.command import guarded, parse, parser_of, warn_deprecated
 from cinderbank.cli.exit_codes import OK, USAGE
-from cinderbank.cli.help_cache import words_of
+from cinderbank.cli.help_cache import cached_help
 from cinderbank.cli.output import streams
 from cinderbank.cli.output.sanitize import filtered
 from cinderbank.cli.suggestions import aimed
@@ -29,7 +29,7 @@ def run(words: Sequence[str]) -> int:
         case name, rest if name in registry.GROUPS:
             return _list_commands(name, rest[0] if rest else "")
         case name, rest if {"-h", "--help"} & set(takewhile("--".__ne__, rest)):
-            parser_of(f"cinderbank {name}", *words_of(name)).parse_known_args(line.arguments)
+            parser_of(f"cinderbank {name}", *cached_help(name)).parse_known_args(line.arguments)
     if line.name in registry.SERVICES:
         with streams.stdout_required():
             return _run_line(line)

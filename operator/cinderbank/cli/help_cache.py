@@ -1,6 +1,6 @@
 """The help and the options of all commands, without importing them: that would take ten times as long as printing.
 
-`make crds` writes words.json from the commands, and a test fails if it is outdated.
+`make crds` writes help_cache.json from the commands, and a test fails if it is outdated.
 """
 
 from __future__ import annotations
@@ -15,21 +15,23 @@ from typing import Any, NamedTuple
 from cinderbank.cli import registry
 from cinderbank.cli.command import Option
 
-FILE = "words.json"
+FILE = "help_cache.json"
 _SHOWN = ("action", "choices", "dest", "help", "metavar", "nargs", "required")
 
 
-class Words(NamedTuple):
+class CommandHelp(NamedTuple):
     """For help and completion only. The options lack their types and defaults."""
 
     description: str
     options: list[Option | list[Option]]
 
 
-def words_of(command: str) -> Words:
+def cached_help(command: str) -> CommandHelp:
     found = _stored()[command]
     declared = found["options"]
-    return Words(found["help"], [list(map(_option, it)) if isinstance(it, list) else _option(it) for it in declared])
+    return CommandHelp(
+        found["help"], [list(map(_option, it)) if isinstance(it, list) else _option(it) for it in declared]
+    )
 
 
 @cache
@@ -47,7 +49,7 @@ def _option(stored: dict[str, Any]) -> Option:
 
 
 def render() -> str:
-    """Returns the content of words.json. Imports every command."""
+    """Returns the content of help_cache.json. Imports every command."""
     commands = []
     for name in (each for each in registry.COMMANDS if each not in registry.GROUPS):
         function = registry.load(name)

@@ -26,7 +26,7 @@ from cinderbank.api.backup_bank import (
 from cinderbank.api.view import BackupBank, view
 from cinderbank.bank.bank import find_header, no_bank
 from cinderbank.bank.format.crypto import encoded_kek
-from cinderbank.bank.history.point_in_time import AsOf, shown
+from cinderbank.bank.history.point_in_time import PointInTimeStore, shown
 from cinderbank.bank.metadata.keyring import read_key_file
 from cinderbank.bank.object_lock.locks import MOST_DAYS, Lock, require_enabled
 from cinderbank.bank.store.interface import ObjectStore
@@ -364,7 +364,7 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
         location = location_of(spec, str(folder / "ca") if authorities else None)
         with closing(S3Store(location, access)) as store:
             now = datetime.now(UTC)
-            _say_what_follows(AsOf(store, spec.at, now) if spec.at else store, spec)
+            _say_what_follows(PointInTimeStore(store, spec.at, now) if spec.at else store, spec)
             if spec.lock and not is_read_only(spec):
                 with suppress(Forbidden):  # the operator tries a lock
                     require_enabled(store)

@@ -17,7 +17,7 @@ from cinderbank.client.advice import has_delivered, is_stalled, problems
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import NIGHTLY, policy_body, policy_spec, usual_rpo
 from cinderbank.client.pvc.swaps import ClaimRestore, History
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.lineage import CSI_CLAIM_NAMESPACE
@@ -76,7 +76,7 @@ def protect(
         say(f"{title(raw)} has not started a run: {why}")
     backups = _backups(cluster, bank, trigger)
     if (missing := _left_out(cluster, restores, backups)) or not backups:
-        what = f"these restored volumes: {some(missing)}" if missing else f"a volume into bank/{bank}"
+        what = f"these restored volumes: {format_names(missing)}" if missing else f"a volume into bank/{bank}"
         say(
             f"No policy backs up {what}. Deploy the application, or add a policy with"
             f" {command(arguments, 'schedule')}. Then run this command again."
@@ -98,7 +98,9 @@ def conclude(
     if ended:
         report(ended, arguments.output)
     if namespaces := {*failed, *(VolumeBackup(raw).metadata.namespace for raw in ended if not has_delivered(raw))}:
-        say(f"These namespaces are not fully protected: {some(sorted(namespaces))}. The same command tries again.")
+        say(
+            f"These namespaces are not fully protected: {format_names(sorted(namespaces))}. The same command tries again."
+        )
         return FAILED
     say(
         "It would then run the policies, or create one." if arguments.dry_run else "The restored volumes are protected."

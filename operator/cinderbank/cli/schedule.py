@@ -38,7 +38,7 @@ from cinderbank.client.policy.specs import (
 )
 from cinderbank.client.policy.stateful_set_labels import labels_of_stateful_set
 from cinderbank.client.policy.updates import change_policy, change_warnings, with_schedule
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.spec_overrides import merged, with_fields
 from cinderbank.client.times import time_of_day
 from cinderbank.durations import duration_text
@@ -240,7 +240,7 @@ def _show(body: Raw, runs: list[datetime], named: Named) -> None:
     selector, volumes = spec.volumes, ""
     if named.project and not (selector.persistent_volume_claims or selector.servers):
         found = select(named.project.volumes, pattern_of(selector), pattern_of(selector.exclude)).volumes
-        volumes = some([each.name or each.id for each in found]) or "none matches now"
+        volumes = format_names([each.name or each.id for each in found]) or "none matches now"
     cloud = spec.template.spec.cloud_credentials_ref
     print_labeled([
         ("Policy:", body["metadata"]["name"]),

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping
 from cinderbank.cli import registry
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, OF_CLUSTER, ClusterBank, is_without_cluster
 from cinderbank.cli.command import flattened
-from cinderbank.cli.help_cache import words_of
+from cinderbank.cli.help_cache import cached_help
 from cinderbank.logs import redact
 
 COMMAND = re.compile(r"`(cinderbank|kubectl) ([^`]+)`")
@@ -69,7 +69,7 @@ def _for_cinderbank(words: list[str], arguments: argparse.Namespace) -> Mapping[
     name = registry.split(words).name
     if name in registry.GROUPS or name in registry.SERVICES:
         return {}
-    offered = {each.attribute: each for each in flattened(words_of(name).options) if each.is_offered}
+    offered = {each.attribute: each for each in flattened(cached_help(name).options) if each.is_offered}
     place = vars(arguments).get("bank")
     bank = (place.name if isinstance(place, ClusterBank) else place) or ""
     is_file = not isinstance(place, str | ClusterBank | None) or is_without_cluster(str(bank))

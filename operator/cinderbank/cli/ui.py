@@ -19,9 +19,9 @@ from cinderbank.facts import BackupId
 from cinderbank.file_restore.filesystems import Volume, opened
 from cinderbank.file_restore.guestfish import require_program
 from cinderbank.ui.actions import Actions
-from cinderbank.ui.appliance import Machine
+from cinderbank.ui.appliance import Appliance
 from cinderbank.ui.downloads import Downloads
-from cinderbank.ui.file_browser import Browsing, Source
+from cinderbank.ui.file_browser import FileBrowser, Source
 from cinderbank.ui.server import Server
 
 
@@ -36,8 +36,8 @@ def ui(arguments: argparse.Namespace) -> int:
     The page has the rights of your kubeconfig. It shows all namespaces if you may list them.
     """
     page = Actions(cluster_of(arguments), everywhere=not arguments.namespace)
-    machine, downloads = Machine(partial(open_volume, arguments)), Downloads()
-    files = Browsing(machine, downloads)
+    machine, downloads = Appliance(partial(open_volume, arguments)), Downloads()
+    files = FileBrowser(machine, downloads)
     offered = page.view, page.refresh, page.prepare, page.plan, page.start, page.offer, page.propose, page.confirm
     of_files = files.open_files, files.list_files, files.download, files.downloaded, files.close_files
     actions = {each.__name__: each for each in (*offered, *of_files)}

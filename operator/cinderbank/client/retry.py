@@ -9,7 +9,7 @@ from cinderbank.api.view import AnyKind, VolumeBackup
 from cinderbank.client.advice import has_failed
 from cinderbank.client.cluster import Cluster, new, title
 from cinderbank.client.pvc.swaps import ClaimRestore, History, repeated
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.spec_overrides import merged, with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
@@ -17,7 +17,7 @@ from cinderbank.lineage import BATCH_TAG
 
 
 @dataclass(slots=True)
-class Repeats:
+class RetryPlan:
     bodies: list[Raw] = field(default_factory=list)
     """The objects to create."""
     notes: list[str] = field(default_factory=list)
@@ -26,9 +26,9 @@ class Repeats:
     """Those whose volumes are swapped."""
 
 
-def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str, str]] = ()) -> Repeats:
+def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str, str]] = ()) -> RetryPlan:
     """Changes nothing. A restore that swaps volumes is repeated with its whole set. Raises InvalidSpec."""
-    found, swapping = Repeats(), set[str]()
+    found, swapping = RetryPlan(), set[str]()
     for raw in runs:
         run = AnyKind(raw)
         if not has_failed(raw):
@@ -49,7 +49,7 @@ def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str
     if swapping:
         again = repeated(History(cluster.all(VOLUME_RESTORE)), swapping, fields)
         found.claims = [ClaimRestore(each).claim for each in again]
-        found.notes.append(f"This swaps the volumes of {some(found.claims)}, and restarts their Pods.")
+        found.notes.append(f"This swaps the volumes of {format_names(found.claims)}, and restarts their Pods.")
         found.bodies += again
     return found
 

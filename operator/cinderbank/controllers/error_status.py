@@ -27,7 +27,7 @@ OUTAGE = timedelta(seconds=20)
 """An error that may pass by itself is shown when it has lasted this long."""
 
 
-class FailingTicks:
+class ErrorReporter:
     """A key is never worked on by two threads at once, so this needs no lock."""
 
     def __init__(self, context: Context) -> None:

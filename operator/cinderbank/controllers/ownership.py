@@ -35,7 +35,7 @@ from cinderbank.facts import BackupId
 from cinderbank.kube.client import may_exist
 from cinderbank.kube.objects import BACKUP_BANK
 from cinderbank.kube.paths import object_path
-from cinderbank.lineage import Maker
+from cinderbank.lineage import BackupOrigin
 from cinderbank.policy.adoption import Home
 
 SETTLING = timedelta(hours=1)
@@ -126,7 +126,7 @@ class Ownership:
     def _object(self) -> BackupBank:
         return BackupBank(self._context.api.get(object_path(BACKUP_BANK, self._namespace, self._bank_name)))
 
-    def _neighbour(self, site: str, backup_id: BackupId, maker: Maker) -> str:
+    def _neighbour(self, site: str, backup_id: BackupId, maker: BackupOrigin) -> str:
         if maker.namespace == self._namespace:
             return ""  # a cluster has one namespace of a name
         if maker.namespace and may_exist(self._context.api, maker.namespace):
@@ -135,8 +135,8 @@ class Ownership:
             return f"namespace {neighbour} also has a VolumeBackup for it"
         return ""
 
-    def _maker(self, site: str, backup_id: BackupId) -> Maker:
-        def read() -> Maker:
+    def _maker(self, site: str, backup_id: BackupId) -> BackupOrigin:
+        def read() -> BackupOrigin:
             self._bank.open()  # its errors are not those of a manifest
             try:
                 about = self._bank.find(backup_id, site)

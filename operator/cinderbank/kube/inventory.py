@@ -28,7 +28,7 @@ from cinderbank.kube.objects import (
     Name,
     key_of,
 )
-from cinderbank.kube.summaries import Known, exceeds_rpo, known_of, next_try_at
+from cinderbank.kube.summaries import Summary, exceeds_rpo, known_of, next_try_at
 from cinderbank.metrics import Gauges
 from cinderbank.policy.volume_selection import Child, ChildState
 from cinderbank.runs.state import Phase
@@ -63,7 +63,7 @@ class Inventory:
     """See the module; thread-safe."""
 
     def __init__(self) -> None:
-        self._objects: dict[Key, Known] = {}
+        self._objects: dict[Key, Summary] = {}
         self._needed_by: dict[tuple[str, str, str], set[Key]] = {}
         """The objects that depend on an object, by its namespace, kind and name."""
         self._made: dict[tuple[str, str, str], dict[str, Child]] = {}
@@ -132,7 +132,7 @@ class Inventory:
             return tuple(key for key in needed_by if not self._objects[key].finished)
 
     def committed_to(self, bank: Key) -> dict[Key, tuple[str, BackupId, str]]:
-        """Returns `Known.committed` of the VolumeBackups of a BackupBank."""
+        """Returns `Summary.committed` of the VolumeBackups of a BackupBank."""
         with self._lock:
             needed_by = self._needed_by.get((bank.namespace, bank.kind, bank.name), ())
             return {key: found for key in needed_by if (found := self._objects[key].committed)}
@@ -178,7 +178,7 @@ class Inventory:
         with self._lock:
             return [key for key in self._objects if key.kind == kind and key in known_before and key not in present]
 
-    def _unlink(self, key: Key, known: Known | None) -> None:
+    def _unlink(self, key: Key, known: Summary | None) -> None:
         for kind, name in () if known is None else known.references:
             needed = key.namespace, kind, name
             self._needed_by[needed].discard(key)
@@ -187,7 +187,7 @@ class Inventory:
 
     # What each policy has created and which volumes it selects.
 
-    def _take_made(self, key: Key, before: Known | None, known: Known) -> Key | None:
+    def _take_made(self, key: Key, before: Summary | None, known: Summary) -> Key | None:
         """Returns the policy that this change concerns, if any."""
         if before is not None and before.policy != known.policy:
             self._drop_made(key, before)  # somebody may have removed its labels
@@ -198,7 +198,7 @@ class Inventory:
         made[key.name] = known.made
         return self._policies.get((key.namespace, known.policy)) if changed else None
 
-    def _drop_made(self, key: Key, known: Known) -> None:
+    def _drop_made(self, key: Key, known: Summary) -> None:
         owner = key.kind, key.namespace, known.policy
         made = self._made.get(owner, {})
         # It may already be replaced by a newer object of the same name.
@@ -307,6 +307,6 @@ class Inventory:
         with self._lock:
             return {(of.namespace, of.secret_name, of.cloud_name): count for of, count in self._unprotected.items()}
 
-    def _of_kind(self, kind: str) -> list[tuple[Name, Known]]:
+    def _of_kind(self, kind: str) -> list[tuple[Name, Summary]]:
         with self._lock:
             return [((key.namespace, key.name), known) for key, known in self._objects.items() if key.kind == kind]

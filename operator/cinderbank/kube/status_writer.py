@@ -27,7 +27,7 @@ from cinderbank.kube.client import KubeApi
 from cinderbank.kube.paths import events_path, object_path
 from cinderbank.kube.work_queue import may_take
 from cinderbank.model import API_VERSION, FINALIZER, GROUP
-from cinderbank.runs.retry import Curve
+from cinderbank.runs.retry import BackoffCurve
 from cinderbank.runs.state import Memory, Report
 
 log = logging.getLogger(__name__)
@@ -41,7 +41,7 @@ REFUSALS = frozenset({400, 403, 413, 422})
 an object that is too large."""
 _REFUSED = re.compile("webhook|too large")
 """In a 500: a webhook does not answer, or etcd refuses the size."""
-REFUSED_AGAIN = Curve(5, 300)
+REFUSED_AGAIN = BackoffCurve(5, 300)
 LONGEST_WAIT_SECONDS = 10.0
 """The longest that a write waits for the limit: it occupies a worker thread."""
 

@@ -61,7 +61,7 @@ _run_time = lru_cache(maxsize=256)(read_run_label)
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class Summary:
     """What the inventory stores of one object."""
 
     generation: int
@@ -91,11 +91,11 @@ class Known:
     """Only for a VolumeBackup that was committed and is not being deleted: site, id, and the reason of status.loss."""
 
 
-def known_of(raw: Mapping[str, Any]) -> Known:
+def known_of(raw: Mapping[str, Any]) -> Summary:
     found = typed(raw)
     generation, deleting = found.metadata.generation, found.is_deleting
     made = _child(found) if isinstance(found, Run) else None
-    return Known(
+    return Summary(
         generation=generation,
         deleting=deleting,
         phase=sys.intern(str(found.status.phase or "")) if isinstance(found, Task) else "",
@@ -319,7 +319,7 @@ def is_late(policy: Mapping[str, Any], now: datetime) -> bool:
 
 
 def exceeds_rpo(figures: Mapping[str, float | None], now: datetime) -> bool:
-    """As `is_late`, from `Known.figures`."""
+    """As `is_late`, from `Summary.figures`."""
     limit_seconds, oldest = figures[RPO], figures[OLDEST_POINT]
     return limit_seconds is not None and oldest is not None and now.timestamp() - oldest > limit_seconds
 

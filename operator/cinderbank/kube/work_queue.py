@@ -260,7 +260,7 @@ class Workers(Generic[K]):
                 self._queue.done(key, after_seconds)
 
 
-class Turns:
+class RunQueue:
     """The order in which backups and restores begin to create resources in a cloud. Thread-safe.
 
     Objects of one kind and namespace that name the same credentials and bank form a line, oldest first. So a cloud or a

@@ -65,7 +65,7 @@ class _Pace:
         return min(1.0, share + (now - since) / RECOVERY_SECONDS)
 
 
-class Budget:
+class RateLimiter:
     """Limits the requests to each endpoint (host and port), whichever Secrets they come from. Thread-safe.
 
     A cloud limits either the requests of a project or those of our address, and does not say which. So a refusal slows

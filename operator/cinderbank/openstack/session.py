@@ -48,7 +48,7 @@ from cinderbank.cache import Cache
 from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec, Unavailable, naming
 from cinderbank.facts import MIB
 from cinderbank.openstack.http import Call, mapped, optional_service, read, tidy, translated
-from cinderbank.runs.retry import Curve
+from cinderbank.runs.retry import BackoffCurve
 from cinderbank.text_files import text_of
 
 FILE_LIMIT_BYTES = 64 << 10
@@ -296,7 +296,7 @@ Paced = Callable[[str, Callable[[], requests.Response]], requests.Response]
 SERVICES = {"block-storage": "block_storage", "image": "image"}
 API_VERSIONS = {"block-storage": "3", "image": "2"}
 
-REFUSALS = Curve(300, 3600)
+REFUSALS = BackoffCurve(300, 3600)
 """Wait between logins with credentials that Keystone refuses. With it there are never five within 30 minutes, after
 which Keystone usually locks an account."""
 

@@ -42,7 +42,7 @@ BOUND = (Kind.SERVER, Kind.HOOKS)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Group:
+class ConsistencyGroup:
     """Good backups of one run, of which none is missing."""
 
     kind: Kind
@@ -51,12 +51,12 @@ class Group:
     """Stands for all: a held member if there is any, else the one with the last snapshot."""
 
 
-def complete_groups(children: Iterable[Child], lines: Lines) -> list[Group]:
+def complete_groups(children: Iterable[Child], lines: Lines) -> list[ConsistencyGroup]:
     """Returns the complete groups of every kind that occurs, the newest run first."""
     runs: dict[datetime, list[Child]] = defaultdict(list)
     for child in children:
         runs[child.run_at].append(child)
-    found: list[Group] = []
+    found: list[ConsistencyGroup] = []
     kinds = _kinds_of([child for run in runs.values() for child in run])
     expected: set[VolumeId] = set()  # a run that has skipped a volume has no trace of it, but an earlier run has
     for _, run in sorted(runs.items()):
@@ -64,7 +64,7 @@ def complete_groups(children: Iterable[Child], lines: Lines) -> list[Group]:
         expected |= present
         for kind, members in _of_run(run, has_skipped=len(present) < len(expected)):
             if kind in kinds:
-                found.append(Group(kind, members, max(members, key=lambda c: (c.hold, c.point_at, c.name))))
+                found.append(ConsistencyGroup(kind, members, max(members, key=lambda c: (c.hold, c.point_at, c.name))))
     return found[::-1]
 
 
@@ -101,9 +101,9 @@ def _of_run(run: Sequence[Child], *, has_skipped: bool) -> Iterator[tuple[Kind, 
             yield Kind.FROZEN, run
 
 
-def histories(groups: Iterable[Group], lines: Lines) -> dict[tuple[Kind, VolumeId], list[Group]]:
+def histories(groups: Iterable[ConsistencyGroup], lines: Lines) -> dict[tuple[Kind, VolumeId], list[ConsistencyGroup]]:
     """Returns the groups of each kind and line: one of each run, in the given order."""
-    found: dict[tuple[Kind, VolumeId], list[Group]] = defaultdict(list)
+    found: dict[tuple[Kind, VolumeId], list[ConsistencyGroup]] = defaultdict(list)
     for group in groups:
         for member in group.members:
             if member.volume_id in lines:
@@ -113,10 +113,10 @@ def histories(groups: Iterable[Group], lines: Lines) -> dict[tuple[Kind, VolumeI
     return found
 
 
-def server_histories(groups: Iterable[Group], lines: Lines) -> list[list[Group]]:
+def server_histories(groups: Iterable[ConsistencyGroup], lines: Lines) -> list[list[ConsistencyGroup]]:
     """Returns the sets of each server, in the given order. Another server does not replace them, even if it has their
     volumes; only restored volumes in their lines do."""
-    found: dict[str, dict[datetime, Group]] = defaultdict(dict)
+    found: dict[str, dict[datetime, ConsistencyGroup]] = defaultdict(dict)
     for group in groups:
         is_replaced = all(lines.get(each.volume_id, each.volume_id) != each.volume_id for each in group.members)
         if group.kind is Kind.SERVER and not is_replaced:

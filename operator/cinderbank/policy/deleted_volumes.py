@@ -12,13 +12,13 @@ from datetime import datetime, timedelta
 
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.policy.coverage import Coverage
-from cinderbank.policy.schedule import Timetable
+from cinderbank.policy.schedule import CronSchedule
 from cinderbank.policy.volume_selection import Child, Identity, identity_of, newest_good, protectable
 
 LONGEST_GAP = timedelta(days=1)
 
 
-def has_gap(timetable: Timetable, judged_until: datetime | None, now: datetime) -> bool:
+def has_gap(timetable: CronSchedule, judged_until: datetime | None, now: datetime) -> bool:
     """True if the policy has not seen the time pass: the operator was away, or the clock has jumped. Such time must not
     count for an expiry."""
     return judged_until is not None and now - timetable.next_after(judged_until) > LONGEST_GAP

@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.policy.consistency_groups import BOUND, Kind, Lines, complete_groups, histories, server_histories
-from cinderbank.policy.schedule import Timetable
+from cinderbank.policy.schedule import CronSchedule
 from cinderbank.policy.volume_selection import Child, ChildState, newest_good
 
 # Retention: decides which backups are kept or deleted, and why. Pure functions.
@@ -335,7 +335,7 @@ class Runs:
     """A distance between two backups of a volume, counted in runs."""
 
     count: int
-    timetable: Timetable
+    timetable: CronSchedule
 
     def lie_between(self, earlier: Child, later: Child, children: Iterable[Child]) -> bool:
         """Retention deletes backups, so the times of the schedule count too; those of triggers only have backups."""

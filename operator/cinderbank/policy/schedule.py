@@ -57,7 +57,7 @@ _EARLIEST = datetime(1970, 1, 2, tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
-class Timetable:
+class CronSchedule:
     """A valid cron expression with its time zone; create it with `read_timetable`. All times are in UTC."""
 
     cron: str
@@ -139,7 +139,7 @@ class Timetable:
 
 
 @lru_cache(maxsize=1024)
-def read_timetable(cron: str, zone_name: str, field: str = "spec.schedule") -> Timetable:
+def read_timetable(cron: str, zone_name: str, field: str = "spec.schedule") -> CronSchedule:
     """Parses a cron expression. Raises InvalidSpec (InvalidSchedule, UnknownTimeZone), also for an expression that
     never matches."""
     zone = _read_zone(zone_name)
@@ -152,7 +152,7 @@ def read_timetable(cron: str, zone_name: str, field: str = "spec.schedule") -> T
         raise _wrong(field, cron, str(error)) from None
     if found is None:
         raise _wrong(field, cron, "this date does not exist")
-    return Timetable(plain, zone)
+    return CronSchedule(plain, zone)
 
 
 def _read_zone(name: str) -> ZoneInfo:
@@ -200,7 +200,7 @@ class Due:
 
 
 def due(
-    timetable: Timetable,
+    timetable: CronSchedule,
     judged_until: datetime,
     now: datetime,
     *,
@@ -236,7 +236,7 @@ was wrong then."""
 
 @dataclass(frozen=True, slots=True)
 class RunRules:
-    timetable: Timetable
+    timetable: CronSchedule
     jitter: timedelta = timedelta()
     """The delay of this policy, from `jitter_of`."""
     starting_deadline: timedelta | None = None

@@ -120,7 +120,7 @@ def recovered(memory: M, now: datetime) -> M:
 
 
 @dataclass(frozen=True, slots=True)
-class Curve:
+class BackoffCurve:
     """How a wait grows: it starts at first_seconds and doubles with each further failure, up to cap_seconds."""
 
     first_seconds: float
@@ -131,18 +131,18 @@ class Curve:
         return min(self.first_seconds * 2.0**doublings, self.cap_seconds)
 
 
-CURVES: tuple[tuple[type[BaseException], Curve], ...] = (
-    (Conflict, Curve(2, 60)),
-    (OverQuota, Curve(60, 600)),  # people or retention free quota, which takes longer than seconds
-    (AuthRefused, Curve(30, 300)),  # too many attempts lock the account in Keystone
-    (Retryable, Curve(5, 300)),
-    (InvalidSpec, Curve(60, 1800)),  # a Secret or a BackupBank, whose change wakes the object
-    (Permanent, Curve(300, 300)),  # retried only because a Secret, a role or a bank may be corrected
-    (BrokenInvariant, Curve(600, 600)),
+CURVES: tuple[tuple[type[BaseException], BackoffCurve], ...] = (
+    (Conflict, BackoffCurve(2, 60)),
+    (OverQuota, BackoffCurve(60, 600)),  # people or retention free quota, which takes longer than seconds
+    (AuthRefused, BackoffCurve(30, 300)),  # too many attempts lock the account in Keystone
+    (Retryable, BackoffCurve(5, 300)),
+    (InvalidSpec, BackoffCurve(60, 1800)),  # a Secret or a BackupBank, whose change wakes the object
+    (Permanent, BackoffCurve(300, 300)),  # retried only because a Secret, a role or a bank may be corrected
+    (BrokenInvariant, BackoffCurve(600, 600)),
 )
 """The first match applies. Any other exception counts as Retryable."""
 
-AGAIN = Curve(5, 600)
+AGAIN = BackoffCurve(5, 600)
 """The wait before a failed resource is created again, and between repeated deletes."""
 
 JITTER = 0.2
@@ -157,7 +157,7 @@ def jittered(seconds: float, seed: str) -> float:
 
 def delay_seconds(error: BaseException, failures: int, seed: str) -> float:
     """How long to wait after the `failures`-th failure in a row. A Retry-After header counts up to 10 minutes."""
-    curve = next((curve for kind, curve in CURVES if isinstance(error, kind)), Curve(5, 300))
+    curve = next((curve for kind, curve in CURVES if isinstance(error, kind)), BackoffCurve(5, 300))
     seconds = curve.seconds(failures)
     asked = getattr(error, "retry_after_seconds", None)
     if asked:

@@ -14,7 +14,7 @@ import numpy.typing as npt
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import ALLOCATION_BITS, Entry, Geometry
 from cinderbank.bank.store.interface import Buffer
-from cinderbank.bank.store.parallel import Flight
+from cinderbank.bank.store.parallel import ChunkPool
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unsupported
 from cinderbank.facts import MAX_LOST_RANGES, LostRanges
 from cinderbank.runs.image_format import REFCOUNT_BYTES, SECTOR_BYTES, qcow2_cluster_bytes, refcount_clusters, tables_of
@@ -118,7 +118,7 @@ class ImageBody(ABC):
             self.failure = error
             raise
 
-    def _chunks(self, flight: Flight) -> Iterator[tuple[int, Buffer | None]]:
+    def _chunks(self, flight: ChunkPool) -> Iterator[tuple[int, Buffer | None]]:
         for index, (has_data, future) in enumerate(flight.ahead(self._reads())):
             length, found = self._geometry.chunk_length(index), None if future is None else future.result()
             self._meter.add(length, 0, length if found is None else 0)

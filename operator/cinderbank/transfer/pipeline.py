@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.commit import open_base
-from cinderbank.bank.data.pack_writer import Group, Patched
+from cinderbank.bank.data.pack_writer import PackWriter, Patched
 from cinderbank.bank.data.patching import pack_bytes, patch_for
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.writer import (
@@ -41,7 +41,7 @@ from cinderbank.bank.object_lock.locks import AttemptLocks
 from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Body, Buffer
-from cinderbank.bank.store.parallel import Flight, Line, lines_of
+from cinderbank.bank.store.parallel import ChunkPool, RequestLimiter, lines_of
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.transfer.image_reader import Chunk, Holes
 from cinderbank.transfer.progress import PROGRESS_INTERVAL_SECONDS as PROGRESS_INTERVAL_SECONDS
@@ -150,23 +150,25 @@ class Pipeline:
         if self._failure is not None:
             raise self._failure
 
-    def _flight(self) -> Flight:
+    def _flight(self) -> ChunkPool:
         chunk_bytes, lines, source = self._geometry.chunk_bytes, lines_of(self._writer.store), self._source
         # A compressed and an encrypted copy of what is computed, and the open packs of two groups.
         reserved_bytes = 2 * self._limits.computing * chunk_bytes
         reserved_bytes += 2 * pack_bytes(chunk_bytes) if self._geometry.block_bytes else 0
         if source is None:
-            return Flight(
+            return ChunkPool(
                 lines, chunk_bytes, self._limits.in_flight, concurrency.most_chunks(chunk_bytes, reserved_bytes)
             )
-        return Flight([*lines, *source.lines], chunk_bytes, self._limits.in_flight, source.most_chunks(reserved_bytes))
+        return ChunkPool(
+            [*lines, *source.lines], chunk_bytes, self._limits.in_flight, source.most_chunks(reserved_bytes)
+        )
 
     def _fail(self, error: BaseException) -> None:
         with self._lock:
             self._failure = self._failure or error
 
-    def _read(self, pieces: Iterable[Chunk | Unread | Holes], flight: Flight) -> None:
-        group: Group | None = None
+    def _read(self, pieces: Iterable[Chunk | Unread | Holes], flight: ChunkPool) -> None:
+        group: PackWriter | None = None
         for piece in pieces:
             if isinstance(piece, Holes):
                 self._holes(piece)
@@ -183,16 +185,16 @@ class Pipeline:
         if group:
             group.leave()
 
-    def _group_of(self, index: int, last: Group | None) -> Group | None:
+    def _group_of(self, index: int, last: PackWriter | None) -> PackWriter | None:
         """Return the group of this chunk; None in a backup without patches."""
         number = index // GROUP_CHUNKS
         if not self._geometry.block_bytes or (last and last.number == number):
             return last
         if last:
             last.leave()
-        return Group(number, self._writer, self._put, lambda stored: self._count(0, stored=stored))
+        return PackWriter(number, self._writer, self._put, lambda stored: self._count(0, stored=stored))
 
-    def _named_unread(self, piece: Chunk | Unread, known: Sequence[StoredChunk], group: Group | None) -> bool:
+    def _named_unread(self, piece: Chunk | Unread, known: Sequence[StoredChunk], group: PackWriter | None) -> bool:
         """Return True when a chunk need not even be read: hash and bitmap match a stored one."""
         if isinstance(piece, Chunk) or piece.hash is None:
             return False
@@ -206,7 +208,7 @@ class Pipeline:
         end = min((holes.first + holes.count) * step, self._geometry.size_bytes)
         self._count(end - holes.first * step, zero=end - holes.first * step)
 
-    def _work(self, handed: list[Chunk | Unread], known: Sequence[StoredChunk], group: Group | None) -> None:
+    def _work(self, handed: list[Chunk | Unread], known: Sequence[StoredChunk], group: PackWriter | None) -> None:
         """Takes the piece out of `handed`, so that its plain bytes are freed before their encoded form is sent."""
         try:
             if self._failure is None:
@@ -234,7 +236,9 @@ class Pipeline:
         finally:
             self._envelopes.put(envelope)
 
-    def _prepared(self, chunk: Chunk, known: Sequence[StoredChunk], group: Group | None) -> Callable[[], None] | None:
+    def _prepared(
+        self, chunk: Chunk, known: Sequence[StoredChunk], group: PackWriter | None
+    ) -> Callable[[], None] | None:
         """Return what stores the encoded chunk or its patch; None when it is all zeros, or stored already."""
         with self._computing() as envelope:
             padded, length = self._padded(chunk.plain), len(chunk.plain)
@@ -258,7 +262,7 @@ class Pipeline:
         return partial(self._add_patch, group, Patched(*made, base, allocation), noted, length)
 
     def _in_full(
-        self, envelope: Envelope, chunk: Chunk, allocation: int, digest: bytes, group: Group | None
+        self, envelope: Envelope, chunk: Chunk, allocation: int, digest: bytes, group: PackWriter | None
     ) -> Callable[[], None]:
         row = row_of_full(self._padded(chunk.plain), self._geometry.block_bytes) if group else None
         encoded = encode_chunk(
@@ -266,7 +270,7 @@ class Pipeline:
         )
         return partial(self._upload, encoded, len(chunk.plain), group, row)
 
-    def _upload(self, encoded: EncodedChunk, length: int, group: Group | None, row: Row | None) -> None:
+    def _upload(self, encoded: EncodedChunk, length: int, group: PackWriter | None, row: Row | None) -> None:
         with self._slot():
             if self._failure is not None:
                 return
@@ -277,7 +281,7 @@ class Pipeline:
                 self._writer.add(stored)
             self._count(length, stored=encoded.stored_bytes)
 
-    def _add_patch(self, group: Group, patched: Patched, noted: Sequence[StoredChunk], length: int) -> None:
+    def _add_patch(self, group: PackWriter, patched: Patched, noted: Sequence[StoredChunk], length: int) -> None:
         group.add_patch(patched, noted)
         self._count(length, reused=max(0, length - patched.patch.plain_bytes))
 
@@ -292,7 +296,7 @@ class Pipeline:
         return b"".join((plain, bytes(missing))) if missing else plain
 
     def _reused(
-        self, same: Sequence[StoredChunk], allocation: int, length: int, group: Group | None, padded: Buffer | None
+        self, same: Sequence[StoredChunk], allocation: int, length: int, group: PackWriter | None, padded: Buffer | None
     ) -> bool:
         """Add one of these stored chunks to the index; returns False when none could be added."""
         found = next((each for each in same if not each.merges and self._writer.makes_room(each)), None)
@@ -321,7 +325,7 @@ REFUSALS_SECONDS = 0.5
 """For `UploadSlots`, refusals within this time count once."""
 
 
-class UploadSlots(Line):
+class UploadSlots(RequestLimiter):
     """A line for the uploads alone, for a caller whose store has none. Connect `slow_down` to that store."""
 
     def __init__(self, most: int = MOST, clock: Callable[[], float] = time.monotonic) -> None:

@@ -20,8 +20,8 @@ from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.model import ApiModel, ObjectName
 from cinderbank.ui.backup_history import DAY_SECONDS
 from cinderbank.ui.lists import Lists, Row, lists_of
-from cinderbank.ui.mutations import Deeds
-from cinderbank.ui.object_cache import Mirror
+from cinderbank.ui.mutations import Mutations
+from cinderbank.ui.object_cache import ObjectCache
 from cinderbank.ui.plans import Plans, refusal, suggested_credentials
 
 FRESH_SECONDS = 10
@@ -97,11 +97,11 @@ class Actions:
 
     def __init__(self, cluster: Cluster, *, everywhere: bool) -> None:
         self._cluster = cluster
-        self._mirror = Mirror(cluster, everywhere=everywhere)
+        self._mirror = ObjectCache(cluster, everywhere=everywhere)
         self._lock = threading.Lock()
         self._computed: tuple[object, Lists] | None = None
         self._restores = Plans()
-        deeds = Deeds(cluster, self._lists)
+        deeds = Mutations(cluster, self._lists)
         self.offer, self.propose, self.confirm = deeds.offer, deeds.propose, deeds.confirm
 
     def view(self, request: object) -> Raw:

@@ -29,7 +29,7 @@ class NotYet(Conflict):
     """The reason is Starting or Busy."""
 
 
-class Machine(Generic[K, V]):
+class Appliance(Generic[K, V]):
     """`opener` starts one for a backup. A machine that is lent ends only with `run`. Thread-safe."""
 
     def __init__(self, opener: Callable[[K], AbstractContextManager[V]], idle_seconds: float = IDLE_SECONDS) -> None:

@@ -35,7 +35,7 @@ class _Check(NamedTuple):
     """True if it has found more damaged backups than it names."""
 
 
-class Proofs:
+class Verifications:
     """What BankChecks and drills have found."""
 
     def __init__(self, checks: Iterable[Item] = (), restores: Iterable[Item] = ()) -> None:
@@ -86,7 +86,7 @@ def _completed(checks: Iterable[Item]) -> Iterator[tuple[str, str, _Check]]:
 
 
 def nights_of(
-    backups: Iterable[_Backup], attempts: Iterable[tuple[float, str]], proofs: Proofs, noon: float, count: int
+    backups: Iterable[_Backup], attempts: Iterable[tuple[float, str]], proofs: Verifications, noon: float, count: int
 ) -> list[dict[str, Any]]:
     """Returns `count` nights, from noon to noon; the last one begins at `noon`. `attempts` has the time of each backup
     that is "running" or has "failed"."""
@@ -99,7 +99,7 @@ def nights_of(
     return [{"from": first + at * DAY_SECONDS, **_night(made[at], tried[at], proofs)} for at in range(count)]
 
 
-def _night(backups: Sequence[_Backup], tried: set[str], proofs: Proofs) -> dict[str, Any]:
+def _night(backups: Sequence[_Backup], tried: set[str], proofs: Verifications) -> dict[str, Any]:
     """The good marks are all of one backup, so that several do not add up to one that does not exist. A bad mark of any
     backup is shown."""
     marks = [proofs.of(each) for each in backups]

@@ -17,7 +17,7 @@ from cinderbank.file_restore.archive import as_tar, shown
 from cinderbank.file_restore.filesystems import File, Volume, top_name
 from cinderbank.kube.objects import Raw
 from cinderbank.model import ApiModel, ObjectName
-from cinderbank.ui.appliance import Machine, NotYet
+from cinderbank.ui.appliance import Appliance, NotYet
 from cinderbank.ui.downloads import Download, Downloads
 
 ROWS = 100
@@ -59,11 +59,11 @@ class _Ticket(ApiModel):
     ticket: str
 
 
-class Browsing:
+class FileBrowser:
     """Each method takes the JSON of a request. It raises InvalidSpec, SourceGone, and what Volume and its start raise. The
     answer `waiting` means that the same request is to be sent again. Thread-safe."""
 
-    def __init__(self, machine: Machine[Source, Volume], downloads: Downloads) -> None:
+    def __init__(self, machine: Appliance[Source, Volume], downloads: Downloads) -> None:
         self._machine, self._downloads = machine, downloads
         self._lock = threading.Lock()
         self._visit: tuple[str, Source] | None = None

@@ -44,7 +44,7 @@ from cinderbank.kube.objects import (
 from cinderbank.kube.summaries import rpo_seconds
 from cinderbank.lineage import RESTORED_FROM
 from cinderbank.runs.state import TERMINAL_PHASES
-from cinderbank.ui.backup_history import Proofs, nights_of
+from cinderbank.ui.backup_history import Verifications, nights_of
 from cinderbank.ui.object_cache import Item, unix_time
 
 Row = dict[str, Any]
@@ -76,7 +76,7 @@ class Lists:
     """What is newer than the newest usable backup of a volume, by namespace, bank, site and id of that backup."""
     volumes: Mapping[Name, Volume] = field(default_factory=dict)
     """By namespace and id."""
-    proofs: Proofs = field(default_factory=Proofs)
+    proofs: Verifications = field(default_factory=Verifications)
 
     def nights(self, row: Row, noon: float, count: int) -> list[Row]:
         """Returns the last nights of a row of the volumes."""
@@ -129,7 +129,7 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         "running": len(rows["running"]),
         "problems": len(_grouped(rows["problems"], 0)),
     }
-    return Lists(rows, counts, list(_notes(of)), warnings, known, Proofs(of[BANK_CHECK], of[VOLUME_RESTORE]))
+    return Lists(rows, counts, list(_notes(of)), warnings, known, Verifications(of[BANK_CHECK], of[VOLUME_RESTORE]))
 
 
 # Backups

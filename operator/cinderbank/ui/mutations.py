@@ -12,12 +12,12 @@ from cinderbank.kube.objects import Raw
 from cinderbank.model import ApiModel, shown
 from cinderbank.ui.lists import Lists
 from cinderbank.ui.objects import Cancel, Delete, Retry
-from cinderbank.ui.plans import Deed, Plans, refusal
+from cinderbank.ui.plans import Mutation, Plans, refusal
 from cinderbank.ui.policies import Edit, Resume, RunNow, Suspend
 from cinderbank.ui.protection import BackUp, Protect
 from cinderbank.ui.rollback import RollBack
 
-DEEDS: Mapping[str, type[Deed]] = {
+DEEDS: Mapping[str, type[Mutation]] = {
     "backup": BackUp,
     "protect": Protect,
     "retry": Retry,
@@ -39,7 +39,7 @@ class _Confirmed(ApiModel):
     plan: str
 
 
-class Deeds:
+class Mutations:
     """Each method takes the JSON of a request. It raises InvalidSpec, SourceGone, and what KubeApi raises. Thread-safe."""
 
     def __init__(self, cluster: Cluster, lists: Callable[[], Lists]) -> None:
@@ -66,7 +66,7 @@ class Deeds:
     def confirm(self, request: object) -> Raw:
         return self._plans.start(_Confirmed.read(request, "request").plan)
 
-    def _read(self, request: object) -> tuple[Deed, Cluster]:
+    def _read(self, request: object) -> tuple[Mutation, Cluster]:
         name = _Asked.read(request, "request").deed
         if name not in DEEDS:
             raise InvalidSpec(f"request.deed is {shown(name)}; there are: {', '.join(DEEDS)}")

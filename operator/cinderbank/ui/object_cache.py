@@ -257,7 +257,7 @@ class Collection:
             time.sleep(FORBIDDEN_RETRY_SECONDS)
 
 
-class Mirror:
+class ObjectCache:
     """All our kinds. With `everywhere` in all namespaces, if the user may list them there. Thread-safe."""
 
     def __init__(self, cluster: Cluster, *, everywhere: bool) -> None:

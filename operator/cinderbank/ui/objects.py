@@ -13,17 +13,17 @@ from cinderbank.client.cluster import Cluster, kind_named, title
 from cinderbank.client.creation import create_once, with_name
 from cinderbank.client.pvc import lookup
 from cinderbank.client.pvc.swaps import ClaimRestore, History
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.retry import repeats_of
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import ObjectName
 from cinderbank.ui.lists import Lists, Row
 from cinderbank.ui.object_cache import item_of
-from cinderbank.ui.plans import Deed, Plan, Right, done
+from cinderbank.ui.plans import Mutation, Plan, Right, done
 
 
-class _OfObject(Deed):
+class _OfObject(Mutation):
     what: str
     """The word for its kind, as in the lists."""
     name: ObjectName
@@ -61,14 +61,14 @@ class Retry(_OfObject):
         if repeats.claims:
             History(cluster.all(VOLUME_RESTORE)).require_free(repeats.claims, None)
             pods = lookup.users_of(cluster, repeats.claims)
-            lines["Pods that restart"] = some([each.name for each in pods]) or "none"
+            lines["Pods that restart"] = format_names([each.name for each in pods]) or "none"
 
         def start() -> Raw:
             if repeats.claims:
                 present = History(cluster.all(VOLUME_RESTORE))
                 present.require_free(repeats.claims, present.swap_of(names[0]))
             created = [title(create_once(cluster, each)) for each in bodies]
-            return done(f"Created {some(created)}.", "activity", names[0] if len(names) == 1 else "")
+            return done(f"Created {format_names(created)}.", "activity", names[0] if len(names) == 1 else "")
 
         return Plan(lines, f"A new {self.what} with the same spec begins. The old object stays.", start, repeats.notes)
 

@@ -35,7 +35,7 @@ def done(text: str, view: str = "", search: str = "") -> Raw:
     return {"done": text, "view": view, "search": search}
 
 
-class Deed(ApiModel):
+class Mutation(ApiModel):
     """One thing that a user wants, as the browser has sent it. The fields of its form have defaults, as they are still
     missing when the rights are checked."""
 

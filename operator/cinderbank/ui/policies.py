@@ -22,13 +22,13 @@ from cinderbank.model import ObjectName
 from cinderbank.policy.retention import Why, judge, needed_together
 from cinderbank.policy.volume_selection import POLICY_LABEL, ChildState
 from cinderbank.ui.lists import Lists
-from cinderbank.ui.plans import Deed, Plan, Right, done
+from cinderbank.ui.plans import Mutation, Plan, Right, done
 from cinderbank.ui.policy_form import form_of, with_form
 
 _OPEN_AGAIN = "Close this dialog and open it again."
 
 
-class _OfPolicy(Deed):
+class _OfPolicy(Mutation):
     name: ObjectName
 
     def rights(self) -> Sequence[Right]:

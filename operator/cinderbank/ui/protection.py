@@ -22,11 +22,11 @@ from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.client import LIST_CHUNK
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.ui.lists import Lists, Volume
-from cinderbank.ui.plans import Deed, Plan, Right, done
+from cinderbank.ui.plans import Mutation, Plan, Right, done
 from cinderbank.ui.policies import shown_runs
 
 
-class _OfVolume(Deed):
+class _OfVolume(Mutation):
     volume: Annotated[str, Field(max_length=255)] = ""
     """The id of a volume of the lists, or a name or id that the user has typed."""
     bank: str = ""

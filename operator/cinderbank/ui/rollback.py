@@ -14,7 +14,7 @@ from cinderbank.client.creation import create_once
 from cinderbank.client.pvc import lookup
 from cinderbank.client.pvc.swaps import History, digest, members, replacing
 from cinderbank.client.restore import common_run
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.restore.dry_run import Planned, plan, quota_warning
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
@@ -22,10 +22,10 @@ from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 from cinderbank.model import ObjectName
 from cinderbank.restore.pvc_state import MOST_MEMBERS
 from cinderbank.ui.lists import Lists, Row
-from cinderbank.ui.plans import Deed, Plan, Right, done, suggested_credentials
+from cinderbank.ui.plans import Mutation, Plan, Right, done, suggested_credentials
 
 
-class RollBack(Deed):
+class RollBack(Mutation):
     bank: ObjectName
     site: str
     backup_id: str
@@ -56,7 +56,7 @@ class RollBack(Deed):
                 return replace(problem, message=f"claim {each.label}: {problem.message}")
         if apart := [each.label for each in plans if common_run.run_of(each) != common_run.run_of(plans[0])]:
             raise InvalidSpec(
-                f"the run of this backup has no usable backup of {some(apart)}. Choose another backup, or fewer claims",
+                f"the run of this backup has no usable backup of {format_names(apart)}. Choose another backup, or fewer claims",
                 reason="NoCommonRun",
             )
         newer = lists.warnings.get((self.namespace, self.bank, self.site, self.backup_id), ())
@@ -70,11 +70,13 @@ class RollBack(Deed):
             present = History(cluster.all(VOLUME_RESTORE))
             present.require_free(claims, present.swap_of(first["metadata"]["name"]))
             created = [title(create_once(cluster, each)) for each in bodies.values()]
-            return done(f"Created {some(created)}.", "activity", first["metadata"]["name"] if len(created) == 1 else "")
+            return done(
+                f"Created {format_names(created)}.", "activity", first["metadata"]["name"] if len(created) == 1 else ""
+            )
 
         pods = [each.name for each in lookup.users_of(cluster, claims)]
         lines = _lines(plans, volumes) | {
-            "Pods that restart": some(pods) or "none",
+            "Pods that restart": format_names(pods) or "none",
             "To go back": f"cinderbank restore --undo {title(first)} -n {self.namespace}",
         }
         left = sorted(run.keys() - claims)
@@ -131,4 +133,4 @@ def _warnings(plans: Sequence[Planned], left: Sequence[str]) -> Iterator[str]:
         yield from each.warnings
     yield from filter(None, [quota_warning(plans)])
     if left:
-        yield f"The same run has backed up other claims, which keep their present data: {some(left)}."
+        yield f"The same run has backed up other claims, which keep their present data: {format_names(left)}."

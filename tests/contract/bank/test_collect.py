@@ -13,7 +13,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.format.records import Tombstone
 from cinderbank.bank.maintenance.gc import CollectRules, collect
 from cinderbank.bank.store.interface import ObjectStore, ask_clock
 from cinderbank.facts import JobFailed
@@ -73,7 +73,7 @@ def there(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
 
 def test_the_operators_child_collects(tmp_path: Path, there: Place) -> None:
     bank = back_up(there.store, CONTENT)
-    there.store.put(layout.tomb(SITE, BACKUP), Tomb(VOLUME).dump())
+    there.store.put(layout.tomb(SITE, BACKUP), Tombstone(VOLUME).dump())
     ended = threading.Event()
     processes: JobProcesses[str] = JobProcesses(COLLECTION, tmp_path, 1, lambda key: None, lambda key: ended.set())
 

@@ -18,7 +18,7 @@ from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
-from cinderbank.bank.history.point_in_time import AsOf
+from cinderbank.bank.history.point_in_time import PointInTimeStore
 from cinderbank.bank.object_lock.locks import Lock, lock_whole
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import for_each
@@ -27,7 +27,7 @@ from cinderbank.bank.verify.store_check import validate
 from cinderbank.client.diagnostics.s3_permissions import exposure_of, findings
 from cinderbank.errors import CinderbankError, Forbidden
 from cinderbank.stores.s3.bucket_policy import lifecycle
-from cinderbank.stores.s3.put_headers import Writing
+from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, ready
 from tests.fakes.backups import BACKUP, SITE, back_up, bank_on, rotate_kek, sample
@@ -97,7 +97,7 @@ def test_a_listing_of_more_than_a_thousand_versions(server):
     assert [(each.key, each.is_marker) for each in store.list_versions("")] == [
         (key, is_marker) for key in keys for is_marker in (True, False, False)
     ]
-    view = AsOf(store, at, now())
+    view = PointInTimeStore(store, at, now())
     assert [row.key for row in view.list_keys("sites/")] == keys
     assert [view.get(key, 200) for key in keys[330:]] == [key.encode() for key in keys[330:]]
 
@@ -341,7 +341,7 @@ def test_the_storage_class_is_that_of_chunks_only():
     location = location_of(server)
     with emptied(location, credentials_of(server)) as plain:
         back_up(
-            S3Store(replace(location, writing=Writing(storage_class="REDUCED_REDUNDANCY")), credentials_of(server)),
+            S3Store(replace(location, writing=PutOptions(storage_class="REDUCED_REDUNDANCY")), credentials_of(server)),
             sample("tr"),
         )
         found = {(layout.is_chunk(row.key), row.storage_class) for row in plain.list_keys("")}
@@ -349,7 +349,7 @@ def test_the_storage_class_is_that_of_chunks_only():
 
 
 @pytest.mark.parametrize(
-    "writing", [Writing(storage_class="NO_SUCH_CLASS"), Writing("AES256"), Writing("aws:kms", "key")]
+    "writing", [PutOptions(storage_class="NO_SUCH_CLASS"), PutOptions("AES256"), PutOptions("aws:kms", "key")]
 )
 def test_a_store_that_cannot_write_as_asked_is_refused(writing):
     server = ready(rig_s3.MINIO)

@@ -6,7 +6,7 @@ import random
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from cinderbank.bank.data.pack_writer import Group, Patched
+from cinderbank.bank.data.pack_writer import PackWriter, Patched
 from cinderbank.bank.data.patching import patch_for
 from cinderbank.bank.data.writer import BackupWriter, StoredChunk, encode_chunk
 from cinderbank.bank.format.block_hashes import row_of_full
@@ -28,7 +28,7 @@ def after_nights(nights: int, chunks: int) -> bytes:
 
 def store_with_patches(writer: BackupWriter, content: bytes, lent: Sequence[Iterator[StoredChunk | None]]) -> None:
     """W3 for a volume of one group, with the bank's own parts."""
-    envelope, group = Envelope(writer.keys), Group(0, writer, writer.put_object, lambda _: None)
+    envelope, group = Envelope(writer.keys), PackWriter(0, writer, writer.put_object, lambda _: None)
     for index in range(writer.geometry.chunk_count):
         plain = content[index * CHUNK : (index + 1) * CHUNK]
         allocation, digest = allocation_map(plain), envelope.digest(plain)

@@ -8,7 +8,7 @@ from itertools import count
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import BaseRef, Roll, Tomb
+from cinderbank.bank.format.records import BaseRef, DeletionRecord, Tombstone
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.maintenance import deletion
 from cinderbank.bank.maintenance.gc import CollectReport
@@ -51,7 +51,7 @@ def frees_later(store: MemoryStore, key: str) -> bool:
     """Whether it is a roll of a deleted backup whose chunks others still need."""
     if "/rolls/" not in key:
         return False
-    over = Roll.parse(store.objects[key], key).over
+    over = DeletionRecord.parse(store.objects[key], key).over
     return any(f"/chunks/{session}/" in other for session in over for other in store.objects)
 
 
@@ -107,7 +107,7 @@ def test_a_collection_that_is_killed_at_every_request_is_finished_by_the_next(st
         bank_on(store).open()
         write(store, SITE, OLD, CONTENT)
         write(store, SITE, NEW, CHANGED, base_of())
-        store.put(layout.tomb(SITE, OLD), Tomb(VOLUME).dump())
+        store.put(layout.tomb(SITE, OLD), Tombstone(VOLUME).dump())
         dead = Scheduler(store)
         half = dead.start("w", lambda s: write(s, "site-b", FIRST, CONTENT))
         dead.until(half, "PUT", "manifest")
@@ -150,7 +150,7 @@ def test_a_collection_that_outlived_the_tomb_deletes_what_was_free_and_no_more()
     bank_on(store).open()
     write(store, SITE, OLD, CONTENT)
     write(store, SITE, NEW, CHANGED, base_of())
-    store.put(layout.tomb(SITE, OLD), Tomb(VOLUME).dump())
+    store.put(layout.tomb(SITE, OLD), Tombstone(VOLUME).dump())
     scheduler = Scheduler(store)
     frozen = scheduler.start("gc", lambda s: collection(s, SITE))
     scheduler.until(frozen, "DELETE", "chunks")
@@ -206,7 +206,7 @@ def test_two_collections_at_once_lose_nothing(seed: int) -> None:
     bank_on(store).open()
     write(store, SITE, OLD, CONTENT)
     write(store, SITE, NEW, CHANGED, base_of())
-    store.put(layout.tomb(SITE, OLD), Tomb(VOLUME).dump())
+    store.put(layout.tomb(SITE, OLD), Tombstone(VOLUME).dump())
     scheduler = Scheduler(store, seed, page_rows=2)
     for site in (SITE, "site-b"):
         scheduler.start("gc", lambda s, site=site: collection(s, site))  # type: ignore[misc]

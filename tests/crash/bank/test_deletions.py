@@ -10,7 +10,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.data import commit
-from cinderbank.bank.format.records import BaseRef, Tomb
+from cinderbank.bank.format.records import BaseRef, Tombstone
 from cinderbank.bank.maintenance.gc import collect
 from cinderbank.errors import Unavailable
 from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
@@ -116,7 +116,7 @@ def test_who_frees_and_outlives_the_tomb_deletes_nothing_that_was_stored_since(
     late = scheduler.start("w", lambda s: write(s, SITE, FIRST, CONTENT, attempt=2))
     scheduler.until(late, "PUT", "/intents/")
     write(store, SITE, FIRST, CONTENT)
-    store.put(layout.tomb(SITE, FIRST), Tomb(VOLUME).dump())
+    store.put(layout.tomb(SITE, FIRST), Tombstone(VOLUME).dump())
     slow = scheduler.start("slow", frees)
     scheduler.until(slow, "LIST", f"/chunks/{FIRST}")
     for _ in range(3):

@@ -12,7 +12,7 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.format.records import Tombstone
 from cinderbank.bank.maintenance.gc import CollectRules, collect
 from cinderbank.stores.filesystem import TEMPORARY, FilesystemStore
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
@@ -34,7 +34,7 @@ def deletion(store):
 
 
 def tombstone(store):
-    store.put(layout.tomb(SITE, OTHER_BACKUP), Tomb(VOLUME).dump())
+    store.put(layout.tomb(SITE, OTHER_BACKUP), Tombstone(VOLUME).dump())
 
 
 def collection(store):

@@ -13,7 +13,7 @@ import pytest
 
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format import index
-from cinderbank.bank.format.records import BaseRef, Roll
+from cinderbank.bank.format.records import BaseRef, DeletionRecord
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.maintenance import references
 from cinderbank.bank.metadata import inventory
@@ -69,9 +69,9 @@ def test_collections_do_free_something() -> None:
 def _who_is_live_on_a_roll_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
     read_all = read_rolls
 
-    def without_live(*where: Any) -> Iterator[tuple[str, Roll]]:
+    def without_live(*where: Any) -> Iterator[tuple[str, DeletionRecord]]:
         for name, roll in read_all(*where):
-            yield name, Roll(frozenset(), roll.over)
+            yield name, DeletionRecord(frozenset(), roll.over)
 
     monkeypatch.setattr(inventory, "read_rolls", without_live)
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.catalog.listing import Filter
-from cinderbank.bank.format.records import Seal, Tomb
+from cinderbank.bank.format.records import Seal, Tombstone
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, VolumeId
 from tests.fakes.backups import BACKUP, NOW, VOLUME, back_up, sample
@@ -42,7 +42,7 @@ def add(store: MemoryStore, site: str, number: int, seal: Seal = SEALED) -> None
 
 
 def tomb(store: MemoryStore, site: str, number: int) -> None:
-    store.put(layout.tomb(site, backup_id(number)), Tomb(VOLUME).dump())
+    store.put(layout.tomb(site, backup_id(number)), Tombstone(VOLUME).dump())
 
 
 @given(

@@ -12,7 +12,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.listing import Filter
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import Cause, Tomb
+from cinderbank.bank.format.records import Cause, Tombstone
 from cinderbank.bank.layout import AttemptRef
 from cinderbank.bank.maintenance import repair
 from cinderbank.bank.metadata import damage_reports
@@ -230,7 +230,7 @@ def test_a_note_stays_while_anything_may_need_the_chunk(store: MemoryStore, lost
     if lost == "seal":
         store.lose(layout.seal(SITE, BACKUP, VOLUME))
     else:
-        store.objects[layout.tomb(SITE, BACKUP)] = Tomb(VOLUME, Cause.DELETING).dump()
+        store.objects[layout.tomb(SITE, BACKUP)] = Tombstone(VOLUME, Cause.DELETING).dump()
     store.now += timedelta(days=2)
     check(store)
     assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)

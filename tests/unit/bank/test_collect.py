@@ -11,7 +11,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format import manifest as manifests
-from cinderbank.bank.format.records import BaseRef, Intent, Tomb
+from cinderbank.bank.format.records import BaseRef, Intent, Tombstone
 from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
 from cinderbank.facts import BackupId
 from tests.crash.bank.actors import write
@@ -45,7 +45,7 @@ def deleted_backup() -> MemoryStore:
     back_up(store, CONTENT)
     back_up(store, CONTENT, backup_id=OTHER_BACKUP)
     store.now += timedelta(days=31)
-    store.put(layout.tomb(SITE, BACKUP), Tomb(VOLUME).dump())
+    store.put(layout.tomb(SITE, BACKUP), Tombstone(VOLUME).dump())
     return store
 
 
@@ -55,7 +55,7 @@ def deleted_lender() -> MemoryStore:
     write(store, SITE, BACKUP, sample("trt"))
     write(store, SITE, OTHER_BACKUP, sample("tss"), (BaseRef(SITE, BACKUP, VOLUME),))
     store.now += timedelta(days=31)
-    store.put(layout.tomb(SITE, BACKUP), Tomb(VOLUME).dump())
+    store.put(layout.tomb(SITE, BACKUP), Tombstone(VOLUME).dump())
     return store
 
 
@@ -172,7 +172,7 @@ def test_a_deletion_that_was_interrupted_is_finished_also_when_an_older_roll_wai
     store = volume.store
     bank_on(store).delete(SITE, BACKUPS[0])
     assert [key for key in store.objects if "/rolls/" in key], "the second one needs its chunks"
-    store.put(layout.tomb(SITE, BACKUPS[1]), Tomb(VOLUME).dump())
+    store.put(layout.tomb(SITE, BACKUPS[1]), Tombstone(VOLUME).dump())
     assert run(store).kept == []
     left = {layout.first(key) for key in store.objects if "/tombs/" not in key}
     assert left == {layout.BANK}
@@ -357,7 +357,7 @@ def test_a_plan_is_bounded_and_the_rest_goes_in_the_next_run(monkeypatch: pytest
 def test_memory_is_eight_bytes_for_a_chunk_that_goes(monkeypatch: pytest.MonkeyPatch) -> None:
     """100,000 chunks of a deleted backup: the rows of a listing are not kept."""
     store = MemoryStore()
-    store.put(layout.tomb(SITE, BACKUP), Tomb(VOLUME).dump())
+    store.put(layout.tomb(SITE, BACKUP), Tombstone(VOLUME).dump())
     for index in range(100_000):
         key = layout.chunk(SITE, BACKUP, 1, index)
         store.objects[key] = b"x"

@@ -14,7 +14,7 @@ from itertools import count, product
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.data.commit import Beats
+from cinderbank.bank.data.commit import HeartbeatWriter
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.format.records import Seal, with_sum
@@ -366,7 +366,7 @@ def test_a_claim_that_is_not_understood_is_none(lock):
 
 def test_routine_markers_leave_few_versions():
     store, other, seconds = VersionedMemoryStore(), str(uuid.uuid4()), 0
-    beats = Beats(store, lambda: seconds)
+    beats = HeartbeatWriter(store, lambda: seconds)
     for seconds in range(0, 2 * 86400, 300):
         store.now = NOW + timedelta(seconds=seconds)
         beats.heartbeat(SITE, BACKUP)

@@ -23,7 +23,7 @@ class Restore:
     line_bytes_per_second: float = inf
     receiver_bytes_per_second: float = inf
     store_takes: int = 1000
-    known: concurrency.Pace = field(default_factory=concurrency.unknown)
+    known: concurrency.ConcurrencyState = field(default_factory=concurrency.unknown)
     step: float = 0.01
 
     def __post_init__(self) -> None:

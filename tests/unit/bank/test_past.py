@@ -14,7 +14,7 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.records import BankHeader, LockClaim, Seal
 from cinderbank.bank.history.losses import Fate, best_time, first_damage
-from cinderbank.bank.history.point_in_time import AsOf
+from cinderbank.bank.history.point_in_time import PointInTimeStore
 from cinderbank.bank.maintenance.gc import CollectRules, collect
 from cinderbank.bank.maintenance.repair import Repair
 from cinderbank.bank.store.versions import Retention, versions_of
@@ -74,7 +74,7 @@ def test_the_view_is_what_the_store_showed_at_each_time():
         store.put(key, rng.randbytes(rng.randrange(9))) if rng.random() < 0.6 else store.delete_many([key])
         states.append((store.now, state(store)))
     for at, then in states:
-        assert state(AsOf(store, at, store.now)) == then
+        assert state(PointInTimeStore(store, at, store.now)) == then
 
 
 def test_many_versions_cost_few_listings():
@@ -82,7 +82,7 @@ def test_many_versions_cost_few_listings():
     keys = [layout.chunk(SITE, BACKUP, 1, number) for number in range(4000)]
     for key in (*keys, "sites/site-b/x"):
         store.put(key, key.encode())
-    view = AsOf(store, store.now, store.now)
+    view = PointInTimeStore(store, store.now, store.now)
     store.delete_many(keys[:1000])
     store.requests.clear()
     assert all(view.get(key, 200) == key.encode() for key in keys)

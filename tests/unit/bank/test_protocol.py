@@ -11,7 +11,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES
-from cinderbank.bank.format.records import VOID, Cause, Tomb
+from cinderbank.bank.format.records import VOID, Cause, Tombstone
 from cinderbank.bank.maintenance.gc import collect
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import Listed
@@ -182,7 +182,7 @@ def test_a_session_that_is_being_discarded_gets_no_seal() -> None:
     """The discard has looked for a manifest too early, and sleeps before it deletes the intent."""
     store = MemoryStore()
     _write(store, 1)
-    store.put(layout.tomb(SITE, BACKUP), Tomb(VOLUME, Cause.DISCARDED).dump())
+    store.put(layout.tomb(SITE, BACKUP), Tombstone(VOLUME, Cause.DISCARDED).dump())
     with pytest.raises(SourceGone):
         bank_on(store).seal(SITE, BACKUP, VOLUME)
     assert layout.seal(SITE, BACKUP, VOLUME) not in store.objects

@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.bank.format.chunk import Holds
 from cinderbank.bank.maintenance.gc import CollectRules, collect
-from cinderbank.bank.salvage.backup import Remains
+from cinderbank.bank.salvage.backup import BackupSalvage
 from cinderbank.bank.salvage.lookup import find_traces
 from cinderbank.cli.bank.export import Salvage
 from cinderbank.errors import Unavailable
@@ -70,7 +70,7 @@ def salvage(volume, number, volume_id=VOLUME):
     """Returns the chunks that are wrong, lost and unproven."""
     left = replace(find_traces(volume.store, SITE, BACKUPS[number]), volume_id=volume_id)
     written, content = Written(), volume.contents[number]
-    done = Salvage(Remains(volume.store, left, volume.bank().keys), written, 2)
+    done = Salvage(BackupSalvage(volume.store, left, volume.bank().keys), written, 2)
     done.write_all(lambda _: None)
     lost, unproven = (
         {at for first, last in each for at in range(first, last + 1)} for each in (done.lost, done.unproven)

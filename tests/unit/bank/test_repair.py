@@ -10,10 +10,10 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import VOID, BaseRef, Cause, Intent, Tomb
+from cinderbank.bank.format.records import VOID, BaseRef, Cause, Intent, Tombstone
 from cinderbank.bank.maintenance import repair
 from cinderbank.bank.maintenance.gc import collect
-from cinderbank.bank.maintenance.repair import Flaw, Kind
+from cinderbank.bank.maintenance.repair import Defect, Kind
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.facts import VolumeId
@@ -26,7 +26,7 @@ SEAL = layout.seal(SITE, BACKUP, VOLUME)
 MANIFEST = layout.manifest(SITE, BACKUP, VOLUME)
 
 
-def run(store: MemoryStore, keys: Keyring | None = None, *, mends: bool = True) -> list[Flaw]:
+def run(store: MemoryStore, keys: Keyring | None = None, *, mends: bool = True) -> list[Defect]:
     return list(repair.Repair(store, keys, store.now, mends=mends).run())
 
 
@@ -230,7 +230,7 @@ def test_the_tomb_of_another_backup_does_not_move_a_session_to_its_volume() -> N
     repair.mend_copies(store)
     assert run(store) == []
     other = VolumeId(READER)
-    store.put(layout.tomb(SITE, BACKUPS[0]), Tomb(other, Cause.DELETED).dump())
+    store.put(layout.tomb(SITE, BACKUPS[0]), Tombstone(other, Cause.DELETED).dump())
     assert run(store) == []
 
 
@@ -281,7 +281,7 @@ def test_an_object_of_a_newer_version_is_told_and_hides_no_other_flaw(store: Mem
     back_up(store, sample("tt"), backup_id=BACKUPS[3])
     store.put(
         layout.tomb(SITE, BACKUP),
-        Tomb(VOLUME).dump().replace(b'"major":1', b'"major":2').rpartition(b',"sum"')[0] + b"}",
+        Tombstone(VOLUME).dump().replace(b'"major":1', b'"major":2').rpartition(b',"sum"')[0] + b"}",
     )
     del store.objects[layout.seal(SITE, BACKUPS[3], VOLUME)]
     assert [flaw.kind for flaw in run(store)] == [Kind.COPY, Kind.UNCHECKED]

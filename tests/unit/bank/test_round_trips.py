@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.format.records import Tombstone
 from cinderbank.bank.maintenance import deletion
 from cinderbank.bank.maintenance.references import ENDED_KEPT
 from tests.fakes.backups import SITE
@@ -94,7 +94,7 @@ def test_old_tombstones_are_deleted_together() -> None:
     aged = AgedBank(1, 1)
     before = aged.store.cost(aged.collect)
     for night in range(1, 1000):
-        aged.store.put(layout.tomb(SITE, backup_id(0, night)), Tomb(volume_id(0)).dump())
+        aged.store.put(layout.tomb(SITE, backup_id(0, night)), Tombstone(volume_id(0)).dump())
     aged.store.now += 2 * ENDED_KEPT
     assert aged.store.cost(aged.collect).requests == before.requests + 1
     assert not [key for key in aged.store.objects if "/tombs/" in key]

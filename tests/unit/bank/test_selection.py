@@ -15,7 +15,7 @@ from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest, PartRef
-from cinderbank.bank.format.records import Seal, Tomb
+from cinderbank.bank.format.records import Seal, Tombstone
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.damage_reports import Damage, Report
@@ -241,7 +241,7 @@ def test_one_that_a_check_found_damaged_is_not_good(store: MemoryStore) -> None:
     damaged(store, backup_id(5))
     assert chosen(store, BY_ID).backup_id == backup_id(3)
     for number in (1, 3):
-        store.put(layout.tomb("site-a", backup_id(number)), Tomb(VOLUME).dump())
+        store.put(layout.tomb("site-a", backup_id(number)), Tombstone(VOLUME).dump())
     assert "a check or a restore drill found it damaged" in none(store, BY_ID).message
 
 
@@ -252,7 +252,7 @@ def test_a_report_of_damage_that_can_not_be_read_hides_no_other(store: MemorySto
 
 
 def test_what_is_deleted_void_or_gone_is_none(store: MemoryStore) -> None:
-    store.put(layout.tomb("site-a", backup_id(5)), Tomb(VOLUME).dump())
+    store.put(layout.tomb("site-a", backup_id(5)), Tombstone(VOLUME).dump())
     void = Seal("VOID", "sha256:" + "0" * 64, 0, 0)
     store.put(layout.seal("site-a", backup_id(3), VOLUME), void.dump())
     assert chosen(store, BY_ID).backup_id == backup_id(1)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import Tomb
+from cinderbank.bank.format.records import Tombstone
 from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
 from cinderbank.facts import BackupId
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, VOLUME, back_up, bank_on, sample, write_chunks
@@ -27,7 +27,7 @@ def bank_of_two() -> MemoryStore:
             bank.open_session(site, dead, VOLUME, incremental=False)
             write_chunks(store, CONTENT, bank_id=bank.open().bank_id, backup_id=dead, site=site)
             del store.objects[layout.manifest(site, dead, VOLUME)]
-        store.put(layout.tomb(site, OTHER_BACKUP), Tomb(VOLUME).dump())
+        store.put(layout.tomb(site, OTHER_BACKUP), Tombstone(VOLUME).dump())
     # Its chunks are gone already: what is left is to bury it.
     for key in [key for key in store.objects if f"site-b/chunks/{OTHER_BACKUP}" in key]:
         del store.objects[key]

@@ -14,7 +14,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank, StoredCatalog
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import BankHeader, Seal, Tomb
+from cinderbank.bank.format.records import BankHeader, Seal, Tombstone
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.damage_reports import Damage, Report
 from cinderbank.bank.metadata.state import MAX_CATALOG_MANIFEST_BYTES
@@ -67,7 +67,7 @@ def test_a_slow_bank_is_not_listed_for_ever() -> None:
 
 def test_the_newest_of_all_sites_and_how_many_there_are() -> None:
     store = bank_of(*(numbered(n) for n in range(5)), numbered(7, "site-b"))
-    store.put(layout.tomb(SITE, numbered_id(4)), Tomb(VOLUME).dump())
+    store.put(layout.tomb(SITE, numbered_id(4)), Tombstone(VOLUME).dump())
     found = catalog_of(store).newest(Choice(3), NONE, LATER)
     assert found.keys == (numbered(7, "site-b"), numbered(3), numbered(2))
     assert found.backups == 5

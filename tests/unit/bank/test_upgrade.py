@@ -11,12 +11,12 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.index import Geometry
-from cinderbank.bank.format.records import VOID, Intent, Tomb, canonical
+from cinderbank.bank.format.records import VOID, Intent, Tombstone, canonical
 from cinderbank.bank.maintenance.gc import CollectRules, collect
 from cinderbank.bank.maintenance.repair import Kind, Repair
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import read_key_file
-from cinderbank.bank.salvage.backup import Remains, find_traces
+from cinderbank.bank.salvage.backup import BackupSalvage, find_traces
 from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan
 from cinderbank.errors import DataCorrupt
 from cinderbank.transfer.backup import run_backup
@@ -102,7 +102,7 @@ class Golden:
         return self.backups.pop((SITE, numbered(number)))
 
     def salvaged(self, number):
-        remains = Remains(self.store, find_traces(self.store, SITE, numbered(number)), None)
+        remains = BackupSalvage(self.store, find_traces(self.store, SITE, numbered(number)), None)
         return hashlib.sha512(
             b"".join(
                 bytes(piece.read() if piece.read else remains.geometry.chunk_length(piece.index))
@@ -301,7 +301,7 @@ def test_a_backup_that_a_release_has_begun_is_completed(name):
     assert golden.contents() == golden.backups | {(SITE, numbered(7)): hashlib.sha512(data).hexdigest()}
 
 
-@pytest.mark.parametrize(("kind", "part", "field"), [(Tomb, "tombs/", "cause"), (Intent, "intents/", "intent_id")])
+@pytest.mark.parametrize(("kind", "part", "field"), [(Tombstone, "tombs/", "cause"), (Intent, "intents/", "intent_id")])
 def test_only_an_object_without_a_checksum_may_lack_a_later_field(kind, part, field):
     golden = Golden("1ea27619/history")
     key = golden.keys(part)[0]

@@ -14,7 +14,7 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import VOID, Cause, Tomb
+from cinderbank.bank.format.records import VOID, Cause, Tombstone
 from cinderbank.bank.maintenance import repair
 from tests.fakes.backups import BACKUP, CHUNK, READER, SITE, VOLUME, bank_on, sample, write_chunks
 from tests.fakes.s3_server import S3Server
@@ -184,7 +184,7 @@ def test_who_asks_for_a_backup_without_its_seal_is_sent_to_the_repair(
 
 
 def interrupt_deletion(bank: S3Server) -> None:
-    bank.store.put(layout.tomb(SITE, BACKUPS[1]), Tomb(VOLUME, Cause.DELETING).dump())
+    bank.store.put(layout.tomb(SITE, BACKUPS[1]), Tombstone(VOLUME, Cause.DELETING).dump())
     bank.store.now += timedelta(hours=1)
 
 

@@ -15,7 +15,7 @@ from cinderbank import cli
 from cinderbank.cli import registry
 from cinderbank.cli.cluster import print_labeled
 from cinderbank.cli.command import flattened, parse
-from cinderbank.cli.help_cache import words_of
+from cinderbank.cli.help_cache import cached_help
 from cinderbank.cli.suggestions import aimed, shell_line
 from tests.fakes import kube_server
 from tests.fakes.backups import BACKUP, VOLUME, back_up, sample
@@ -52,7 +52,7 @@ def kube(s3, monkeypatch):
 
 def lines_of(command):
     """NAME as each positional argument, as arguments too many, as an unknown option, and as the value of each option."""
-    options = flattened(words_of(command).options)
+    options = flattened(cached_help(command).options)
     names = [NAME for each in options if not each.names[0].startswith("-")]
     yield [f"--{NAME}"]
     if command in (*registry.SERVICES, "crds"):  # these would run for long

@@ -12,7 +12,7 @@ import pytest
 from cinderbank.cli import main, registry
 from cinderbank.cli.command import options_of, parser_of
 from cinderbank.cli.exit_codes import exit_code
-from cinderbank.cli.help_cache import words_of
+from cinderbank.cli.help_cache import cached_help
 from cinderbank.errors import InvalidSpec
 from tests.unit.test_structure import reasons_in_code
 
@@ -86,7 +86,7 @@ def test_the_stored_help_is_that_of_the_command(name):
     """If not, run `make crds`."""
     function = registry.load(name)
     real = parser_of(name, inspect.getdoc(function), vars(function)["options"])
-    assert parser_of(name, *words_of(name)).format_help() == real.format_help()
+    assert parser_of(name, *cached_help(name)).format_help() == real.format_help()
 
 
 def test_what_changes_something_has_a_dry_run_and_takes_yes():

@@ -15,11 +15,11 @@ from cinderbank.api.recovery_point import point_name
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import volume_listing
-from cinderbank.bank.format.records import BankHeader, Seal, Tomb
+from cinderbank.bank.format.records import BankHeader, Seal, Tombstone
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata.damage_reports import Damage, Report
 from cinderbank.controllers.bank import recovery_points as module
-from cinderbank.controllers.bank.recovery_points import BUSY_SECONDS, SLICE, Catalogue
+from cinderbank.controllers.bank.recovery_points import BUSY_SECONDS, SLICE, CatalogSync
 from cinderbank.errors import Conflict, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import VolumeId
 from cinderbank.kube.objects import BACKUP_BANK, Key
@@ -53,7 +53,7 @@ class House:
             write_if_worth_it=lambda raw, status: self.status.update(status),
         )
         self.errors = self.context.errors
-        self.catalogue = Catalogue(self.context)
+        self.catalogue = CatalogSync(self.context)
 
     @property
     def said(self) -> list[str]:
@@ -156,7 +156,7 @@ def test_gone_from_the_bank_is_gone_here_and_what_was_deleted_here_comes_back() 
     for number in (1, 2, 3):
         seal_one(house.store, numbered(number))
     house.sync()
-    house.store.put(layout.tomb(SITE, numbered_id(2)), Tomb(VOLUME).dump())
+    house.store.put(layout.tomb(SITE, numbered_id(2)), Tombstone(VOLUME).dump())
     house.store.delete_many([layout.seal(SITE, numbered_id(3), VOLUME)])
     del house.api.objects[point_name("main", numbered(1))]
     assert house.sync()["recoveryPoints"] == 1

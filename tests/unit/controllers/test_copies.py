@@ -12,7 +12,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import VOID, Cause, Tomb
+from cinderbank.bank.format.records import VOID, Cause, Tombstone
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.copy_ids import newest_copy
 from cinderbank.bank.verify.check import Checker, Level, Plan
@@ -409,7 +409,7 @@ def test_no_copy_goes_because_its_backup_is_absent(left: str) -> None:
     if left != "nothing":
         house.banks.source.put("bank.json", header)
     if left == "a discarded session":
-        house.banks.source.put(layout.tomb(SITE, OLD), Tomb(VOLUME, Cause.DISCARDED).dump())
+        house.banks.source.put(layout.tomb(SITE, OLD), Tombstone(VOLUME, Cause.DISCARDED).dump())
     if left == "a damaged tomb":
         house.banks.source.put(layout.tomb(SITE, OLD), b"x")
     house.pass_time(KEPT_AFTER_DELETION * 2)
@@ -428,7 +428,7 @@ def test_no_copy_goes_by_a_tomb_that_the_first_release_may_have_written_for_a_lo
         store.put(layout.tomb(SITE, OLD), FIRST_TOMB.read_bytes())
     else:
         store.put(seal, VOID.dump())
-        store.put(layout.tomb(SITE, OLD), Tomb(VOLUME, Cause.DELETED).dump())  # as maintenance rewrites it
+        store.put(layout.tomb(SITE, OLD), Tombstone(VOLUME, Cause.DELETED).dump())  # as maintenance rewrites it
     house.pass_time(KEPT_AFTER_DELETION * 2)
     house.settle()
     assert house.copies() == {OLD}

@@ -8,7 +8,7 @@ from cinderbank.app import Operator
 from cinderbank.bank import layout
 from cinderbank.bank.verify.check import Checker, Level, Plan
 from cinderbank.config import Settings
-from cinderbank.controllers.bank.lost_backups import Losses
+from cinderbank.controllers.bank.lost_backups import LostBackups
 from cinderbank.controllers.bank.reconciler import BankReconciler
 from cinderbank.controllers.bank.recovery_points import SLICE
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler
@@ -159,6 +159,6 @@ def test_resting_objects_cost_no_request_and_many_losses_are_shown_in_slices(hou
     for number in range(SLICE + 9):
         seal_one(house.store, numbered(number))
         house.completed(f"db-{number}", numbered(number).backup_id)
-    losses = Losses(house.context)
+    losses = LostBackups(house.context)
     assert [follow(losses) for _ in range(2)] == [(600, 4, 0), (600, 0, 0)]
     assert [follow(losses, "empty") for _ in range(2)] == [(1, 0, SLICE), (600, 0, 10)]

@@ -3,7 +3,7 @@
 import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.controllers.context.restore_index import ClaimRestores
+from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.controllers.pvc.populator import CLAIM_LIST, POLL_SECONDS, PROVISIONER, Populator
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import CLAIM, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, key_of
@@ -39,7 +39,7 @@ class Team:
 
     def __init__(self):
         self.kube, self.events, self.is_watched = Kube(), [], True
-        self.context = FakeContext(api=self.kube, events=self, claim_restores=ClaimRestores())
+        self.context = FakeContext(api=self.kube, events=self, claim_restores=RestoreIndex())
         self.kube.put(CLASS, {"provisioner": CSI_DRIVER, "volumeBindingMode": "Immediate"})
         self.restart()
 

@@ -15,7 +15,7 @@ from cinderbank.bank.metadata.keyring import Opening
 from cinderbank.bank.verify.store_check import OtherWriters
 from cinderbank.controllers.bank import reconciler as work
 from cinderbank.controllers.bank.reconciler import BankReconciler
-from cinderbank.controllers.bank.recovery_points import Catalogue
+from cinderbank.controllers.bank.recovery_points import CatalogSync
 from cinderbank.errors import CinderbankError, Forbidden, Unavailable
 from cinderbank.facts import BackupCount, BackupId, StoreCapabilities
 from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
@@ -207,7 +207,7 @@ def test_we_sign_as_our_cluster_or_as_the_backup_bank(answers: list[Any], signed
     assert (house.signed, answers) == (signed, [])
 
 
-class ForEver(Catalogue):
+class ForEver(CatalogSync):
     """A catalogue that always has work, of which only its turns are counted."""
 
     def __init__(self, turns: list[str], due: float | None) -> None:

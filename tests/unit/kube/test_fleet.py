@@ -15,7 +15,7 @@ import pytest
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler
 from cinderbank.facts import GIB, JobRunning, VolumeId
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Key
-from cinderbank.kube.work_queue import Turns, WorkQueue
+from cinderbank.kube.work_queue import RunQueue, WorkQueue
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD
 from tests.fakes.bank import Session
@@ -56,7 +56,7 @@ class Fleet(Team):
 
     def restart(self) -> None:
         self.queue = WorkQueue[Key](clock=lambda: self.clock.now().timestamp())
-        self.context.turns = Turns(SLOTS, self.queue.wake)
+        self.context.turns = RunQueue(SLOTS, self.queue.wake)
         jobs = self.jobs
 
         class WithFakeDevices:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from cinderbank.api.backup_bank import Limits
-from cinderbank.controllers.context.orphans import PATIENCE, LeftInCloud
+from cinderbank.controllers.context.orphans import PATIENCE, OrphanCleaner
 from cinderbank.controllers.runs.reconciler import BackupReconciler
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw, key_of
@@ -62,7 +62,7 @@ class House:
         api: Any = self.kube
         self.kube.put(PATH, BACKUP)
         self.kube.put(namespace_path("team"), {})
-        self.left = LeftInCloud(api, "system", self, self.clock, self.projects, self.counts.append)  # type: ignore[arg-type]
+        self.left = OrphanCleaner(api, "system", self, self.clock, self.projects, self.counts.append)  # type: ignore[arg-type]
         self.context = FakeContext(
             api=api, writer=StatusWriter(api, KubeEvents(api, "test")), clouds=self, open_bank=self.open_bank,
             clock=self.clock, identities=FakeIdentities(), left=self.left, metrics=Metrics(),
@@ -262,7 +262,7 @@ def test_a_volume_that_was_offered_or_moved_to_the_nodes_is_deleted_too() -> Non
     projects = {name: (FakeCinder(house.cloud, name), house.clients.glance) for name in ("own", "nodes")}
     for name in projects:
         house.cloud.add_volume(name, project=name, status="awaiting-transfer", metadata={BACKUP_TAG: "id"})
-    left = LeftInCloud(house.kube, "system", house, house.clock, lambda: projects, house.counts.append)  # type: ignore[arg-type]
+    left = OrphanCleaner(house.kube, "system", house, house.clock, lambda: projects, house.counts.append)  # type: ignore[arg-type]
     status = {"backupID": "id", "project": "own", "nodesProject": "nodes", "intents": [{"step": "volume"}]}
     left.keep({**house.kube.objects[PATH], "status": status})
     house.clock.advance(left.clean())

@@ -11,7 +11,7 @@ import pytest
 from cinderbank.app import Operator
 from cinderbank.client.advice import problems
 from cinderbank.config import Settings
-from cinderbank.controllers.error_status import FailingTicks
+from cinderbank.controllers.error_status import ErrorReporter
 from cinderbank.errors import Forbidden
 from cinderbank.kube import watch
 from cinderbank.kube.client import connect
@@ -154,5 +154,5 @@ def test_a_status_that_cannot_be_read_says_so_until_it_is_corrected(kube, operat
 
 def test_a_bug_shows_in_the_status(kube, operator):
     key = kube.add("shop", "main", BACKUP_BANK, BANK, status={"conditions": [GREEN]})
-    FailingTicks(operator._context).run(lambda key, raw: raw["typo"], key, kube.raw(key))
+    ErrorReporter(operator._context).run(lambda key, raw: raw["typo"], key, kube.raw(key))
     assert [(each.reason, each.passes) for each in problems(kube.raw(key))] == [("InternalError", False)]

@@ -1,6 +1,6 @@
 """Tests the numbers by which an uninstallation warns."""
 
-from cinderbank.controllers.context.restore_index import ClaimRestores
+from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.kube.active_runs import COUNT_SECONDS, NAME, REFUSED_SECONDS, RunningWork
 from cinderbank.kube.inventory import Inventory
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, key_of
@@ -30,7 +30,7 @@ def test_unfinished_runs_are_counted_and_written_when_they_change() -> None:
 
 
 def test_restores_that_may_hold_a_claim_are_counted_as_swaps() -> None:
-    kube, restores = FakeKube(), ClaimRestores()
+    kube, restores = FakeKube(), RestoreIndex()
     kube.put(PATH, {"kind": "ConfigMap", "metadata": {"name": NAME}})
     statuses = [{"swap": {"stage": each}} for each in ("Reserved", "Committed", "Closed", "Stopped")]
     for number, status in enumerate([*statuses, {}, {**statuses[-1], "outcome": {"phase": "Completed"}}]):

@@ -14,7 +14,7 @@ from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReco
 from cinderbank.errors import Conflict, InvalidSpec, OverQuota
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.work_queue import Turns, WorkQueue
+from cinderbank.kube.work_queue import RunQueue, WorkQueue
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.transfers import FakeTransfers
 from tests.unit.kube.test_left import BACKUP, House
@@ -38,7 +38,7 @@ class Team(House):
 
     def restart(self) -> None:
         self.queue = WorkQueue[Key](clock=lambda: self.clock.now().timestamp())
-        self.context.turns = Turns(2, self.queue.wake)
+        self.context.turns = RunQueue(2, self.queue.wake)
         self.of = {VOLUME_BACKUP: BackupReconciler(self.context), VOLUME_RESTORE: RestoreReconciler(self.context)}
         for key in reversed(self.keys):
             self.see(key)

@@ -18,7 +18,7 @@ import pytest
 import requests
 
 from cinderbank.errors import Unavailable
-from cinderbank.openstack.rate_limit import Budget
+from cinderbank.openstack.rate_limit import RateLimiter
 from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
 from cinderbank.runs.steps import TickContext
 from tests.crash.simulation import BackupSimulation
@@ -60,7 +60,7 @@ class Backups:
     def __init__(self, number: int) -> None:
         self.seconds = 0.0
         self.per_second: Counter[tuple[str, int]] = Counter()
-        self.budget = Budget(10, monotonic=lambda: self.seconds, sleep=self.wait)
+        self.budget = RateLimiter(10, monotonic=lambda: self.seconds, sleep=self.wait)
         self.simulations = [MeteredBackup(self) for _ in range(number)]
 
     def wait(self, seconds: float) -> None:

@@ -15,7 +15,7 @@ from cinderbank.controllers.context import clients
 from cinderbank.controllers.context.clients import Clouds
 from cinderbank.errors import AuthRefused
 from cinderbank.kube.client import Secret
-from cinderbank.openstack.rate_limit import Budget
+from cinderbank.openstack.rate_limit import RateLimiter
 from cinderbank.openstack.session import LogIns
 from tests.unit.openstack.cloud import Answer, Cloud
 
@@ -33,7 +33,7 @@ class House:
         usual = LogIns
         monkeypatch.setattr(clients, "LogIns", lambda size: usual(size, lambda: self.seconds))
         self.outcomes: Counter[str] = Counter()
-        budget = Budget(10, lambda outcome: self.outcomes.update([outcome]), lambda: self.seconds, self.wait)
+        budget = RateLimiter(10, lambda outcome: self.outcomes.update([outcome]), lambda: self.seconds, self.wait)
         self.clouds = Clouds(self, 64, folder, budget)  # type: ignore[arg-type]
 
     def wait(self, seconds: float) -> None:

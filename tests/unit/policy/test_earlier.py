@@ -237,7 +237,7 @@ def test_after_a_restart_backups_with_an_object_are_not_read():
 
 def test_one_slice_lists_a_limited_number_of_backups(monkeypatch):
     monkeypatch.setattr(owners, "SLICE_LISTED", 4)
-    house, survey = rebuilt(), owners.Survey(lambda name: "all")
+    house, survey = rebuilt(), owners.OwnerScan(lambda name: "all")
     ids = [stored(house, days) for days in range(-10, 0)]
     for is_left in (True, True, False):
         survey.advance(house.context.open_bank().bank, ids[:9].__contains__, START)
@@ -246,7 +246,7 @@ def test_one_slice_lists_a_limited_number_of_backups(monkeypatch):
 
 
 def test_a_slow_listing_goes_on_where_it_ran_out_of_time():
-    house, survey = rebuilt(), owners.Survey(lambda name: "all")
+    house, survey = rebuilt(), owners.OwnerScan(lambda name: "all")
     ids = [stored(house, days) for days in range(-10, 0)]
 
     def has_object_slowly(_):
@@ -260,7 +260,7 @@ def test_a_slow_listing_goes_on_where_it_ran_out_of_time():
 
 
 def test_a_round_tries_only_some_unreadable_backups_again(monkeypatch):
-    house, survey = rebuilt(), owners.Survey(lambda name: name)
+    house, survey = rebuilt(), owners.OwnerScan(lambda name: name)
     for days in range(-10, 0):
         seal_body(house.store, key_at(START + days * DAY), b"unreadable")
     survey.advance(house.context.open_bank().bank, lambda _: False, START)

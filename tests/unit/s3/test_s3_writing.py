@@ -14,7 +14,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.store.versions import LockMode, Retention
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.stores.s3.bucket_policy import rights
-from cinderbank.stores.s3.put_headers import Writing
+from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, SITE
 from tests.fakes.s3_server import CREDENTIALS, Answer, error, no_conditions, on, page, serving
@@ -65,7 +65,7 @@ def test_any_refusal_of_the_condition_is_done_without(server, code):
 
 
 def test_all_headers_of_s3_are_signed_and_only_chunks_get_the_class(server):
-    store = S3Store(replace(server.location("p"), writing=Writing("aws:kms", "alias/x", "COLD")), CREDENTIALS)
+    store = S3Store(replace(server.location("p"), writing=PutOptions("aws:kms", "alias/x", "COLD")), CREDENTIALS)
     store.put_locked(CHUNK, b"abc", Retention(LockMode.GOVERNANCE, datetime(2030, 1, 2, tzinfo=UTC)))
     store.put("bank.json", b"abc")
     chunk, other = ({k.lower(): v for k, v in each.headers.items()} for each in server.requests)
@@ -85,11 +85,11 @@ def test_all_headers_of_s3_are_signed_and_only_chunks_get_the_class(server):
 @pytest.mark.parametrize(
     ("writing", "field"),
     [
-        (Writing("aes"), "algorithm"),
-        (Writing("AES256", "key"), "keyID"),
-        (Writing("aws:kms", "a\r\nb"), "keyID"),
-        (Writing(storage_class="glacier"), "storageClass"),
-        (Writing(storage_class="a b"), "storageClass"),
+        (PutOptions("aes"), "algorithm"),
+        (PutOptions("AES256", "key"), "keyID"),
+        (PutOptions("aws:kms", "a\r\nb"), "keyID"),
+        (PutOptions(storage_class="glacier"), "storageClass"),
+        (PutOptions(storage_class="a b"), "storageClass"),
     ],
 )
 def test_what_cannot_be_sent_is_refused_by_its_field(server, writing, field):

@@ -15,7 +15,7 @@ import pytest
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.store.interface import Body
-from cinderbank.bank.store.parallel import Line
+from cinderbank.bank.store.parallel import RequestLimiter
 from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.cli.bank.export import Export, open_sink, pieces_of
 from cinderbank.cli.bank_config.file import BankFile
@@ -47,7 +47,7 @@ class Distant(MemoryStore):
 
     def expect(self, together: int, round_trip_seconds: float, most: int | None = None) -> None:
         now = [0.0]
-        self.line = Line(most, clock=lambda: now[0])
+        self.line = RequestLimiter(most, clock=lambda: now[0])
         with self.line.request() as outcome:
             now[0], outcome.received_bytes = round_trip_seconds, 0
         # Later answers would take no time by this clock, so they tell the line nothing.
@@ -186,7 +186,7 @@ def test_one_worker_fetches_a_chunk_and_all_its_packs_side_by_side() -> None:
 
 
 def test_an_s3_store_tells_its_line_of_answers_and_of_slow_down_but_not_of_failures() -> None:
-    line = Line()
+    line = RequestLimiter()
     with (
         serving() as server,
         closing(S3Store(server.location(), CREDENTIALS, Retries(sleep=lambda _: None), line=line)) as store,

@@ -29,7 +29,7 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.store.interface import Body, Listed, body_bytes
-from cinderbank.bank.store.parallel import Line
+from cinderbank.bank.store.parallel import RequestLimiter
 from cinderbank.bank.verify.check import Checker, Level, Plan
 from cinderbank.facts import MIB, Device
 from cinderbank.jobs import heap
@@ -57,7 +57,7 @@ class FarFiles(MemoryStore):
         super().__init__()
         self._folder = Path(folder)
         self._folder.mkdir()
-        self.line, self.is_far, self.most_requests, self._asked_at = Line(), False, 0, 0.0
+        self.line, self.is_far, self.most_requests, self._asked_at = RequestLimiter(), False, 0, 0.0
 
     @contextmanager
     def _travelling(self, sent_bytes: int) -> Iterator[list[int]]:
@@ -106,7 +106,7 @@ def main() -> None:
 
     def far(name: str, work: Callable[[], object]) -> None:
         for each in stores:
-            each.line, each.is_far = Line(), True
+            each.line, each.is_far = RequestLimiter(), True
         work()
         stores[0].is_far, found[f"rss_mib after {name}"] = False, round(peak_rss_mib())
 

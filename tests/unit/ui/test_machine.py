@@ -16,9 +16,9 @@ import pytest
 
 from cinderbank.cli.ui import open_volume
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.ui.appliance import Machine, NotYet
+from cinderbank.ui.appliance import Appliance, NotYet
 from cinderbank.ui.downloads import Downloads
-from cinderbank.ui.file_browser import Browsing
+from cinderbank.ui.file_browser import FileBrowser
 from tests.fakes.backups import BACKUP, SITE
 
 SOURCE = {"namespace": "shop", "bank": "main", "site": SITE, "backupID": BACKUP}
@@ -43,7 +43,7 @@ class Starts:
 
 
 @contextmanager
-def running(machine: Machine) -> Iterator[Machine]:
+def running(machine: Appliance) -> Iterator[Appliance]:
     (thread := threading.Thread(target=machine.run)).start()
     try:
         yield machine
@@ -53,7 +53,7 @@ def running(machine: Machine) -> Iterator[Machine]:
 
 
 def test_one_runs_at_a_time_and_a_lent_one_is_not_ended() -> None:
-    with running(Machine(starts := Starts())) as machine:
+    with running(Appliance(starts := Starts())) as machine:
         machine.choose("a")
         with machine.lent("a", 60) as first:
             pass
@@ -69,14 +69,14 @@ def test_one_runs_at_a_time_and_a_lent_one_is_not_ended() -> None:
 
 
 def test_an_idle_one_ends_and_can_be_woken() -> None:
-    with running(Machine(starts := Starts(), idle_seconds=0)) as machine:
+    with running(Appliance(starts := Starts(), idle_seconds=0)) as machine:
         for _ in range(2):
             machine.wake("a")
             assert starts.next(2) == ["start a", "end a"]
 
 
 def test_one_that_was_left_unusable_is_started_again() -> None:
-    with running(Machine(starts := Starts())) as machine:
+    with running(Appliance(starts := Starts())) as machine:
         machine.choose("a")
         with machine.lent("a", 60) as first:
             first.is_usable = False
@@ -84,28 +84,28 @@ def test_one_that_was_left_unusable_is_started_again() -> None:
 
 
 def test_one_that_never_works_is_not_started_for_ever() -> None:
-    with running(Machine(Starts(is_usable=False))) as machine:
+    with running(Appliance(Starts(is_usable=False))) as machine:
         machine.choose("a")
         with pytest.raises(SourceGone, match="before it was used"), machine.lent("a", 60):
             pass
 
 
 @pytest.fixture
-def files(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Browsing]:
+def files(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[FileBrowser]:
     monkeypatch.setenv("PATH", str(tmp_path))
     arguments = argparse.Namespace(context=None, kubeconfig=str(tmp_path / "none"))
-    with running(Machine(partial(open_volume, arguments))) as machine:
-        yield Browsing(machine, Downloads())
+    with running(Appliance(partial(open_volume, arguments))) as machine:
+        yield FileBrowser(machine, Downloads())
 
 
-def test_without_guestfish_it_says_what_to_install(files: Browsing) -> None:
+def test_without_guestfish_it_says_what_to_install(files: FileBrowser) -> None:
     visit = files.open_files(SOURCE)
     with pytest.raises(InvalidSpec, match="apt-get install guestfish"):
         while files.list_files(visit) == {"waiting": "Starting"}:
             pass
 
 
-def test_an_earlier_visit_can_neither_read_nor_close(files: Browsing) -> None:
+def test_an_earlier_visit_can_neither_read_nor_close(files: FileBrowser) -> None:
     earlier, later = files.open_files(SOURCE), files.open_files(SOURCE)
     with pytest.raises(SourceGone, match="others were opened"):
         files.list_files(earlier)
@@ -116,6 +116,6 @@ def test_an_earlier_visit_can_neither_read_nor_close(files: Browsing) -> None:
 
 
 @pytest.mark.parametrize("name", ["é", "*", *(base64.b64encode(it).decode() for it in (b"", b"..", b"a/b", b"\0"))])
-def test_each_part_of_a_path_is_one_name(files: Browsing, name: str) -> None:
+def test_each_part_of_a_path_is_one_name(files: FileBrowser, name: str) -> None:
     with pytest.raises(InvalidSpec, match=r"request\.path"):
         files.download(files.open_files(SOURCE) | {"path": [name]})

@@ -23,12 +23,12 @@ from functools import partial
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import volume_listing
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.bank.catalog.volume_listing import Ids, Shelf, TooManyError
+from cinderbank.bank.catalog.volume_listing import Ids, TooManyError, VolumeListing
 from cinderbank.bank.format.records import SEAL_VOID
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, OutOfTime, side_by_side
+from cinderbank.bank.store.interface import ObjectStore, OutOfTime, run_parallel
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeId
 
@@ -65,7 +65,7 @@ class Absence:
             return f"the bank was not searched to its end: {error.message}"
         return ""
 
-    def _sealed(self, site: str) -> Iterable[Shelf]:
+    def _sealed(self, site: str) -> Iterable[VolumeListing]:
         """The backups of a site, after a look at what it has without a seal."""
         # In the order in which a session writes: one that ends meanwhile is seen as running, or as sealed or deleted.
         stored = list(_stored(self.store, site))
@@ -84,12 +84,12 @@ class Absence:
         self._look_at(dict.fromkeys(unsealed()))
         return found.volumes.values()
 
-    def _prove(self, volumes: list[Shelf]) -> None:
+    def _prove(self, volumes: list[VolumeListing]) -> None:
         several = [each for each in volumes if len(each.ids) > 1]
         self._look_at(each.key(0) for each in volumes if len(each.ids) == 1)
         newest = self._look_at(each.key(len(each.ids) - 1) for each in several)
         oldest = self._look_at(each.key(0) for each in several)
-        moved, steady = list[Shelf](), list[Shelf]()
+        moved, steady = list[VolumeListing](), list[VolumeListing]()
         for shelf, first, last in zip(several, oldest, newest, strict=True):
             (steady if first is not None and first == last else moved).append(shelf)
         if (count := _count_between(moved)) > MOST_OF_MOVED:
@@ -101,7 +101,7 @@ class Absence:
         self._look_at(each.key(place) for each in rest for place in range(1, len(each.ids) - 1))
 
     def _look_at(self, keys: Iterable[SealKey]) -> list[tuple[Claim | None, ...] | None]:
-        with closing(side_by_side((partial(self._claims, key) for key in keys), READERS)) as reading:
+        with closing(run_parallel((partial(self._claims, key) for key in keys), READERS)) as reading:
             return list(map(Future.result, reading))
 
     def _claims(self, key: SealKey) -> tuple[Claim | None, ...] | None:
@@ -125,14 +125,14 @@ class Absence:
         raise _DoubtError(why if seal else f"{why}. It has no seal: it is still being written, or the seal is lost")
 
 
-def _count_between(volumes: Iterable[Shelf]) -> int:
+def _count_between(volumes: Iterable[VolumeListing]) -> int:
     return sum(len(each.ids) - 2 for each in volumes)
 
 
 def _stored(store: ObjectStore, site: str) -> Iterator[tuple[VolumeId, Ids]]:
     """The sessions that have a manifest or an index part, by volume. A volume comes once for each of the two copies."""
     prefixes = [place + digit for place in redundancy.both(layout.backups_prefix(site)) for digit in "0123456789abcdef"]
-    with closing(side_by_side((partial(_stored_below, store, each) for each in prefixes), READERS)) as listing:
+    with closing(run_parallel((partial(_stored_below, store, each) for each in prefixes), READERS)) as listing:
         for found in map(Future.result, listing):
             yield from found.items()
 

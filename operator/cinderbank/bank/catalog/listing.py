@@ -24,7 +24,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.store.interface import Listed, ObjectStore, OutOfTime, side_by_side
+from cinderbank.bank.store.interface import Listed, ObjectStore, OutOfTime, run_parallel
 from cinderbank.errors import CinderbankError, DataCorrupt, Permanent, Unsupported
 from cinderbank.facts import BackupCount, BackupId, PointKey, VolumeId
 
@@ -109,7 +109,7 @@ def dated_of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[tup
     if first:
         # This key sorts just before the first id of that millisecond, as "/" sorts before every digit.
         start = f"{prefix}{first}/"
-    tombs = Tombs(store, site, first)
+    tombs = Tombstones(store, site, first)
     last = ""
     for row in both_copies(store, prefix, start):
         name = layout.first(row.key)
@@ -137,7 +137,7 @@ def both_copies(store: ObjectStore, prefix: str, start: str) -> Iterator[Listed]
     )
 
 
-class Tombs:
+class Tombstones:
     """Looks up the tombstones of one site, in ascending order of ids."""
 
     def __init__(self, store: ObjectStore, site: str, first: str = "") -> None:
@@ -226,7 +226,7 @@ def count(
     unknown = sorted((key for key in listed if key not in sizes.known), key=_BEGUN, reverse=True)
     some = unknown[:SEALS_AT_ONCE]
     calls = (partial(entry, seals or store, key) for key in some)
-    with closing(side_by_side(calls, READERS)) as reading, suppress(OutOfTime):
+    with closing(run_parallel(calls, READERS)) as reading, suppress(OutOfTime):
         for key, found in zip(some, map(Future.result, reading), strict=True):
             # A seal that cannot be read counts as a backup without stored bytes; a check reports it.
             sizes.known[key] = None if found is None else found.stored_bytes or 0
@@ -256,7 +256,7 @@ def _listed(store: ObjectStore) -> tuple[list[SealKey], bool]:
     listed: list[SealKey] = []
     looked_at = 0
     for site in state.sites(store):
-        tombs = Tombs(store, site)
+        tombs = Tombstones(store, site)
         names = groupby(layout.first(row.key) for row in both_copies(store, layout.folder(site, "seals"), ""))
         for name, _ in islice(names, MOST_SEALS - looked_at):
             looked_at += 1

@@ -30,13 +30,13 @@ from typing import TypeVar
 from cinderbank import lineage
 from cinderbank.bank.catalog import divergence, listing, selector, volume_listing
 from cinderbank.bank.catalog.name_resolution import is_younger
-from cinderbank.bank.catalog.search_cache import Recall, refreshed
+from cinderbank.bank.catalog.search_cache import SearchCache, refreshed
 from cinderbank.bank.catalog.selector import Decision, Point, Volume
-from cinderbank.bank.catalog.volume_listing import Shelf, Shelves, TooManyError
+from cinderbank.bank.catalog.volume_listing import SiteListing, TooManyError, VolumeListing
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.store.interface import ObjectStore, OutOfTime, side_by_side
+from cinderbank.bank.store.interface import ObjectStore, OutOfTime, run_parallel
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupId, BackupSelector, Chosen, ChunksFound, NoneChosen, PointKey, Selection, Warned
 from cinderbank.ports.bank import Unreadable
@@ -76,7 +76,7 @@ def read_point(store: ObjectStore, keyring: Keyring | None, key: SealKey) -> tup
     return Point.of(read[0].description, fingerprint=read[0].fingerprint), read[1]
 
 
-def around_restores(points: Iterable[Point], listed: Mapping[Volume, Shelf]) -> set[SealKey]:
+def around_restores(points: Iterable[Point], listed: Mapping[Volume, VolumeListing]) -> set[SealKey]:
     """The backups that show whether a volume has changed since a younger one of its line was restored."""
     keys: set[SealKey] = set()
     for line in selector.lines_of(points):
@@ -100,11 +100,11 @@ class Search:
     keyring: Keyring | None
     find_chunks: Callable[[SealKey], ChunksFound]
     now: datetime
-    recall: Recall | None = None
+    recall: SearchCache | None = None
     _damaged: set[tuple[str, BackupId]] = field(default_factory=set)
-    _volumes: dict[Volume, Shelf] = field(default_factory=dict)
+    _volumes: dict[Volume, VolumeListing] = field(default_factory=dict)
     """The listed backups."""
-    _kept: dict[str, tuple[Shelves, datetime]] = field(default_factory=dict)
+    _kept: dict[str, tuple[SiteListing, datetime]] = field(default_factory=dict)
     """The sites that an earlier search has listed, and when."""
     _steady: set[Volume] = field(default_factory=set)
     """Volumes that count as never having had the claim."""
@@ -132,7 +132,7 @@ class Search:
         self._claim = selector.claim_wanted(wanted)
         is_narrow = wanted.volume_id or wanted.volume_name or self._claim
         # Every volume is in question for a wide selector, so nothing that was kept would spare a request.
-        self._recall = self.recall if self.recall and is_narrow else Recall(lambda: self.now)
+        self._recall = self.recall if self.recall and is_narrow else SearchCache(lambda: self.now)
         self._needs_tags = not wanted.tags.keys() <= {lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG}
         self._future = listing.first_id(self.now + listing.FUTURE)
         self._end = volume_listing.END if (until := self._until()) is None else listing.first_id(until)
@@ -188,7 +188,7 @@ class Search:
     # Which backups are read
 
     def _list(self) -> None:
-        volume_id, listed = self.selector.volume_id, dict[Volume, Shelf]()
+        volume_id, listed = self.selector.volume_id, dict[Volume, VolumeListing]()
         self._recall.drop_old()
         for site in [self.selector.site] if self.selector.site else list(state.sites(self.store)):
             found, listed_at = self._recall.shelves(self.store, site, volume_id)
@@ -209,7 +209,7 @@ class Search:
                 )
         self._volumes = {volume: shelf for volume, shelf in listed.items() if shelf.ids[0] and shelf.ids[0] < self._end}
 
-    def _places(self, shelf: Shelf) -> Iterator[int]:
+    def _places(self, shelf: VolumeListing) -> Iterator[int]:
         """Of the backups up to asOf, the last begun first. Those with ids of the future come last."""
         end = shelf.ids.before(self._end)
         present = end if shelf.ids[end - 1] < self._future else shelf.ids.before(self._future)
@@ -354,7 +354,7 @@ class Search:
         for each in (likely, unlikely):
             yield from heapq.merge(*each, key=lambda key: (key.backup_id < self._future, key.backup_id), reverse=True)
 
-    def _unread(self, shelf: Shelf, chosen: Point | None, *, by_seal: bool = False) -> Iterator[SealKey]:
+    def _unread(self, shelf: VolumeListing, chosen: Point | None, *, by_seal: bool = False) -> Iterator[SealKey]:
         """Those that were begun after `chosen`. With `by_seal` also those that were sealed after its snapshot: a snapshot
         is earlier than its seal, however long its backup has waited."""
         newer = 0 if chosen is None else shelf.ids.before(chosen.key.backup_id + "~")
@@ -500,7 +500,7 @@ class Search:
 def _each(call: Callable[[A], B], among: Sequence[A]) -> list[B]:
     if len(among) <= IN_TURN:
         return list(map(call, among))
-    with closing(side_by_side((partial(call, each) for each in among), READERS)) as calls:
+    with closing(run_parallel((partial(call, each) for each in among), READERS)) as calls:
         return list(map(Future.result, calls))
 
 

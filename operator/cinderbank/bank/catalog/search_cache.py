@@ -24,7 +24,7 @@ from itertools import islice
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing, selector, volume_listing
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.bank.catalog.volume_listing import Shelf, Shelves, TooManyError
+from cinderbank.bank.catalog.volume_listing import SiteListing, TooManyError, VolumeListing
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import Listed, ObjectStore
@@ -43,7 +43,7 @@ MOST_NEWS = 200
 
 @dataclass(frozen=True, slots=True)
 class _Kept:
-    found: Shelves
+    found: SiteListing
     listed_at: datetime
     latest: str
     """The greatest id that is not of the future."""
@@ -53,7 +53,7 @@ class _Kept:
 
 
 @dataclass(eq=False, repr=False)
-class Recall:
+class SearchCache:
     """Of one bank, opened with one set of keys. Thread-safe."""
 
     now: Callable[[], datetime]
@@ -65,7 +65,7 @@ class Recall:
     _points: dict[PointKey, Point] = field(default_factory=dict)
     _points_since: datetime | None = None
 
-    def shelves(self, store: ObjectStore, site: str, volume_id: VolumeId | None) -> tuple[Shelves, datetime | None]:
+    def shelves(self, store: ObjectStore, site: str, volume_id: VolumeId | None) -> tuple[SiteListing, datetime | None]:
         """The backups of a site, at least those of `volume_id`. With them the time of the listing, if it is a kept one:
         it may have backups that were deleted since, and the volumes in question must be `refreshed`.
 
@@ -110,7 +110,7 @@ class Recall:
         volumes = dict(kept.found.volumes)
         for row in [*rows, *_seals(store, site, ended)]:
             if (key := layout.parse_seal(layout.first(row.key))) and key.backup_id not in kept.found.deleted:
-                shelf = volumes.get(key.volume_id) or Shelf(site, key.volume_id)
+                shelf = volumes.get(key.volume_id) or VolumeListing(site, key.volume_id)
                 volumes[key.volume_id] = shelf.with_backup(key.backup_id, row.last_modified)
         return replace(kept, found=replace(kept.found, volumes=volumes), running=running, looked_at=began)
 
@@ -137,7 +137,7 @@ class Recall:
         return moment <= self.now() <= moment + age
 
 
-def refreshed(store: ObjectStore, found: Shelves, volume_id: VolumeId) -> Shelf:
+def refreshed(store: ObjectStore, found: SiteListing, volume_id: VolumeId) -> VolumeListing:
     """The backups of a volume, with those that were sealed since `found` was listed."""
     shelf = found.shelf(volume_id)
     sessions = state.sessions_of_volume(store, found.site, volume_id).difference(shelf.ids)

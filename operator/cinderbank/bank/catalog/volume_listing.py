@@ -21,7 +21,7 @@ from itertools import groupby, pairwise, takewhile
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.layout import SealKey
-from cinderbank.bank.store.interface import ObjectStore, side_by_side
+from cinderbank.bank.store.interface import ObjectStore, run_parallel
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, VolumeId
 
@@ -72,7 +72,7 @@ class Ids:
 
 
 @dataclass(slots=True)
-class Shelf:
+class VolumeListing:
     """The backups of one volume. VOID seals are included, as in `catalog.sealed_keys`."""
 
     site: str
@@ -91,27 +91,27 @@ class Shelf:
     def sealed_at(self, place: int) -> datetime | None:
         return None if math.isnan(seconds := self.seconds[place]) else datetime.fromtimestamp(seconds, UTC)
 
-    def with_backup(self, backup_id: BackupId, sealed_at: datetime | None) -> Shelf:
+    def with_backup(self, backup_id: BackupId, sealed_at: datetime | None) -> VolumeListing:
         """A shelf that also has this backup. This one is not changed, as other threads may read it."""
         if backup_id in self.ids:
             return self
         place, packed, seconds = self.ids.before(backup_id), self.ids.packed[:], self.seconds[:]
         packed[place * ID_BYTES : place * ID_BYTES] = backup_id.encode()
         seconds.insert(place, _seconds(sealed_at))
-        return Shelf(self.site, self.volume_id, Ids(packed), seconds)
+        return VolumeListing(self.site, self.volume_id, Ids(packed), seconds)
 
 
 @dataclass(slots=True)
-class Shelves:
+class SiteListing:
     """The backups of one site."""
 
     site: str
-    volumes: dict[VolumeId, Shelf] = field(default_factory=dict)
+    volumes: dict[VolumeId, VolumeListing] = field(default_factory=dict)
     deleted: Ids = field(default_factory=Ids)
     """The sessions that have a tombstone."""
 
-    def shelf(self, volume_id: VolumeId) -> Shelf:
-        return self.volumes.get(volume_id) or Shelf(self.site, volume_id)
+    def shelf(self, volume_id: VolumeId) -> VolumeListing:
+        return self.volumes.get(volume_id) or VolumeListing(self.site, volume_id)
 
 
 @dataclass(slots=True)
@@ -148,7 +148,7 @@ def keys(store: ObjectStore, site: str, now: datetime, since: datetime | None = 
         yield from (SealKey(site, backup_id, volume_id) for backup_id, volume_id, _ in part.backups())
 
 
-def of_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None = None) -> Shelves:
+def of_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None = None) -> SiteListing:
     """List the seals without a tombstone, of all volumes or of one. Raises TooManyError, and what the store raises."""
     done, count = [], 0
     with closing(_ranges(store, site, now, volume_id)) as ranges:
@@ -159,7 +159,7 @@ def of_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | 
     return _shelved(site, done)
 
 
-def of_small_site(store: ObjectStore, site: str) -> Shelves | None:
+def of_small_site(store: ObjectStore, site: str) -> SiteListing | None:
     """As `of_site`; None if the site has more than FEW_BACKUPS."""
     part = _fill(store, site, None, _Range("", END), FEW_BACKUPS)
     return None if part.stopped_at else _shelved(site, [part])
@@ -172,7 +172,7 @@ def _ranges(
     waiting = deque(_rest(first, now))
     while waiting:
         calls = (partial(_fill, store, site, volume_id, waiting.popleft(), RANGE_BACKUPS) for _ in range(len(waiting)))
-        with closing(side_by_side(calls, RANGES)) as filling:
+        with closing(run_parallel(calls, RANGES)) as filling:
             for filled in map(Future.result, filling):
                 waiting += _rest(filled, now)
                 yield filled
@@ -213,9 +213,9 @@ def _rest(part: _Range, now: datetime) -> list[_Range]:
     return [_Range(*ends) for ends in pairwise([part.stopped_at, *inside, part.last])]
 
 
-def _shelved(site: str, parts: list[_Range]) -> Shelves:
+def _shelved(site: str, parts: list[_Range]) -> SiteListing:
     """Empties `parts`, to free their memory early."""
-    found = Shelves(site)
+    found = SiteListing(site)
     parts.sort(key=lambda each: each.after, reverse=True)
     while parts:
         part = parts.pop()
@@ -224,7 +224,7 @@ def _shelved(site: str, parts: list[_Range]) -> Shelves:
             if (shelf := found.volumes.get(volume_id)) is None:
                 if len(found.volumes) >= MOST_VOLUMES:
                     raise TooManyError(f"site {site} has backups of more than {MOST_VOLUMES} volumes")
-                shelf = found.volumes[volume_id] = Shelf(site, volume_id)
+                shelf = found.volumes[volume_id] = VolumeListing(site, volume_id)
             shelf.ids.append(backup_id)
             shelf.seconds.append(seconds)
     return found

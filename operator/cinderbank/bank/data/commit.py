@@ -332,7 +332,7 @@ VERSIONED_BEAT_SECONDS = 3600.0
 """In a bucket with versions, where each heartbeat stays. A session counts as dead only after a day."""
 
 
-class Beats:
+class HeartbeatWriter:
     """Writes heartbeats to one bank, at most one a minute for each session. Thread-safe."""
 
     def __init__(self, store: ObjectStore, monotonic_seconds: Callable[[], float] = time.monotonic) -> None:

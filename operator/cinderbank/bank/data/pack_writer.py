@@ -44,7 +44,7 @@ class Patched:
         return StoredChunk(self.base.session, entry, (*self.base.packs, pack))
 
 
-class Group:
+class PackWriter:
     """Thread-safe. Every chunk calls `enter`, in order; then, from any thread, at most one of the `add` methods, and
     `leave`. Whoever creates the group calls `leave` once more, when no other chunk will enter.
 

@@ -33,7 +33,7 @@ from cinderbank.bank.store.interface import (
     OutOfTime,
     first_versions,
 )
-from cinderbank.bank.store.parallel import Flight, lines_of
+from cinderbank.bank.store.parallel import ChunkPool, lines_of
 from cinderbank.errors import DataCorrupt, InvalidSpec, Permanent, SourceGone, Unsupported
 from cinderbank.facts import BackupId, ChunksFound, VolumeId
 from cinderbank.ports.cloud import Secret
@@ -168,10 +168,10 @@ class BackupReader:
         # Chunks in flight keep packs that the cache has dropped.
         return most_chunks(chunk_bytes * 5 // 4, reserved_bytes + self._packs.most_bytes)
 
-    def flight(self, least: int, reserved_bytes: int = 0) -> Flight:
+    def flight(self, least: int, reserved_bytes: int = 0) -> ChunkPool:
         """Return a flight for calls of `read_chunk`. `least` chunks are enough beside the store."""
         most = self.most_chunks(reserved_bytes)
-        return Flight(self.lines, self.geometry.chunk_bytes, min(least, max(2, most)), most)
+        return ChunkPool(self.lines, self.geometry.chunk_bytes, min(least, max(2, most)), most)
 
     def entries(self) -> Iterator[Entry]:
         """Yield all entries in order. Memory: one index part, whatever the size of the volume.

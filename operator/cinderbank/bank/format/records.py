@@ -397,7 +397,7 @@ class Cause(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Tomb:
+class Tombstone:
     """Marks a session as deleted or discarded, permanently. The volume tells where manifest and index were; None when
     nothing in the bank told it."""
 
@@ -410,7 +410,7 @@ class Tomb:
         return to_json({"volume_id": self.volume_id, "cause": self.cause}, self.NAME)
 
     @classmethod
-    def parse(cls, body: bytes, where: str) -> Tomb:
+    def parse(cls, body: bytes, where: str) -> Tombstone:
         document = Fields.parse(body, where, cls.NAME)
         if not has_sum(body) and document.optional("cause", document.text) is None:
             return cls(document.volume_id("volume_id"), None)
@@ -426,7 +426,7 @@ MAX_ROLL_IDS = 15_000
 
 
 @dataclass(frozen=True, slots=True)
-class Roll:
+class DeletionRecord:
     """The backups of one volume at one site at the moment when one of them was deleted: `live` ones, and those that are
     `over`.
 
@@ -447,7 +447,7 @@ class Roll:
         return to_json({"live": sorted(self.live), "over": sorted(self.over)}, self.NAME)
 
     @classmethod
-    def parse(cls, body: bytes, where: str) -> Roll:
+    def parse(cls, body: bytes, where: str) -> DeletionRecord:
         document = Fields.parse(body, where, cls.NAME)
         found = []
         for name in ("live", "over"):

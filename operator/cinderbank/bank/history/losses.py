@@ -25,7 +25,7 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey, unwrap_body
 from cinderbank.bank.format.index import StoredObject
 from cinderbank.bank.format.records import SEAL_OK, Seal
-from cinderbank.bank.history.point_in_time import SETTLED, AsOf, Originals
+from cinderbank.bank.history.point_in_time import SETTLED, Originals, PointInTimeStore
 from cinderbank.bank.layout import AttemptRef, SealKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import Keyring
@@ -190,7 +190,7 @@ class History:
         newest = {(life.key.site, life.key.volume_id): life for life in usable}.values()
         if at is None:
             return [life for life in newest if life.whole_at]
-        view = AsOf(self._store, at, at)
+        view = PointInTimeStore(self._store, at, at)
 
         def is_shown(key: SealKey) -> bool:
             """A Life does not know of a loss that was repaired."""

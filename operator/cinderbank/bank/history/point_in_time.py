@@ -204,7 +204,7 @@ class Originals(View):
         return claim.since
 
 
-class AsOf(View):
+class PointInTimeStore(View):
     """The bank as it was at a time, by the clock of the store."""
 
     def __init__(self, store: VersionedStore, at: datetime, now: datetime) -> None:

@@ -29,9 +29,9 @@ from itertools import accumulate, compress, groupby, islice
 import numpy as np
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import Cause, Tomb
+from cinderbank.bank.format.records import Cause, Tombstone
 from cinderbank.bank.layout import SealKey, SessionRef
-from cinderbank.bank.maintenance.references import WINDOW_PLACES, Judge, LiveChunks, Needs, mark
+from cinderbank.bank.maintenance.references import WINDOW_PLACES, ChunkReferences, LiveChunks, ReferenceScanner, mark
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.inventory import Inventory, Volume, read_rolls, write_roll
 from cinderbank.bank.metadata.keyring import Keyring
@@ -109,7 +109,7 @@ class Planner:
     _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
     """Guards `plan`: the sessions of a volume are listed side by side."""
 
-    def add(self, volume: Volume, sessions: Iterable[BackupId], needs: Needs) -> None:
+    def add(self, volume: Volume, sessions: Iterable[BackupId], needs: ChunkReferences) -> None:
         """Add one volume to the plan. Memory: one window of chunk numbers, and a page of each listing. When an
         index part of a live backup cannot be read, it sets `needs.kept` and plans to delete nothing of this volume."""
         keys = [SealKey(volume[0], each, volume[1]) for each in sorted(sessions)]
@@ -124,7 +124,7 @@ class Planner:
             for key in keys:
                 self.plan.deletable.pop(key.session, None)
 
-    def _survey(self, needs: Needs, freeable: set[BackupId], key: SealKey) -> bool:
+    def _survey(self, needs: ChunkReferences, freeable: set[BackupId], key: SealKey) -> bool:
         """Plan what needs no index. Returns True when chunks of this session may be deleted; those of the others are
         counted, because the share includes them."""
         if key.backup_id in freeable:
@@ -143,7 +143,7 @@ class Planner:
             self.plan.chunks_seen += attempts.total()
         return False
 
-    def _compare(self, goes: list[SealKey], needs: Needs) -> None:
+    def _compare(self, goes: list[SealKey], needs: ChunkReferences) -> None:
         # Only a backup whose manifest names one of these sessions can need its chunks.
         sessions = {key.session for key in goes}
         backups = [each for each in needs.live.values() if not sessions.isdisjoint(each.sessions)]
@@ -153,7 +153,7 @@ class Planner:
             live = mark(self._store, self._keys, backups, window)
             for_each(partial(self._plan_chunks, needs, live, last=window.stop >= places), goes, LISTINGS_AT_ONCE)
 
-    def _plan_chunks(self, needs: Needs, live: LiveChunks, key: SealKey, *, last: bool) -> None:
+    def _plan_chunks(self, needs: ChunkReferences, live: LiveChunks, key: SealKey, *, last: bool) -> None:
         """Plan the chunks of one window; with `last` also all chunks after it."""
         listed = state.session_chunks(self._store, key.session, live.window.start, None if last else live.window.stop)
         for attempt, of_attempt in groupby(listed, key=lambda each: each[0]):
@@ -169,7 +169,9 @@ class Planner:
     def is_full(self) -> bool:
         return self.plan.chunks_to_delete >= self._most_chunks
 
-    def _judge(self, key: SealKey, needs: Needs, attempt: int, live: LiveChunks, page: list[tuple[int, int]]) -> None:
+    def _judge(
+        self, key: SealKey, needs: ChunkReferences, attempt: int, live: LiveChunks, page: list[tuple[int, int]]
+    ) -> None:
         places = np.array([place for place, _ in page], np.uint32)
         self.plan.chunks_seen += len(page)
         dead = ~live.holds(key.session, attempt, places)
@@ -185,7 +187,7 @@ class Planner:
                 deletable.chunks.append(attempt << 32 | place)
             self.plan.chunks_to_delete += 1
 
-    def _plan_others(self, key: SealKey, needs: Needs) -> None:
+    def _plan_others(self, key: SealKey, needs: ChunkReferences) -> None:
         """Plan the journal, and index parts that the manifest does not name. Those of a deleted backup are deleted with
         its manifest, at the very end."""
         others: list[tuple[str, int]] = []
@@ -204,7 +206,7 @@ class Planner:
             for name, size_bytes in others:
                 self._deletable(key, needs, size_bytes).others.append(name)
 
-    def _deletable(self, key: SealKey, needs: Needs, size_bytes: int) -> Deletable:
+    def _deletable(self, key: SealKey, needs: ChunkReferences, size_bytes: int) -> Deletable:
         """Return the entry of this session in the plan, with one more object counted."""
         deletable = self.plan.deletable.get(key.session)
         if deletable is None:
@@ -256,7 +258,7 @@ class Sweeper:
         the store refuses that (for the objects of another site, with S3 keys of ours only)."""
         tomb = layout.tomb(*key.session)
         try:
-            self.store.put(tomb, Tomb(key.volume_id, Cause.DELETED).dump())
+            self.store.put(tomb, Tombstone(key.volume_id, Cause.DELETED).dump())
         except StoreFull:
             pass  # freeing space is more urgent; the tombstone keeps its age
         except Forbidden as error:
@@ -360,13 +362,13 @@ def discard(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | 
     name = layout.tomb(site, backup_id)
     try:
         if tomb is None:
-            store.put(name, Tomb(volume_id, Cause.DELETING).dump())
+            store.put(name, Tombstone(volume_id, Cause.DELETING).dump())
         # This may be a backup that was deleted before: then seal and manifest are missing, but other backups may have
         # borrowed its chunks.
         was_deleted = tomb is not None and tomb.cause is not Cause.DISCARDED
         if key is not None and (was_deleted or _may_have_lent(store, key)):
             return delete(store, site, backup_id, keys)
-        store.put(name, Tomb(volume_id, Cause.DISCARDED).dump())
+        store.put(name, Tombstone(volume_id, Cause.DISCARDED).dump())
     except StoreFull:
         if key is not None and _may_have_lent(store, key):
             return delete(store, site, backup_id, keys)
@@ -393,12 +395,12 @@ def _volume_of(store: ObjectStore, site: str, backup_id: BackupId) -> VolumeId |
     return state.find_volume(store, site, backup_id)
 
 
-def _read_tomb(store: ObjectStore, site: str, backup_id: BackupId) -> Tomb | None:
+def _read_tomb(store: ObjectStore, site: str, backup_id: BackupId) -> Tombstone | None:
     """Read a tombstone; one that cannot be read counts as that of a backup."""
     try:
         return state.read_tomb(store, site, backup_id)
     except DataCorrupt:
-        return Tomb(None, Cause.DELETING)
+        return Tombstone(None, Cause.DELETING)
 
 
 def _may_have_lent(store: ObjectStore, key: SealKey) -> bool:
@@ -421,7 +423,7 @@ def _tomb(store: ObjectStore, key: SealKey) -> bool:
     written already."""
     tomb = _read_tomb(store, *key.session)
     if tomb is None or tomb.volume_id is None or tomb.cause is None:
-        store.put(layout.tomb(*key.session), Tomb(key.volume_id, Cause.DELETING).dump())
+        store.put(layout.tomb(*key.session), Tombstone(key.volume_id, Cause.DELETING).dump())
         return False
     # A lost roll is written again.
     of_volume = read_rolls(store, key.site, key.volume_id)
@@ -451,7 +453,7 @@ def _free(store: ObjectStore, key: SealKey, keys: Keyring | None, *, is_roll_new
     known.voided.discard(key)  # a full store has kept the old tombstone
     if key.backup_id in known.pinned(volume) or len(known.parts) > MOST_BACKUPS or _lends_far(store, key, known, keys):
         return True
-    judge = Judge(store, known, keys, lambda moment: False, frozenset([key.backup_id]))
+    judge = ReferenceScanner(store, known, keys, lambda moment: False, frozenset([key.backup_id]))
     # An older roll does not know the backups that were brought back since.
     stored = [] if is_roll_new else [each.backup_id for each in known.parts if each.session not in known.tombs]
     needs = judge.needs(volume, [key.backup_id, *stored])

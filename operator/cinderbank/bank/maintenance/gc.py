@@ -29,16 +29,22 @@ from itertools import groupby
 
 from cinderbank.bank import compat as bank_compat
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import VOID, Cause, Roll
+from cinderbank.bank.format.records import VOID, Cause, DeletionRecord
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.maintenance import repair
 from cinderbank.bank.maintenance.deletion import Plan, Planner, Sweeper
-from cinderbank.bank.maintenance.references import DEAD_AFTER, ENDED_KEPT, ROLL_NOT_DUE, Judge, Needs
+from cinderbank.bank.maintenance.references import (
+    DEAD_AFTER,
+    ENDED_KEPT,
+    ROLL_NOT_DUE,
+    ChunkReferences,
+    ReferenceScanner,
+)
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.inventory import Inventory, Volume
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, ask_clock, for_each, is_empty, is_older, side_by_side
+from cinderbank.bank.store.interface import ObjectStore, ask_clock, for_each, is_empty, is_older, run_parallel
 from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupId, JobFailed
 
@@ -140,7 +146,7 @@ def collect(
     reported in `kept`; what affects the whole bank is reported as `refusal`. Raises what the store raises (Unavailable,
     Forbidden, AuthRefused).
     """
-    collection = Collection(store, site, keys, rules or CollectRules(), progress)
+    collection = GarbageCollector(store, site, keys, rules or CollectRules(), progress)
     try:
         collection.collect()
     except (Unsupported, InvalidSpec) as error:
@@ -154,7 +160,7 @@ def collect(
 
 
 @dataclass(eq=False, repr=False)
-class Collection:
+class GarbageCollector:
     """Runs one collection and fills `report`."""
 
     _store: ObjectStore
@@ -185,7 +191,7 @@ class Collection:
         if rules.dry_run:
             for session in ended:
                 known.intents.pop(session, None)
-        judge = Judge(
+        judge = ReferenceScanner(
             self._store,
             known,
             self._keys,
@@ -193,11 +199,11 @@ class Collection:
             finishes=not rules.dry_run,
         )
         planner = Planner(self._store, known, self._keys)
-        judged: dict[Volume, Needs] = {}
+        judged: dict[Volume, ChunkReferences] = {}
         volumes, unknown = inventory.by_volume(self._store, known)
         report.unknown_sessions = len(unknown)
         ordered = sorted(volumes.items())
-        with closing(side_by_side((partial(judge.needs, *each) for each in ordered), JUDGED_AHEAD)) as judging:
+        with closing(run_parallel((partial(judge.needs, *each) for each in ordered), JUDGED_AHEAD)) as judging:
             for (volume, sessions), found in zip(ordered, judging, strict=True):
                 self._progress(f"comparing what the backups of volume {volume[1]} need with what is stored")
                 needs = judged[volume] = found.result()
@@ -209,7 +215,7 @@ class Collection:
             self._delete(known, planner.plan, judged, stale)
             self._remove_tombs(known)
 
-    def _tell_volume(self, volume: Volume, sessions: set[BackupId], needs: Needs, known: Inventory) -> None:
+    def _tell_volume(self, volume: Volume, sessions: set[BackupId], needs: ChunkReferences, known: Inventory) -> None:
         report = self.report
         report.live_backups += sum(backup.is_sealed for backup in needs.live.values())
         if needs.kept == ROLL_NOT_DUE:
@@ -350,7 +356,7 @@ class Collection:
         )
         return True
 
-    def _delete(self, known: Inventory, plan: Plan, judged: dict[Volume, Needs], stale: list[str]) -> None:
+    def _delete(self, known: Inventory, plan: Plan, judged: dict[Volume, ChunkReferences], stale: list[str]) -> None:
         self._progress(f"deleting {self.report.freed_objects} objects")
         sweeper = Sweeper(self._store)
         for session, deletable in plan.deletable.items():
@@ -381,7 +387,12 @@ class Collection:
         report.refused_example = sweeper.example
 
     def _delete_metadata(
-        self, known: Inventory, plan: Plan, freed: dict[Volume, Needs], unclean: set[SessionRef], sweeper: Sweeper
+        self,
+        known: Inventory,
+        plan: Plan,
+        freed: dict[Volume, ChunkReferences],
+        unclean: set[SessionRef],
+        sweeper: Sweeper,
     ) -> set[SessionRef]:
         """Delete seal, manifest and index of deleted backups whose chunks were deleted and which nobody pins. Returns
         the others: the roll that covers them is kept."""
@@ -397,14 +408,14 @@ class Collection:
         ]
         return {key.session for key, cleared in zip(keys, for_each(is_cleared, keys), strict=True) if not cleared}
 
-    def _update_rolls(self, known: Inventory, volume: Volume, needs: Needs, stay: set[SessionRef]) -> None:
+    def _update_rolls(self, known: Inventory, volume: Volume, needs: ChunkReferences, stay: set[SessionRef]) -> None:
         """Remove from the rolls the backups whose chunks are all deleted, and add to `live` those that were brought
         back: earlier versions, and a bank that loses their seals, then keep them too. Deletes a roll that covers none
         any more."""
         for name, roll in known.rolls.get(volume, {}).items():
             live = roll.live | needs.undeleted
             left = {each for each in roll.over if SessionRef(volume[0], each) in stay}
-            updated = Roll(live, roll.over & (left | (live - needs.over)))
+            updated = DeletionRecord(live, roll.over & (left | (live - needs.over)))
             if not updated.over:
                 redundancy.delete(self._store, [name])
             elif updated != roll and redundancy.is_there(self._store, name):  # else a newer one has replaced it

@@ -38,7 +38,7 @@ from cinderbank.bank.format.crypto import OTHER_BANK
 from cinderbank.bank.format.index import FLAG_HOLE, GROUP_CHUNKS, Geometry, columns, named_objects
 from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import PartRef
-from cinderbank.bank.format.records import SEAL_VOID, Cause, Roll, Tomb
+from cinderbank.bank.format.records import SEAL_VOID, Cause, DeletionRecord, Tombstone
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import Inventory, Volume, make_roll, write_roll
@@ -170,7 +170,7 @@ ROLL_NOT_DUE = (
 
 
 @dataclass(slots=True)
-class Needs:
+class ChunkReferences:
     """Which chunks of one volume's backups are needed, and which may be deleted."""
 
     live: dict[BackupId, LiveBackup] = field(default_factory=dict)
@@ -194,7 +194,7 @@ class Needs:
 
 
 @dataclass(eq=False, repr=False)
-class Judge:
+class ReferenceScanner:
     """Decides what the backups of a volume need. `is_old` returns True when a VOID seal, or a tombstone, of that time
     is old enough to act on. `deleting` are backups that the caller is deleting, with or without a tombstone. With
     `finishes` the missing roll of an interrupted deletion is written. Several volumes may be judged at the same
@@ -209,14 +209,14 @@ class Judge:
     finishes: bool = False
     _waiting_sites: dict[str, bool] = field(default_factory=dict, init=False)
 
-    def needs(self, volume: Volume, sessions: Iterable[BackupId]) -> Needs:
+    def needs(self, volume: Volume, sessions: Iterable[BackupId]) -> ChunkReferences:
         """Classify the sessions of a volume. `sessions` are those that have stored objects. Raises Unsupported for an
         object of a newer version, InvalidSpec for one whose key is missing here."""
         site, volume_id = volume
-        known, stored, found = self._inventory, set(sessions), Needs()
+        known, stored, found = self._inventory, set(sessions), ChunkReferences()
         rolls = list(known.rolls.get(volume, {}).values())
         found.undeleted = self._existing(volume, {each for roll in rolls for each in roll.over})
-        of_volume = [Roll(roll.live | found.undeleted, roll.over) for roll in rolls]
+        of_volume = [DeletionRecord(roll.live | found.undeleted, roll.over) for roll in rolls]
         noted = {each for roll in of_volume for each in roll.deleted}
         reasons: list[str] = []
         voided = {key.backup_id for key in known.voided if (key.site, key.volume_id) == volume}
@@ -266,7 +266,7 @@ class Judge:
         tombs = self._inventory.tombs
         return {key.backup_id for key in keys if key.session not in tombs and state.exists(self._store, key)}
 
-    def _read_all(self, volume: Volume, sessions: Iterable[BackupId], found: Needs) -> dict[BackupId, str]:
+    def _read_all(self, volume: Volume, sessions: Iterable[BackupId], found: ChunkReferences) -> dict[BackupId, str]:
         """Fill `found.live` from the manifests. Returns why the others cannot be read."""
         unread: dict[BackupId, str] = {}
         keys = [SealKey(volume[0], each, volume[1]) for each in sorted(sessions)]
@@ -309,13 +309,13 @@ class Judge:
             and not state.may_be_sealed(self._store, key)
         )
 
-    def _tomb(self, key: SealKey) -> Tomb | None:
+    def _tomb(self, key: SealKey) -> Tombstone | None:
         """Read a tombstone; None also when it cannot be read."""
         with suppress(DataCorrupt):
             return state.read_tomb(self._store, *key.session)
         return None
 
-    def _roll_of(self, key: SealKey, reasons: list[str]) -> Roll | None:
+    def _roll_of(self, key: SealKey, reasons: list[str]) -> DeletionRecord | None:
         """Return the roll for an interrupted deletion that wrote none. None, with the reason in `reasons`, when that
         deletion may still be running, or has written a roll that is missing here."""
         volume = key.site, key.volume_id
@@ -339,7 +339,7 @@ class Judge:
             reasons.append(error.message)
             return None
 
-    def _finish(self, volume: Volume, deleted: Set[BackupId]) -> Roll:
+    def _finish(self, volume: Volume, deleted: Set[BackupId]) -> DeletionRecord:
         """Return one roll for these deletions, and write it with `finishes`. Raises Conflict."""
         if self.finishes:
             try:
@@ -353,7 +353,7 @@ class Judge:
     def _is_of_first_release(self, session: SessionRef) -> bool:
         return bank_compat.has_its_tomb(self._store, self._inventory, session)
 
-    def _first_roll(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> Roll | None:
+    def _first_roll(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> DeletionRecord | None:
         """Return the roll for deletions of version 0.1.0; None, with the reason in `reasons`, while it might lack
         a backup."""
         site = volume[0]
@@ -386,7 +386,7 @@ class Judge:
         bare = {key.backup_id for key in known.seals.keys() - known.parts.keys() if (key.site, key.volume_id) == volume}
         return min(nameless | self._existing(volume, bare), default=None)
 
-    def _sort(self, key: SealKey, found: Needs) -> None:
+    def _sort(self, key: SealKey, found: ChunkReferences) -> None:
         """Classify a session that was not deleted."""
         known, session = self._inventory, key.backup_id
         if known.is_open(key.session) or key not in known.seals:
@@ -410,7 +410,9 @@ class Judge:
                 return f"the pin of reader {reader} of site {site} cannot be read; it ends a day after its reader"
         return ""
 
-    def _unaccounted(self, volume: Volume, live: Iterable[BackupId], found: Needs, unread: dict[BackupId, str]) -> str:
+    def _unaccounted(
+        self, volume: Volume, live: Iterable[BackupId], found: ChunkReferences, unread: dict[BackupId, str]
+    ) -> str:
         """Return why it is not known what all of these sessions need; empty when it is known."""
         for session in sorted(live):
             key = SealKey(volume[0], session, volume[1])
@@ -426,7 +428,7 @@ class Judge:
                 return why
         return ""
 
-    def _open_or_why_not(self, key: SealKey, found: Needs) -> str:
+    def _open_or_why_not(self, key: SealKey, found: ChunkReferences) -> str:
         site, session = key.site, key.backup_id
         if (site, session) in self._inventory.intents:
             intent = self._inventory.intents[(site, session)]

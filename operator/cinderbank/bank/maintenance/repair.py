@@ -33,9 +33,27 @@ from cinderbank.bank.format.chunk import max_object_bytes, may_be_chunk
 from cinderbank.bank.format.index import ENTRY_BYTES, MAX_PART_ENTRIES, Entry
 from cinderbank.bank.format.index_parts import decode_part
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
-from cinderbank.bank.format.records import MAX_ROLL_BYTES, SEAL_OK, SEAL_VOID, VOID, Cause, Fields, Roll, Seal, Tomb
+from cinderbank.bank.format.records import (
+    MAX_ROLL_BYTES,
+    SEAL_OK,
+    SEAL_VOID,
+    VOID,
+    Cause,
+    DeletionRecord,
+    Fields,
+    Seal,
+    Tombstone,
+)
 from cinderbank.bank.layout import SealKey, SessionRef
-from cinderbank.bank.maintenance.references import DEAD_AFTER, ENDED_KEPT, WINDOW_PLACES, Judge, LiveChunks, Needs, mark
+from cinderbank.bank.maintenance.references import (
+    DEAD_AFTER,
+    ENDED_KEPT,
+    WINDOW_PLACES,
+    ChunkReferences,
+    LiveChunks,
+    ReferenceScanner,
+    mark,
+)
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.chunk_presence import INSTANT_CLASSES, ChunkListing
 from cinderbank.bank.metadata.damage_reports import MAX_REPORT_BYTES, Report
@@ -51,7 +69,7 @@ from cinderbank.bank.store.interface import (
     ObjectStore,
     for_each,
     is_older,
-    side_by_side,
+    run_parallel,
 )
 from cinderbank.errors import Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
 from cinderbank.facts import BackupId
@@ -79,7 +97,7 @@ class Kind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Flaw:
+class Defect:
     kind: Kind
     key: str
     """The affected object, or its prefix."""
@@ -123,31 +141,31 @@ class CopiesCompared:
     def __post_init__(self) -> None:
         self._single = SingleCopies(self._store)
 
-    def of_header(self) -> Iterator[Flaw]:
+    def of_header(self) -> Iterator[Defect]:
         return self._each(layout.BANK, self._of_bank)
 
-    def of_bank(self) -> Iterator[Flaw]:
+    def of_bank(self) -> Iterator[Defect]:
         """Compare bank.json and the objects below `keys/`. The wrapped keys of a removed key-encryption key are never
         restored."""
         yield from self.of_header()
         yield from self._each(layout.KEYS, self._of_bank)
 
-    def of_site(self, site: str) -> Iterator[Flaw]:
+    def of_site(self, site: str) -> Iterator[Defect]:
         """Compare seals, manifests, index parts, rolls and damage reports."""
         yield from self._each(layout.folder(site, "seals"), self._seal)
         yield from self._each(layout.backups_prefix(site), self._of_backup)
         yield from self._each(layout.rolls_prefix(site), self._roll)
         yield from self._each(layout.scrubs_prefix(site), self._report)
 
-    def of_backup(self, key: SealKey) -> Iterator[Flaw]:
+    def of_backup(self, key: SealKey) -> Iterator[Defect]:
         yield from self._each(layout.seal_prefix(*key.session), self._seal)
         yield from self._each(layout.backup_prefix(*key), self._of_backup)
 
-    def _each(self, prefix: str, compare: Callable[[str, Sizes], Iterator[Flaw]]) -> Iterator[Flaw]:
+    def _each(self, prefix: str, compare: Callable[[str, Sizes], Iterator[Defect]]) -> Iterator[Defect]:
         """Compare the copies of the objects below a prefix: many at once when all of them are read."""
         if self.reads_all:
             calls = (partial(lambda *each: list(compare(*each)), *odd) for odd in self._odd(prefix))
-            with closing(side_by_side(calls)) as found:
+            with closing(run_parallel(calls)) as found:
                 for flaws in found:
                     yield from flaws.result()
         else:
@@ -189,7 +207,7 @@ class CopiesCompared:
         except DataCorrupt as error:
             return isinstance(error, DataWithheld)  # a check reports it
 
-    def _of_bank(self, name: str, _: Sizes) -> Iterator[Flaw]:
+    def _of_bank(self, name: str, _: Sizes) -> Iterator[Defect]:
         if self._is_removed(name) or not (name == layout.BANK or name.startswith(layout.KEYS)):
             return
         flaws = list(self._compare(name, MAX_CONTROL_BYTES, partial(Fields.parse, where=name)))
@@ -198,16 +216,16 @@ class CopiesCompared:
         else:
             yield from flaws
 
-    def _roll(self, name: str, _: Sizes) -> Iterator[Flaw]:
+    def _roll(self, name: str, _: Sizes) -> Iterator[Defect]:
         if layout.parse_roll(name) is not None:
-            yield from self._compare(name, MAX_ROLL_BYTES, partial(Roll.parse, where=name))
+            yield from self._compare(name, MAX_ROLL_BYTES, partial(DeletionRecord.parse, where=name))
 
-    def _report(self, name: str, _: Sizes) -> Iterator[Flaw]:
+    def _report(self, name: str, _: Sizes) -> Iterator[Defect]:
         if layout.parse_scrub(name) is not None:
             # A report that a check is deleting may be restored: its damage is then shown until the next check.
             yield from self._compare(name, MAX_REPORT_BYTES, partial(Report.parse, where=name))
 
-    def _of_backup(self, name: str, sizes: Sizes) -> Iterator[Flaw]:
+    def _of_backup(self, name: str, sizes: Sizes) -> Iterator[Defect]:
         found = layout.parse_backup_object(name)
         sealed = None if found is None else self._sealed(found.backup)
         if found is None or sealed is None:
@@ -222,7 +240,7 @@ class CopiesCompared:
 
         yield from self._compare(name, MAX_MANIFEST_BYTES, parse, sealed.key)
 
-    def _seal(self, name: str, sizes: Sizes) -> Iterator[Flaw]:
+    def _seal(self, name: str, sizes: Sizes) -> Iterator[Defect]:
         key = layout.parse_seal(name)
         # A VOID seal has no second copy; no other seal is as short.
         if key is None or sizes == (VOID_BYTES, None):
@@ -257,7 +275,7 @@ class CopiesCompared:
                 body = self._store.get(place, max_bytes)
             yield body
 
-    def _part(self, name: str, sizes: Sizes, sealed: Sealed, attempt: int, number: int) -> Iterator[Flaw]:
+    def _part(self, name: str, sizes: Sizes, sealed: Sealed, attempt: int, number: int) -> Iterator[Defect]:
         first, second = self._copies(name, MAX_PART_BYTES)
         if first == second:
             return  # if both are damaged, reading the index reports it
@@ -278,7 +296,7 @@ class CopiesCompared:
                     f"the two copies of {name} differ, and the manifest that shows which one is right cannot be"
                     f" read: {error.message}"
                 )
-                yield Flaw(Kind.UNCHECKED, name, problem, key, mendable=False)
+                yield Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
             return
         if number >= len(manifest.parts) or manifest.parts[number].attempt != attempt:
             return  # of an attempt that was given up
@@ -299,7 +317,7 @@ class CopiesCompared:
 
     def _compare(
         self, name: str, max_bytes: int, parse: Callable[[bytes], object], backup: SealKey | None = None
-    ) -> Iterator[Flaw]:
+    ) -> Iterator[Defect]:
         """Compare the copies of one object. When both are damaged, only a key is reported: those who read the other
         objects report them, but nobody reads the wrapped keys of a KEK that is kept in a safe."""
         try:
@@ -307,11 +325,11 @@ class CopiesCompared:
         except Unsupported as error:
             if len(set(self._copies(name, max_bytes))) > 1:  # else a newer version wrote both
                 problem = f"the two copies of {name} differ, and one cannot be read here: {error.message}"
-                yield Flaw(Kind.UNCHECKED, name, problem, backup, mendable=False)
+                yield Defect(Kind.UNCHECKED, name, problem, backup, mendable=False)
             return
         if whole is None and layout.parse_wrapped_key(name) and (damage := next(filter(None, bad.values()), None)):
             problem = f"no copy of {name} can be read; bring one back from a copy of the bank: {damage.message}"
-            yield Flaw(Kind.UNCHECKED, name, problem, mendable=False)
+            yield Defect(Kind.UNCHECKED, name, problem, mendable=False)
         if whole is None or not bad:
             return
         ((place, damage),) = bad.items()
@@ -327,11 +345,11 @@ class CopiesCompared:
                 return
         if is_single:
             problem = f"{name} has no second copy yet; maintenance or {REPAIR} writes it"
-            yield Flaw(Kind.COPY, place, problem, backup, is_loss=False)
+            yield Defect(Kind.COPY, place, problem, backup, is_loss=False)
             return
         how = "lost" if damage is None else "archived" if damage.reason == ARCHIVED_REASON else "damaged"
         problem = f"{place} is {how}; its other copy is intact, and {REPAIR} restores it"
-        yield Flaw(Kind.COPY, place, problem, backup)
+        yield Defect(Kind.COPY, place, problem, backup)
 
 
 def _require_digest(name: str, digests: set[str], body: bytes) -> bytes:
@@ -340,7 +358,7 @@ def _require_digest(name: str, digests: set[str], body: bytes) -> bytes:
     return body
 
 
-def _voided(key: SealKey) -> Flaw:
+def _voided(key: SealKey) -> Defect:
     """It is not sealed again: a collection of version 0.1.0 may be deleting it, whatever is written now."""
     which = f"{key.backup_id} FILE --site {key.site}"
     problem = (
@@ -348,7 +366,7 @@ def _voided(key: SealKey) -> Flaw:
         f" it; it may be a backup whose seal was lost. `cinderbank bank export {which} --salvage` writes what is left of"
         f" it. Its chunks are kept until `cinderbank bank delete {key.backup_id} --site {key.site} --yes` deletes it"
     )
-    return Flaw(Kind.SEAL, layout.manifest(*key), problem, key, mendable=False)
+    return Defect(Kind.SEAL, layout.manifest(*key), problem, key, mendable=False)
 
 
 def mend_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
@@ -382,16 +400,16 @@ class Repair:
     lock: Lock | None = None
     """For the backups that it seals."""
     _known: Inventory = field(default_factory=Inventory, init=False)
-    _tombs: dict[SessionRef, Tomb] = field(default_factory=dict, init=False)
+    _tombs: dict[SessionRef, Tombstone] = field(default_factory=dict, init=False)
 
-    def run(self) -> Iterator[Flaw]:
+    def run(self) -> Iterator[Defect]:
         """Yield each flaw, after it was repaired if that is possible. Raises what the store raises."""
         try:
             yield from self._run()
         except Unsupported as error:
-            yield Flaw(Kind.UNCHECKED, "", f"not everything could be checked: {error.message}", mendable=False)
+            yield Defect(Kind.UNCHECKED, "", f"not everything could be checked: {error.message}", mendable=False)
 
-    def _run(self) -> Iterator[Flaw]:
+    def _run(self) -> Iterator[Defect]:
         compared = CopiesCompared(self._store, self._keys, mends=self.mends, reads_all=True)
         yield from compared.of_bank()
         for site in state.sites(self._store):
@@ -402,12 +420,12 @@ class Repair:
                 yield self._undescribed(key)
         yield from self._unexplained(compared.sealed.keys())
 
-    def _unexplained(self, sealed: Set[SealKey]) -> Iterator[Flaw]:
+    def _unexplained(self, sealed: Set[SealKey]) -> Iterator[Defect]:
         """Find all flaws other than lost copies. The backups in `sealed` have valid seals."""
         self._known = known = inventory.of_bank(self._store)
         volumes, unknown = inventory.by_volume(self._store, known)
         yield from self._read_tombs(volumes)
-        judge = Judge(self._store, known, self._keys, lambda at: is_older(at, ENDED_KEPT, self._now))
+        judge = ReferenceScanner(self._store, known, self._keys, lambda at: is_older(at, ENDED_KEPT, self._now))
         alive = set(self._alive())
         for volume, sessions in sorted(volumes.items()):
             silent = [
@@ -423,7 +441,7 @@ class Repair:
             if ref not in alive:
                 yield self._unknown(*ref)
 
-    def _vanished(self) -> Iterator[Flaw]:
+    def _vanished(self) -> Iterator[Defect]:
         """Find backups of which only a line in a roll is left. Collections wait for them."""
         known = self._known
         for (site, volume_id), rolls in sorted(known.rolls.items()):
@@ -440,7 +458,7 @@ class Repair:
                         " it. If the bank is being copied, wait until the copy is complete. Else bring its objects"
                         f" back, or give it up with `cinderbank bank delete {session} --site {site} --yes`"
                     )
-                    yield Flaw(Kind.UNKNOWN, layout.seal(*key), problem, key, mendable=False)
+                    yield Defect(Kind.UNKNOWN, layout.seal(*key), problem, key, mendable=False)
 
     def _alive(self) -> Iterator[tuple[str, str]]:
         """Yield sessions and readers with a recent heartbeat, or with one of unknown age."""
@@ -451,11 +469,11 @@ class Repair:
                     if session is not None and (not is_older(at, DEAD_AFTER, self._now)):
                         yield site, session
 
-    def _read_tombs(self, volumes: Mapping[Volume, set[BackupId]]) -> Iterator[Flaw]:
+    def _read_tombs(self, volumes: Mapping[Volume, set[BackupId]]) -> Iterator[Defect]:
         """Read the tombstones of backups that still have stored objects; the others are deleted by collections."""
         volume_of = {(site, each): volume_id for (site, volume_id), sessions in volumes.items() for each in sessions}
 
-        def read(ref: SessionRef) -> Tomb | DataCorrupt | None:
+        def read(ref: SessionRef) -> Tombstone | DataCorrupt | None:
             try:
                 return state.read_tomb(self._store, *ref)
             except DataCorrupt as error:
@@ -465,18 +483,18 @@ class Repair:
         for ref, found in zip(refs, for_each(read, refs), strict=True):
             if isinstance(found, DataCorrupt):
                 # Treated as the tombstone of a backup: when its roll is missing, it is written again below.
-                tomb = self._tombs[ref] = Tomb(volume_of.get(ref), Cause.DELETED)
+                tomb = self._tombs[ref] = Tombstone(volume_of.get(ref), Cause.DELETED)
                 if self.mends:
                     self._store.put(layout.tomb(*ref), tomb.dump())
-                yield Flaw(Kind.MARK, layout.tomb(*ref), f"{found.message}; {REPAIR} writes it again")
+                yield Defect(Kind.MARK, layout.tomb(*ref), f"{found.message}; {REPAIR} writes it again")
             elif found is not None:
                 self._tombs[ref] = found
 
     def _of_volume(
-        self, volume: Volume, sessions: set[BackupId], silent: list[BackupId], judge: Judge
-    ) -> Iterator[Flaw]:
+        self, volume: Volume, sessions: set[BackupId], silent: list[BackupId], judge: ReferenceScanner
+    ) -> Iterator[Defect]:
         site, volume_id = volume
-        needs: Needs | None = None
+        needs: ChunkReferences | None = None
         # First: backups without a seal are judged by the rolls.
         yield from self._roll(volume, sessions - self._over(volume), silent)
         over = self._over(volume)
@@ -496,7 +514,7 @@ class Repair:
             except (InvalidSpec, Unsupported) as error:
                 problem = f"backup {session} of site {site} has no seal, and cannot be checked: {error.message}"
                 name = layout.manifest(site, session, volume_id)
-                yield Flaw(Kind.UNCHECKED, name, problem, key, mendable=False)
+                yield Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
                 continue
             flaw = self._unsealed(key, needs)
             if flaw is not None:
@@ -505,7 +523,7 @@ class Repair:
     def _over(self, volume: Volume) -> set[BackupId]:
         return {each for roll in self._known.rolls.get(volume, {}).values() for each in roll.deleted}
 
-    def _unsealed(self, key: SealKey, needs: Needs) -> Flaw | None:
+    def _unsealed(self, key: SealKey, needs: ChunkReferences) -> Defect | None:
         """Check a session that has a manifest but no seal: the seal was lost, a collection ended the session in an
         incomplete copy of the bank, or its operator died before it wrote the seal.
 
@@ -526,7 +544,7 @@ class Repair:
             )
         except (InvalidSpec, Unsupported) as error:
             problem = f"{name} has no seal, and cannot be checked: {error.message}"
-            return Flaw(Kind.UNCHECKED, name, problem, key, mendable=False)
+            return Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
         except DataCorrupt as error:
             why = error.message
         where = f"{key.backup_id} of site {key.site}"
@@ -536,11 +554,11 @@ class Repair:
                 f" export {key.backup_id} FILE --site {key.site} --salvage` writes what is left of it; make a new"
                 f" backup, and delete this one with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
             )
-            return Flaw(Kind.SEAL, name, problem, key, mendable=False)
+            return Defect(Kind.SEAL, name, problem, key, mendable=False)
         if self.mends and not self._seal(key, manifest, digest):
             return None
         problem = f"backup {where} is complete, but has no seal; {REPAIR} writes it again"
-        return Flaw(Kind.SEAL, name, problem, key)
+        return Defect(Kind.SEAL, name, problem, key)
 
     def _missing(self, key: SealKey, manifest: Manifest) -> str:
         listing, missing = ChunkListing(self._store), 0
@@ -556,7 +574,7 @@ class Repair:
             if not entry.is_hole:
                 yield entry
 
-    def _not_kept(self, key: SealKey, manifest: Manifest, needs: Needs) -> str:
+    def _not_kept(self, key: SealKey, manifest: Manifest, needs: ChunkReferences) -> str:
         """Return why a collection may delete what the backup has borrowed; empty when none may."""
         volume = (key.site, key.volume_id)
         lenders = {session.backup_id for session in manifest.sessions[1:]}
@@ -606,7 +624,7 @@ class Repair:
         state.delete_intent(self._store, *key.session)
         return True
 
-    def _roll(self, volume: Volume, uncovered: set[BackupId], silent: list[BackupId]) -> Iterator[Flaw]:
+    def _roll(self, volume: Volume, uncovered: set[BackupId], silent: list[BackupId]) -> Iterator[Defect]:
         """Find deleted backups whose roll is lost. A roll that was never written is left to a collection, unless
         version 0.1.0 owes it and one of the `silent` sessions cannot be sealed without it."""
         site, volume_id = volume
@@ -627,10 +645,10 @@ class Repair:
             else:
                 roll = make_roll(self._store, site, volume_id, lost)[0]
         except Conflict as error:
-            yield Flaw(Kind.ROLL, name, f"{error.message}; run {REPAIR} again", mendable=False)
+            yield Defect(Kind.ROLL, name, f"{error.message}; run {REPAIR} again", mendable=False)
             return
         self._known.rolls.setdefault(volume, {})[name] = roll
-        yield Flaw(
+        yield Defect(
             Kind.ROLL,
             name,
             f"backup {session} of volume {volume_id} at site {site} was deleted, and its roll, the list of backups that"
@@ -638,7 +656,7 @@ class Repair:
             f" copied), {REPAIR} writes it again",
         )
 
-    def _readers(self, alive: set[tuple[str, str]]) -> Iterator[Flaw]:
+    def _readers(self, alive: set[tuple[str, str]]) -> Iterator[Defect]:
         """Find pins of readers that cannot be read: it is not known which backup they protect."""
         for (site, reader), intent in sorted(self._known.intents.items(), key=lambda row: row[0]):
             if intent is not None or layout.is_backup_id(reader) or (site, reader) in alive:
@@ -646,26 +664,26 @@ class Repair:
             name = layout.intent(site, reader)
             if self.mends:
                 state.delete_intent(self._store, site, reader)
-            yield Flaw(
+            yield Defect(
                 Kind.MARK,
                 name,
                 f"{name} cannot be read, and its reader gave no heartbeat for a day; {REPAIR} deletes it",
             )
 
     @staticmethod
-    def _undescribed(key: SealKey) -> Flaw:
+    def _undescribed(key: SealKey) -> Defect:
         name, options = layout.manifest(*key), f"--site {key.site}"
         problem = (
             f"both copies of {name} are lost or damaged. `cinderbank bank export {key.backup_id} FILE {options}"
             f" --salvage` writes what is left of the backup; `cinderbank bank delete {key.backup_id} {options} --yes`"
             " deletes it"
         )
-        return Flaw(Kind.MANIFEST, name, problem, key, mendable=False)
+        return Defect(Kind.MANIFEST, name, problem, key, mendable=False)
 
     @staticmethod
-    def _unknown(site: str, backup_id: BackupId, key: SealKey | None = None) -> Flaw:
+    def _unknown(site: str, backup_id: BackupId, key: SealKey | None = None) -> Defect:
         options = f"--site {site}"
-        return Flaw(
+        return Defect(
             Kind.UNKNOWN,
             layout.session_chunks_prefix(site, backup_id),
             f"session {backup_id} of site {site} has stored objects, but neither seal nor manifest. If the bank is"

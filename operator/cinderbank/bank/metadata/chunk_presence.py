@@ -26,7 +26,7 @@ from cinderbank.bank.format.index import GROUP_CHUNKS, Entry
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import Listed, ObjectStore, Peeked, for_each, peek, side_by_side
+from cinderbank.bank.store.interface import Listed, ObjectStore, Peeked, for_each, peek, run_parallel
 from cinderbank.errors import CinderbankError, DataCorrupt
 
 INSTANT_CLASSES = frozenset(
@@ -134,7 +134,7 @@ class ChunkListing:
         elif place not in self._peeked:
             near = range(at, min(at + PEEKS_AT_ONCE, len(page.numbers)))
             rows = [row for row in near if not page.is_instant[row] and (ref, page.numbers[row]) not in self._peeked]
-            with closing(side_by_side((partial(self._peek, ref, page, row) for row in rows), PEEKS_AT_ONCE)) as reads:
+            with closing(run_parallel((partial(self._peek, ref, page, row) for row in rows), PEEKS_AT_ONCE)) as reads:
                 for row, read in zip(rows, reads, strict=True):
                     self._peeked[ref, page.numbers[row]] = read.result()
         return self._peeked[place]

@@ -285,7 +285,7 @@ FEW_REPORTS = 10
 
 
 @dataclass(slots=True)
-class Ledger:
+class DamageLog:
     """Collects the old and new damage during a check, and updates the reports at its end. NOT thread-safe. Memory: some
     400 bytes for each damaged backup, and 100 for each range of chunks."""
 
@@ -307,7 +307,7 @@ class Ledger:
     _mended: Damage = field(default_factory=Damage)
 
     @classmethod
-    def read(cls, store: ObjectStore) -> Ledger:
+    def read(cls, store: ObjectStore) -> DamageLog:
         """Raises what `read_reports` raises."""
         ledger = cls()
         for key, report in read_reports(store):

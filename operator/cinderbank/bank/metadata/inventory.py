@@ -26,7 +26,7 @@ from functools import partial
 from itertools import chain, compress
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import MAX_ROLL_BYTES, Cause, Intent, Roll, Tomb
+from cinderbank.bank.format.records import MAX_ROLL_BYTES, Cause, DeletionRecord, Intent, Tombstone
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
@@ -42,7 +42,7 @@ ROLL_ATTEMPTS = 5
 
 def make_roll(
     store: ObjectStore, site: str, volume_id: VolumeId, deleted: Set[BackupId]
-) -> tuple[Roll, tuple[str, ...], frozenset[BackupId]]:
+) -> tuple[DeletionRecord, tuple[str, ...], frozenset[BackupId]]:
     """Return the roll of a volume for the current state. `deleted` MUST have a tombstone, or no seal any more. Also
     returns the keys of the rolls that this one replaces, and the tombstones that it was made from. Reads only. Raises
     Conflict when backups of this volume keep being deleted."""
@@ -55,7 +55,7 @@ def make_roll(
             continue
         over = frozenset(deleted) | (known & tombs)
         # Sessions without any object stay on the roll: they may be lost, or not copied yet.
-        roll = Roll(
+        roll = DeletionRecord(
             live=frozenset(known.union(*(each.live for each in older.values())) - tombs),
             over=frozenset(over.union(*(each.over for each in older.values()))),
         )
@@ -65,7 +65,7 @@ def make_roll(
 
 def write_roll(
     store: ObjectStore, site: str, volume_id: VolumeId, deleted: BackupId, others: Set[BackupId] = frozenset()
-) -> Roll:
+) -> DeletionRecord:
     """Write the roll of a deletion whose tombstone exists, and record that in the tombstone. The roll also covers
     `others` of the volume that have a tombstone. Idempotent. Raises what `make_roll` raises."""
     name = layout.roll(site, deleted, volume_id)
@@ -75,7 +75,7 @@ def write_roll(
         # Only the rolls that it was made from: another deletion may have written its own in the meantime.
         redundancy.delete(store, [each for each in older if each != name])
         if not _deleted_meanwhile(store, site, volume_id, tombs):
-            store.put(layout.tomb(site, deleted), Tomb(volume_id, Cause.DELETED).dump())
+            store.put(layout.tomb(site, deleted), Tombstone(volume_id, Cause.DELETED).dump())
             return roll
         # The other deletion may have read the rolls before this one was written: then neither roll covers both.
     raise _others_delete(volume_id)
@@ -85,7 +85,9 @@ def _others_delete(volume_id: VolumeId) -> Conflict:
     return Conflict(f"other backups of volume {volume_id} are being deleted; the space of this one is freed later")
 
 
-def read_rolls(store: ObjectStore, site: str, volume_id: VolumeId | None = None) -> Iterator[tuple[str, Roll]]:
+def read_rolls(
+    store: ObjectStore, site: str, volume_id: VolumeId | None = None
+) -> Iterator[tuple[str, DeletionRecord]]:
     """Yield key and content of the rolls of a volume, or of all. A roll that cannot be read is skipped: then less is
     deleted."""
     names = sorted(filter(layout.parse_roll, redundancy.names(store, layout.rolls_prefix(site, volume_id))))
@@ -94,9 +96,9 @@ def read_rolls(store: ObjectStore, site: str, volume_id: VolumeId | None = None)
             yield name, roll
 
 
-def _read_roll(store: ObjectStore, name: str) -> Roll | None:
+def _read_roll(store: ObjectStore, name: str) -> DeletionRecord | None:
     try:
-        return redundancy.read(store, name, MAX_ROLL_BYTES, partial(Roll.parse, where=name))
+        return redundancy.read(store, name, MAX_ROLL_BYTES, partial(DeletionRecord.parse, where=name))
     except DataCorrupt as error:
         log.warning("a roll cannot be read, so the chunks that it covers are kept: %s", error.message)
         return None
@@ -145,7 +147,7 @@ Volume = tuple[str, VolumeId]
 class Inventory:
     """The objects of a bank. Memory: some hundred bytes for each backup, tombstone and index part; none for chunks."""
 
-    rolls: dict[Volume, dict[str, Roll]] = field(default_factory=dict)
+    rolls: dict[Volume, dict[str, DeletionRecord]] = field(default_factory=dict)
     """Rolls by their keys."""
     sessions: set[SessionRef] = field(default_factory=set)
     """Sessions with chunks, a journal, a manifest or index parts."""
@@ -196,7 +198,7 @@ def by_volume(store: ObjectStore, known: Inventory) -> tuple[dict[Volume, set[Ba
             for backup_id in roll.over | roll.live:
                 note(SessionRef(site, backup_id), volume_id)
     for session in sorted(left):
-        mark: Intent | Tomb | None = known.intents.get(session)
+        mark: Intent | Tombstone | None = known.intents.get(session)
         if mark is None:
             with suppress(DataCorrupt):
                 mark = state.read_tomb(store, *session)

@@ -14,7 +14,7 @@ from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import is_envelope
 from cinderbank.bank.format.crypto import key_missing
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
-from cinderbank.bank.format.records import SEAL_OK, SEAL_VOID, Intent, Seal, Tomb
+from cinderbank.bank.format.records import SEAL_OK, SEAL_VOID, Intent, Seal, Tombstone
 from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
@@ -98,10 +98,10 @@ def delete_intent(store: ObjectStore, site: str, session: str) -> None:
     delete_or_raise(store, [layout.intent(site, session), layout.heartbeat(site, session)])
 
 
-def read_tomb(store: ObjectStore, site: str, backup_id: str) -> Tomb | None:
+def read_tomb(store: ObjectStore, site: str, backup_id: str) -> Tombstone | None:
     key = layout.tomb(site, backup_id)
     body = store.get(key, MAX_CONTROL_BYTES)
-    return None if body is None else Tomb.parse(body, key)
+    return None if body is None else Tombstone.parse(body, key)
 
 
 def read_seal(store: ObjectStore, site: str, backup_id: str, volume_id: VolumeId | None = None) -> Sealed | None:

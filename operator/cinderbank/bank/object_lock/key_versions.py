@@ -34,7 +34,7 @@ def data_key_of(store: VersionedStore, key: str) -> str | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Needs:
+class RequiredKeys:
     """What one backup needs of bank.json and keys/."""
 
     retention: Retention

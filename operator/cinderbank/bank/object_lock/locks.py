@@ -33,9 +33,9 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.records import LockClaim
 from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
-from cinderbank.bank.object_lock.key_versions import Ends, Needs, data_key_of
+from cinderbank.bank.object_lock.key_versions import Ends, RequiredKeys, data_key_of
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import Body, Listed, ObjectStore, deleted_at_the_end, joined, side_by_side
+from cinderbank.bank.store.interface import Body, Listed, ObjectStore, deleted_at_the_end, joined, run_parallel
 from cinderbank.bank.store.versions import (
     NO_IDS,
     SEE_THE_PAST,
@@ -226,7 +226,7 @@ def shared_versions(store: VersionedStore) -> list[Version]:
 
 
 def _lock_shared(
-    store: VersionedStore, needs: Needs, wanted: Retention, began: datetime, of_base: LockClaim | None = None
+    store: VersionedStore, needs: RequiredKeys, wanted: Retention, began: datetime, of_base: LockClaim | None = None
 ) -> str:
     """Lock bank.json and keys/, except what `of_base` has locked. Returns `LockClaim.shared`. Raises DataCorrupt.
 
@@ -316,7 +316,7 @@ def extend(store: VersionedStore, version: Version, wanted: Retention) -> None:
 
 def extend_versions(store: VersionedStore, versions: Iterable[Version], wanted: Retention) -> int:
     """As `extend`, side by side. Returns their number."""
-    with closing(side_by_side((partial(extend, store, each, wanted) for each in versions), AT_ONCE)) as extended:
+    with closing(run_parallel((partial(extend, store, each, wanted) for each in versions), AT_ONCE)) as extended:
         return sum(each.result() is None for each in extended)
 
 
@@ -373,10 +373,10 @@ def lock_whole(
         extend_objects(store, objects, wanted)
         samples |= {folder_of(each): each for each, is_needed in objects.items() if is_needed}
     _lock_index(store, manifest, wanted, keys.reading(manifest.hash_key) if keys and manifest.hash_key else None)
-    needs = Needs(wanted)
+    needs = RequiredKeys(wanted)
     if keys is not None and manifest.hash_key is not None:
         used = (data_key_of(store, each) for each in (layout.manifest(*key), *index_parts(manifest), *samples.values()))
-        needs = Needs(wanted, keys, {manifest.hash_key, *filter(None, used)})
+        needs = RequiredKeys(wanted, keys, {manifest.hash_key, *filter(None, used)})
     shared = _lock_shared(store, needs, wanted, about.snapshot_at)
     extend_objects(store, both_copies(layout.manifest(*key), layout.seal(*key)), wanted)
     return shared
@@ -398,7 +398,7 @@ def reliable_claim(
     if store.retention(layout.manifest(about.site, about.backup_id, about.volume_id)) != claim.retention:
         return None
     if locks_new_keys:
-        _lock_shared(store, Needs(claim.retention), claim.retention, claim.since, claim)
+        _lock_shared(store, RequiredKeys(claim.retention), claim.retention, claim.since, claim)
     return claim
 
 
@@ -417,7 +417,9 @@ class AttemptLocks:
         self._store, self._lock, self._ref, self._now = versioned(store), lock, ref, now
         self._keys, self._began = keys, now()
         self._retention = lock.of_backup(volume_id, self._began)
-        self._needs = Needs(self._retention, keys.ring, keys.usable_ids) if keys else Needs(self._retention)
+        self._needs = (
+            RequiredKeys(self._retention, keys.ring, keys.usable_ids) if keys else RequiredKeys(self._retention)
+        )
         self._of_base: LockClaim | None = None
         self.writing = Locking(self._store, self._retention)
         """For chunks, index and manifest."""

@@ -9,14 +9,14 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Entry, Geometry
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.salvage.lookup import Traces
+from cinderbank.bank.salvage.lookup import FoundSession
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
 from cinderbank.facts import BackupId
 
 
 @dataclass(slots=True)
-class Neighbour:
+class AdjacentBackup:
     """A backup of the same volume. Ask for chunks in ascending order. Memory: one index part."""
 
     reader: BackupReader
@@ -39,14 +39,14 @@ class Neighbour:
         return self._at
 
 
-class Neighbours:
+class AdjacentBackups:
     """The backups of the same volume before and after this one, which show what it contained."""
 
-    def __init__(self, store: ObjectStore, left: Traces, keys: Keyring | None, base_id: BackupId | None) -> None:
+    def __init__(self, store: ObjectStore, left: FoundSession, keys: Keyring | None, base_id: BackupId | None) -> None:
         """Open the neighbours. `base_id` is the backup that this one has borrowed from, if known."""
-        self._before: Neighbour | None = None
-        self._after: Neighbour | None = None
-        self.all: list[Neighbour] = []
+        self._before: AdjacentBackup | None = None
+        self._after: AdjacentBackup | None = None
+        self.all: list[AdjacentBackup] = []
         self.stored: set[BackupId] = set()
         """All sessions of the volume that have a manifest or an index, readable or not."""
         if left.volume_id is None:
@@ -81,7 +81,7 @@ class Neighbours:
         named = (session for each in self.all for session in each.reader.manifest.sessions)
         return sorted({session.backup_id for session in named}, reverse=True)
 
-    def lent_by_us(self, index: int) -> tuple[Neighbour, Entry] | None:
+    def lent_by_us(self, index: int) -> tuple[AdjacentBackup, Entry] | None:
         """Return the entry of the next backup, if it must have borrowed all of that chunk from this one."""
         after = self._after
         entry = None if after is None else after.at(index)
@@ -90,10 +90,10 @@ class Neighbours:
         is_changed = entry.session == 0 or any(pack.session == 0 for pack in entry.packs)
         return None if is_changed else (after, entry)
 
-    def before(self, index: int) -> tuple[Neighbour | None, Entry | None]:
+    def before(self, index: int) -> tuple[AdjacentBackup | None, Entry | None]:
         return self._before, None if self._before is None else self._before.at(index)
 
-    def at(self, index: int) -> Iterator[tuple[Neighbour, Entry]]:
+    def at(self, index: int) -> Iterator[tuple[AdjacentBackup, Entry]]:
         """Yield the entry of each neighbour; holes are skipped."""
         for each in self.all:
             entry = each.at(index)
@@ -101,7 +101,7 @@ class Neighbours:
                 yield each, entry
 
 
-def _open(store: ObjectStore, left: Traces, keys: Keyring | None, backup_id: BackupId) -> Neighbour | None:
+def _open(store: ObjectStore, left: FoundSession, keys: Keyring | None, backup_id: BackupId) -> AdjacentBackup | None:
     """Open a neighbour. Deleted ones serve as well: their content was the same."""
     assert left.volume_id is not None
     try:
@@ -109,6 +109,6 @@ def _open(store: ObjectStore, left: Traces, keys: Keyring | None, backup_id: Bac
         if read is None:
             return None
         state.refuse_plain(read[0], keys)
-        return Neighbour(BackupReader(store, left.site, read[0], keys))
+        return AdjacentBackup(BackupReader(store, left.site, read[0], keys))
     except (DataCorrupt, InvalidSpec, Unsupported):
         return None

@@ -28,16 +28,16 @@ from cinderbank.bank.layout import AttemptRef, SealKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import read_rolls
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.salvage.adjacent_backups import Neighbour, Neighbours
-from cinderbank.bank.salvage.index import MAX_PART_BYTES, IndexRemains
+from cinderbank.bank.salvage.adjacent_backups import AdjacentBackups
+from cinderbank.bank.salvage.index import MAX_PART_BYTES, IndexSalvage
 from cinderbank.bank.salvage.lookup import (
-    Traces,
+    FoundSession,
     begin_deletion,
     find_traces,
     find_traces_anywhere,
     volume_by_borrowers,
 )
-from cinderbank.bank.salvage.orphan_chunks import LOOKED_AT_CHUNKS, UNREADABLE, Found, LooseObjects
+from cinderbank.bank.salvage.orphan_chunks import LOOKED_AT_CHUNKS, UNREADABLE, Found, OrphanChunks
 from cinderbank.bank.store.interface import Buffer, ObjectStore
 from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import BackupId
@@ -61,11 +61,11 @@ class Piece:
     """True when the content cannot be found."""
 
 
-class Remains:
+class BackupSalvage:
     """Recovers the content of one backup. Reads only. Memory: an index part, one of each neighbour, some packs, and
     pages of listings. Its pieces may be read by many threads."""
 
-    def __init__(self, store: ObjectStore, left: Traces, keys: Keyring | None) -> None:
+    def __init__(self, store: ObjectStore, left: FoundSession, keys: Keyring | None) -> None:
         """Find what is left. Raises DataCorrupt when the chunk size cannot be found, InvalidSpec (BankKeyMissing,
         BankKeyWrong), and what the store raises."""
         self._store = store
@@ -76,11 +76,11 @@ class Remains:
         self.doubted: set[int] = set()
         """Chunks that were read, but that no hash proves: there is none, or that of an index that may be damaged."""
         self._seal, self.manifest = self._read_root()
-        self._loose = LooseObjects(store, left.site, keys)
+        self._loose = OrphanChunks(store, left.site, keys)
         root = self._seal if self.manifest is None else self.manifest.description
         self._base_id = None if root is None else root.base_id
-        self._neighbours = Neighbours(store, left, keys, self._base_id)
-        self._index = IndexRemains(store, left, keys)
+        self._neighbours = AdjacentBackups(store, left, keys, self._base_id)
+        self._index = IndexSalvage(store, left, keys)
         self.geometry = self._geometry()
         self._lenders = sorted(self._possible_lenders() - {left.backup_id}, reverse=True)
 

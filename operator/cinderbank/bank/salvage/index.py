@@ -21,7 +21,7 @@ from cinderbank.bank.format.index import (
 )
 from cinderbank.bank.format.manifest import MAX_SESSIONS
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.salvage.lookup import Traces
+from cinderbank.bank.salvage.lookup import FoundSession
 from cinderbank.bank.salvage.orphan_chunks import envelope_of
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import Buffer, ObjectStore
@@ -30,14 +30,14 @@ from cinderbank.errors import DataCorrupt, Unsupported
 MAX_PART_BYTES = MAX_PART_ENTRIES * ENTRY_BYTES
 
 
-class IndexRemains:
+class IndexSalvage:
     """Reads the index of a backup whose manifest is lost, so without the hashes of its parts.
 
     The encryption authenticates an encrypted part; in a plain one each entry is checked by itself, and each chunk by
     its entry. Memory: one part.
     """
 
-    def __init__(self, store: ObjectStore, left: Traces, keys: Keyring | None) -> None:
+    def __init__(self, store: ObjectStore, left: FoundSession, keys: Keyring | None) -> None:
         self._store = store
         self._keys = keys
         self._parts: dict[int, list[str]] = {}

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import Cause, Tomb
+from cinderbank.bank.format.records import Cause, Tombstone
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import read_rolls
@@ -23,7 +23,7 @@ from cinderbank.facts import BackupId, VolumeId
 
 
 @dataclass(frozen=True, slots=True)
-class Traces:
+class FoundSession:
     site: str
     backup_id: BackupId
     volume_id: VolumeId | None
@@ -32,7 +32,7 @@ class Traces:
     """The kinds of objects that were found, for messages."""
 
 
-def find_traces(store: ObjectStore, site: str, backup_id: BackupId) -> Traces | None:
+def find_traces(store: ObjectStore, site: str, backup_id: BackupId) -> FoundSession | None:
     """Return what one site has of a session; None when it has nothing. Damaged objects count too. Reads only."""
     volumes: list[VolumeId] = []
     found: list[str] = []
@@ -41,7 +41,7 @@ def find_traces(store: ObjectStore, site: str, backup_id: BackupId) -> Traces | 
         volumes += [] if volume_id is None else [volume_id]
     if not found:
         return None
-    return Traces(site, backup_id, volumes[0] if volumes else None, tuple(found))
+    return FoundSession(site, backup_id, volumes[0] if volumes else None, tuple(found))
 
 
 def _told(store: ObjectStore, site: str, backup_id: BackupId) -> Iterator[tuple[str, VolumeId | None]]:
@@ -70,7 +70,7 @@ def _told(store: ObjectStore, site: str, backup_id: BackupId) -> Iterator[tuple[
             yield word, None
 
 
-def find_traces_anywhere(store: ObjectStore, backup_id: BackupId, site: str | None) -> Traces:
+def find_traces_anywhere(store: ObjectStore, backup_id: BackupId, site: str | None) -> FoundSession:
     """As `find_traces`, for the only site that has something of the session. Raises SourceGone: BackupNotFound,
     BackupAmbiguous."""
     sites = [site] if site is not None else list(state.sites(store))
@@ -91,7 +91,7 @@ def find_traces_anywhere(store: ObjectStore, backup_id: BackupId, site: str | No
     return found[0]
 
 
-def begin_deletion(store: ObjectStore, left: Traces, keys: Keyring | None) -> VolumeId | None:
+def begin_deletion(store: ObjectStore, left: FoundSession, keys: Keyring | None) -> VolumeId | None:
     """Write a tombstone that names the volume, so that the session can be deleted like any backup. Returns the volume.
 
     Returns None when no backup of this site uses its chunks: then the session can be discarded. Idempotent. Raises
@@ -104,11 +104,11 @@ def begin_deletion(store: ObjectStore, left: Traces, keys: Keyring | None) -> Vo
     with suppress(DataCorrupt):
         tomb = state.read_tomb(store, left.site, left.backup_id)
     if tomb is None or tomb.volume_id is None:
-        store.put(layout.tomb(left.site, left.backup_id), Tomb(volume_id, Cause.DELETING).dump())
+        store.put(layout.tomb(left.site, left.backup_id), Tombstone(volume_id, Cause.DELETING).dump())
     return volume_id
 
 
-def volume_by_borrowers(store: ObjectStore, left: Traces, keys: Keyring | None) -> VolumeId | None:
+def volume_by_borrowers(store: ObjectStore, left: FoundSession, keys: Keyring | None) -> VolumeId | None:
     """Return the volume of a backup that names this session's chunks; None when there is no such backup. Raises
     Conflict (NeededPerhaps) when there is none, but some backups cannot be read."""
     wanted = SessionRef(left.site, left.backup_id)

@@ -54,7 +54,7 @@ class Found:
         return layout.chunk(*self.ref, self.number)
 
 
-class LooseObjects:
+class OrphanChunks:
     """The objects of one site. The `read` methods are thread-safe; call the others from one thread, in the order of the
     volume. Memory: some packs, and pages of listings. All methods raise outages."""
 

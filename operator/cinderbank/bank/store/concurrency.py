@@ -45,7 +45,7 @@ RECOVERY_SECONDS = 5.0
 """After each such period without SlowDown a quarter more requests are allowed, and at least one."""
 
 
-class Pace(NamedTuple):
+class ConcurrencyState(NamedTuple):
     """What is known about the line to one store."""
 
     most: int
@@ -65,23 +65,23 @@ class Pace(NamedTuple):
     grown_at: float = -inf
 
 
-def unknown(most: int | None = None, bandwidth_bytes_per_second: int | None = None) -> Pace:
+def unknown(most: int | None = None, bandwidth_bytes_per_second: int | None = None) -> ConcurrencyState:
     """Return the pace before the first request, given the user's limits."""
     # Four times the bandwidth, as a connection may carry less than expected.
     wanted = min(FASTEST_BYTES_PER_SECOND, 4 * (bandwidth_bytes_per_second or FASTEST_BYTES_PER_SECOND))
-    return Pace(most or MOST_REQUESTS, most or MOST_REQUESTS, wanted)
+    return ConcurrencyState(most or MOST_REQUESTS, most or MOST_REQUESTS, wanted)
 
 
-def may_begin(pace: Pace, sent_bytes: int) -> bool:
+def may_begin(pace: ConcurrencyState, sent_bytes: int) -> bool:
     """Return True if a request with a body of this size need not wait. Always true if none is running."""
     return pace.running < pace.allowed and (not sent_bytes or pace.sending_bytes < _safe_bytes(pace))
 
 
-def began(pace: Pace, now: float, sent_bytes: int) -> Pace:
+def began(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
     return _aged(pace, now)._replace(running=pace.running + 1, sending_bytes=pace.sending_bytes + sent_bytes)
 
 
-def ended(pace: Pace, now: float, sent_bytes: int) -> Pace:
+def ended(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
     """A request has ended, with or without an answer."""
     pace = _aged(pace, now)._replace(running=pace.running - 1, sending_bytes=pace.sending_bytes - sent_bytes)
     if now - max(pace.halved_at, pace.grown_at) < RECOVERY_SECONDS:
@@ -89,14 +89,14 @@ def ended(pace: Pace, now: float, sent_bytes: int) -> Pace:
     return pace._replace(allowed=min(pace.most, pace.allowed + max(1, pace.allowed // 4)), grown_at=now)
 
 
-def answered(pace: Pace, seconds: float, moved_bytes: int) -> Pace:
+def answered(pace: ConcurrencyState, seconds: float, moved_bytes: int) -> ConcurrencyState:
     """A request has succeeded. A failure says nothing about the line: it may come from a proxy nearby."""
     return pace._replace(
         round_trip_seconds=min(pace.round_trip_seconds, seconds), carried_bytes=pace.carried_bytes + moved_bytes
     )
 
 
-def refused(pace: Pace, now: float, began_at: float, at_once: int) -> Pace:
+def refused(pace: ConcurrencyState, now: float, began_at: float, at_once: int) -> ConcurrencyState:
     """The store has answered SlowDown to one of `at_once` requests.
 
     Those that were sent before the last halving do not halve again. But a retry does, so the five tries of one request
@@ -112,12 +112,12 @@ def most_chunks(chunk_bytes: int, reserved_bytes: int) -> int:
     return max(1, min(MOST_CHUNKS, (ROOM_BYTES - reserved_bytes) // chunk_bytes))
 
 
-def chunks_in_flight(paces: Iterable[Pace], chunk_bytes: int, least: int, most: int) -> int:
+def chunks_in_flight(paces: Iterable[ConcurrencyState], chunk_bytes: int, least: int, most: int) -> int:
     """Return how many chunks may be in flight now, to and from these stores. `least` are enough beside a store."""
     return max(least, min(most, least + sum(_travelling(each, chunk_bytes, least) for each in paces)))
 
 
-def _travelling(pace: Pace, chunk_bytes: int, least: int) -> int:
+def _travelling(pace: ConcurrencyState, chunk_bytes: int, least: int) -> int:
     if pace.round_trip_seconds == inf:
         return 0
     chunk_seconds = (pace.round_trip_seconds - NEAR_SECONDS) * (1 + chunk_bytes / CONNECTION_BYTES)
@@ -128,11 +128,11 @@ def _travelling(pace: Pace, chunk_bytes: int, least: int) -> int:
     return max(0, int(min(by_distance, by_line, by_use, pace.allowed)))
 
 
-def _safe_bytes(pace: Pace) -> float:
+def _safe_bytes(pace: ConcurrencyState) -> float:
     return max(IN_FLIGHT_BYTES, LATE_SECONDS * pace.carried_bytes / pace.busy_seconds if pace.busy_seconds else 0)
 
 
-def _aged(pace: Pace, now: float) -> Pace:
+def _aged(pace: ConcurrencyState, now: float) -> ConcurrencyState:
     seconds = now - pace.at
     mean = pace.running + (pace.mean_running - pace.running) * exp(-seconds / USE_MEMORY_SECONDS)
     # An idle line has not become slower.

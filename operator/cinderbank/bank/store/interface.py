@@ -173,10 +173,10 @@ def _threads(at_once: int) -> Executor:
 
 
 THREADS: ContextVar[Callable[[int], Executor]] = ContextVar("THREADS", default=_threads)
-"""Makes what runs the calls of `side_by_side`. A simulation sets its own, to choose their order or to count them."""
+"""Makes what runs the calls of `run_parallel`. A simulation sets its own, to choose their order or to count them."""
 
 
-def side_by_side(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generator[Future[T]]:
+def run_parallel(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generator[Future[T]]:
     """Run these calls in `at_once` threads, and yield their futures in the same order. `calls` is read while the results
     are taken, so memory holds `at_once` results. Close the generator to leave out what has not begun."""
     pool, running = THREADS.get()(at_once), deque[Future[T]]()
@@ -198,7 +198,7 @@ def for_each(call: Callable[[Item], T], items: Iterable[Item], at_once: int = 8)
     first = list(islice(rest, 2))
     if len(first) < 2:
         return [call(item) for item in first]
-    with closing(side_by_side((partial(call, item) for item in chain(first, rest)), at_once)) as results:
+    with closing(run_parallel((partial(call, item) for item in chain(first, rest)), at_once)) as results:
         return [result.result() for result in results]
 
 

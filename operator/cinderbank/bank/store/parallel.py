@@ -1,6 +1,6 @@
 """Keeps as many requests and chunks in flight as `bank.store.concurrency` allows.
 
-A store sends its requests through a `Line`, which measures them. A `Flight` works on the chunks of one transfer, check or
+A store sends its requests through a `RequestLimiter`, which measures them. A `ChunkPool` works on the chunks of one transfer, check or
 export, and takes more of them while the lines of its stores call for it.
 """
 
@@ -35,7 +35,7 @@ class Outcome:
     is_slow_down: bool = False
 
 
-class Line:
+class RequestLimiter:
     """The requests to one store. Thread-safe."""
 
     def __init__(
@@ -78,9 +78,9 @@ class Line:
             watcher()
 
 
-def lines_of(*stores: ObjectStore) -> list[Line]:
+def lines_of(*stores: ObjectStore) -> list[RequestLimiter]:
     """Return the lines of those stores that have one. Any other store counts as near."""
-    return [line for store in stores if isinstance(line := getattr(store, "line", None), Line)]
+    return [line for store in stores if isinstance(line := getattr(store, "line", None), RequestLimiter)]
 
 
 @contextmanager
@@ -90,14 +90,14 @@ def meanwhile(call: Callable[[], T]) -> Iterator[Future[T]]:
         yield pool.submit(call)
 
 
-class Flight(Executor):
+class ChunkPool(Executor):
     """Works on `least` to `most` chunks at once, each in a thread that is started when it is needed.
 
     Use it once, from one thread, in a `with` block. After that block no call is running any more.
     """
 
     def __init__(
-        self, lines: Sequence[Line], chunk_bytes: int, least: int, most: int, threads: int | None = None
+        self, lines: Sequence[RequestLimiter], chunk_bytes: int, least: int, most: int, threads: int | None = None
     ) -> None:
         self.most = max(least, most)
         self._lines = lines
@@ -111,7 +111,7 @@ class Flight(Executor):
             line.watchers.append(self._wake)
 
     @classmethod
-    def of_workers(cls, workers: int) -> Flight:
+    def of_workers(cls, workers: int) -> ChunkPool:
         """Return a flight that does not adapt: each of these threads has a chunk, and one more that waits."""
         return cls((), 1, 2 * workers, 2 * workers, workers)
 

@@ -33,14 +33,14 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.chunk import may_be_chunk
 from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, ObjectSet, StoredObject
 from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.maintenance.repair import CopiesCompared, Flaw, Kind, Repair
+from cinderbank.bank.maintenance.repair import CopiesCompared, Defect, Kind, Repair
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
-from cinderbank.bank.metadata.damage_reports import Damage, Ledger, Ranges
+from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, Ranges
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.concurrency import MOST_CHUNKS
-from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, first_versions, side_by_side
-from cinderbank.bank.store.parallel import Flight
+from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, first_versions, run_parallel
+from cinderbank.bank.store.parallel import ChunkPool
 from cinderbank.bank.verify.lock_check import LockCheck
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId
@@ -379,7 +379,7 @@ class Checker:
     bank: StoredBank
     plan: Plan
     on_verdict: Callable[[Verdict], None]
-    on_flaw: Callable[[Flaw], None] = lambda flaw: None
+    on_flaw: Callable[[Defect], None] = lambda flaw: None
     on_progress: Callable[[CheckProgress], None] = lambda tally: None
 
     def __post_init__(self) -> None:
@@ -389,7 +389,7 @@ class Checker:
         self._doubted: list[BackupId] = []
         of_chunks = None if self.plan.level is Level.MANIFEST else self.plan.has_lock_checked
         self._locks = LockCheck(self._store, self.bank.now(), of_chunks)
-        self.ledger = Ledger()
+        self.ledger = DamageLog()
         self.tally = CheckProgress()
         self.reports_kept: list[str] = []
         """Damage reports that are out of date, but which the store refused to delete."""
@@ -408,14 +408,14 @@ class Checker:
         raises: an incomplete check has no result.
         """
         self.bank.open()
-        self.ledger = Ledger.read(self._store)
+        self.ledger = DamageLog.read(self._store)
         keys = self._keys()
         self._backups_total = len(keys)
         # Sorted by volume, oldest first: bases come before the backups that borrow from them.
         keys.sort(key=lambda key: (key.volume_id, key.backup_id))
         newest = set({(key.site, key.volume_id): key for key in keys}.values())
         self._look_for_flaws(keys)
-        readers = side_by_side((partial(self._open, key) for key in keys), OPENED_AHEAD)
+        readers = run_parallel((partial(self._open, key) for key in keys), OPENED_AHEAD)
         with closing(readers):
             for _, of_volume in groupby(keys, key=lambda key: key.volume_id):
                 self._volume(list(of_volume), readers, newest)
@@ -480,7 +480,7 @@ class Checker:
             try:
                 opened, workers = reader.result(), self.plan.workers
                 self._prefetch(shared, opened.manifest.sessions)
-                with Flight.of_workers(workers) if workers else opened.flight(NEAR_CHUNKS) as flight:
+                with ChunkPool.of_workers(workers) if workers else opened.flight(NEAR_CHUNKS) as flight:
                     backup = BackupCheck(self, flight, shared, opened, key in newest)
                     verdict, damage = backup.check(key), backup.damage
                 if verdict.outcome is Outcome.OK and (flaw := self._locks.of_backup(key, opened)):
@@ -509,7 +509,7 @@ class Checker:
             self.ledger.write(self._put_report)
             self._reported_at = self.bank.now()
 
-    def _tell_flaw(self, flaw: Flaw) -> None:
+    def _tell_flaw(self, flaw: Defect) -> None:
         self.tally.flaws += flaw.kind is not Kind.UNCHECKED
         self.tally.flaws_unchecked += flaw.kind is Kind.UNCHECKED
         self.on_flaw(flaw)

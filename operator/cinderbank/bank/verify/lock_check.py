@@ -17,10 +17,10 @@ from cinderbank.bank.format.index import ObjectSet
 from cinderbank.bank.format.records import LockClaim
 from cinderbank.bank.history.point_in_time import View, shown
 from cinderbank.bank.layout import AttemptRef, SealKey
-from cinderbank.bank.maintenance.repair import Flaw, Kind
+from cinderbank.bank.maintenance.repair import Defect, Kind
 from cinderbank.bank.object_lock.locks import AT_ONCE, index_parts
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, side_by_side
+from cinderbank.bank.store.interface import ObjectStore, run_parallel
 from cinderbank.bank.store.versions import Retention, has_locked_twin, of_key, oldest, versioned
 from cinderbank.errors import DataCorrupt, Forbidden, Unsupported
 
@@ -43,7 +43,7 @@ class LockCheck:
         self._generation: tuple[str, Retention] | None = None
         self._seen, self._count, self._lacking = ObjectSet(), 0, ObjectSet()
 
-    def of_backup(self, key: SealKey, reader: BackupReader) -> Flaw | None:
+    def of_backup(self, key: SealKey, reader: BackupReader) -> Defect | None:
         """Return None if it claims no lock any more, or has it. Objects that are missing are not reported here."""
         claim = reader.lock
         if claim is None or claim.retention.until <= self._now or self._is_blind:
@@ -54,7 +54,7 @@ class LockCheck:
             return None
         except (Forbidden, Unsupported) as error:
             self._is_blind = True
-            return Flaw(Kind.UNCHECKED, "", f"locks could not be checked: {error.message}", mendable=False)
+            return Defect(Kind.UNCHECKED, "", f"locks could not be checked: {error.message}", mendable=False)
         if lacking is None:
             return None
         problem = (
@@ -62,7 +62,7 @@ class LockCheck:
             " has a shorter one or none: the bank was copied without its locks, somebody has ended this one, or has"
             " overwritten the object (`cinderbank bank history` tells). `cinderbank bank lock --run` locks it again"
         )
-        return Flaw(Kind.LOCK, lacking, problem, key, mendable=False)
+        return Defect(Kind.LOCK, lacking, problem, key, mendable=False)
 
     def _wrapped_keys(self, hash_key: str | None, claim: LockClaim) -> Iterator[str]:
         """Yield those that a claim covers. No backup uses a data key that is older than its hash key, and one that was made
@@ -117,7 +117,7 @@ class LockCheck:
                         self._count += 1
                         yield partial(look, ref, number)
 
-        with closing(side_by_side(calls(), AT_ONCE)) as looked:
+        with closing(run_parallel(calls(), AT_ONCE)) as looked:
             for ref, number, lacks in (each.result() for each in looked):
                 if lacks:
                     self._lacking.add(ref, number)

@@ -15,7 +15,7 @@ import yaml
 from cinderbank.api.view import BackupBank, VolumeBackup, stored, view
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.cli.backends.interface import Catalogue, Finish, Order, Project
+from cinderbank.cli.backends.interface import Catalog, Finish, Order, Project
 from cinderbank.cli.backends.restarted_pods import wait_for_pods
 from cinderbank.cli.cluster import command, print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
@@ -110,8 +110,8 @@ class InCluster:
     def history(self) -> list[Point]:
         return [each.point for each in self._listed()]
 
-    def catalogue(self) -> Catalogue:
-        return Catalogue(self._listed(), self._made_elsewhere(), may_lag=True)
+    def catalogue(self) -> Catalog:
+        return Catalog(self._listed(), self._made_elsewhere(), may_lag=True)
 
     def _made_elsewhere(self) -> list[Point]:
         wanted = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)

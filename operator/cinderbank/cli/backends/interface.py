@@ -27,7 +27,7 @@ class Order(NamedTuple):
     body: Raw
 
 
-class Catalogue(NamedTuple):
+class Catalog(NamedTuple):
     """The backups from which the set of a server is chosen."""
 
     listed: Sequence[Listed]
@@ -87,7 +87,7 @@ class Backend(Protocol):
     def history(self) -> list[Point]:
         """Returns enough backups to tell which volumes have replaced which."""
 
-    def catalogue(self) -> Catalogue: ...
+    def catalogue(self) -> Catalog: ...
 
     def gaps(self) -> list[Warned]:
         """Warns if `volumes`, `history` and `catalogue` may lack backups."""

@@ -27,7 +27,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.history.point_in_time import shown
 from cinderbank.bank.verify.store_check import validate
-from cinderbank.cli.backends.interface import Catalogue, Finish, Order, Project
+from cinderbank.cli.backends.interface import Catalog, Finish, Order, Project
 from cinderbank.cli.bank_config.file import BankFile, opened_bank
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, file_or_url
 from cinderbank.cli.cluster import say
@@ -165,8 +165,8 @@ class Local:
     def history(self) -> list[Point]:
         return from_bank.history_in_bank(self._bank, vars(self._arguments).get("as_of"))
 
-    def catalogue(self) -> Catalogue:
-        return Catalogue(from_bank.in_bank(self._bank, MOST_MANIFESTS))
+    def catalogue(self) -> Catalog:
+        return Catalog(from_bank.in_bank(self._bank, MOST_MANIFESTS))
 
     def gaps(self) -> list[Warned]:
         return []

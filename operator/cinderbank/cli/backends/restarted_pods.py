@@ -11,7 +11,7 @@ from cinderbank.cli.exit_codes import OK, TRY_AGAIN
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.lookup import pod_problems
 from cinderbank.client.pvc.swaps import ClaimRestore
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 
@@ -35,8 +35,8 @@ def wait_for_pods(cluster: Cluster, completed: Sequence[Raw], arguments: argpars
         except Forbidden as error:  # `wait` needs no right to Pods
             say(f"It is not known whether the Pods run again: {error.message}")
             return OK
-        if not (missing := some([f"{name} ({why})" for name, why in found.items() if why])):
-            say(f"The Pods are ready again: {some(list(found))}." if found else "No Pod uses these PVCs.")
+        if not (missing := format_names([f"{name} ({why})" for name, why in found.items() if why])):
+            say(f"The Pods are ready again: {format_names(list(found))}." if found else "No Pod uses these PVCs.")
             return OK
         if time.monotonic() > deadline:
             say(f"The volumes are swapped, but the Pods are not ready: {missing}. `kubectl describe` shows why.")

@@ -9,7 +9,7 @@ from itertools import islice
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.maintenance.gc import CollectRules, KeptVolume, collect
-from cinderbank.bank.maintenance.repair import Flaw
+from cinderbank.bank.maintenance.repair import Defect
 from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.facts import JobFailed
@@ -57,7 +57,7 @@ def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProg
             )
             examples.append(example)
 
-    def on_flaw(flaw: Flaw) -> None:
+    def on_flaw(flaw: Defect) -> None:
         if len(flaws) < MAX_PROBLEMS // 2:
             flaws.append(flaw.problem)
 

@@ -13,8 +13,8 @@ from typing import Any
 
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.maintenance.repair import Flaw
-from cinderbank.bank.metadata.damage_reports import Ledger
+from cinderbank.bank.maintenance.repair import Defect
+from cinderbank.bank.metadata.damage_reports import DamageLog
 from cinderbank.bank.store.versions import SEE_THE_PAST
 from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
 from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, filter_of
@@ -91,13 +91,13 @@ def check(arguments: argparse.Namespace) -> int:
     level, percent = (Level.FULL, 100.0) if arguments.forget_difference else arguments.level
     seed = secrets.randbelow(2**32) if arguments.seed is None else arguments.seed
     found: list[dict[str, Any]] = []
-    flaws: list[Flaw] = []
+    flaws: list[Defect] = []
 
     def on_verdict(verdict: Verdict) -> None:
         if verdict.outcome is not Outcome.OK or arguments.ok:
             found.append(_verdict_document(verdict))
 
-    def on_flaw(flaw: Flaw) -> None:
+    def on_flaw(flaw: Defect) -> None:
         if len(flaws) < MAX_TOLD_FLAWS:
             flaws.append(flaw)
 
@@ -135,7 +135,7 @@ def _differences(bank: StoredBank, arguments: argparse.Namespace) -> Iterator[di
     key = find_seal(bank, arguments.backup, arguments.site).key
 
     def reports() -> set[str]:
-        return {name for name, damage in Ledger.read(bank.store).drills.items() if key.session in damage.backups}
+        return {name for name, damage in DamageLog.read(bank.store).drills.items() if key.session in damage.backups}
 
     before = reports()
     yield fields
@@ -170,7 +170,7 @@ def _summary(checker: Checker) -> dict[str, Any]:
     }
 
 
-def flaw_document(flaw: Flaw) -> dict[str, Any]:
+def flaw_document(flaw: Defect) -> dict[str, Any]:
     backup = flaw.backup
     return {
         "kind": flaw.kind.value,
@@ -183,7 +183,7 @@ def flaw_document(flaw: Flaw) -> dict[str, Any]:
     }
 
 
-def _print_tally(checker: Checker, flaws: Sequence[Flaw], arguments: argparse.Namespace) -> None:
+def _print_tally(checker: Checker, flaws: Sequence[Defect], arguments: argparse.Namespace) -> None:
     tally, plan = checker.tally, checker.plan
     for flaw in flaws:
         print(clean(flaw.problem))

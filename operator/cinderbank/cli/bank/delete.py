@@ -7,7 +7,7 @@ import sys
 from typing import Any
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.salvage.lookup import Traces, begin_deletion, find_traces_anywhere
+from cinderbank.bank.salvage.lookup import FoundSession, begin_deletion, find_traces_anywhere
 from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
 from cinderbank.cli.bank.gc import held_space
@@ -61,7 +61,7 @@ def _refuse_those_with_objects(arguments: argparse.Namespace) -> None:
         raise InvalidSpec(f"{taken[0]} stands for this backup; `cinderbank delete {taken[0]}` deletes both")
 
 
-def _find(bank: StoredBank, backup_id: BackupId, site: str | None) -> tuple[dict[str, Any], Traces | None]:
+def _find(bank: StoredBank, backup_id: BackupId, site: str | None) -> tuple[dict[str, Any], FoundSession | None]:
     """Find a backup to delete, or what is left of one."""
     row: dict[str, Any] = {"backupID": backup_id}
     try:
@@ -78,7 +78,7 @@ def _find(bank: StoredBank, backup_id: BackupId, site: str | None) -> tuple[dict
     return row, None
 
 
-def _delete(bank: StoredBank, site: str, backup_id: BackupId, left: Traces | None) -> None:
+def _delete(bank: StoredBank, site: str, backup_id: BackupId, left: FoundSession | None) -> None:
     if left is not None:
         bank.require_own(site)
         if begin_deletion(bank.store, left, bank.keys) is None:

@@ -26,11 +26,11 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.metadata.damage_reports import Ranges
-from cinderbank.bank.salvage.backup import Piece, Remains
-from cinderbank.bank.salvage.lookup import Traces, find_traces_anywhere, volume_by_borrowers
+from cinderbank.bank.salvage.backup import BackupSalvage, Piece
+from cinderbank.bank.salvage.lookup import FoundSession, find_traces_anywhere, volume_by_borrowers
 from cinderbank.bank.store.concurrency import ROOM_BYTES, most_chunks
 from cinderbank.bank.store.interface import Buffer
-from cinderbank.bank.store.parallel import Flight, lines_of
+from cinderbank.bank.store.parallel import ChunkPool, lines_of
 from cinderbank.cli.backup_lookup import newest_backup
 from cinderbank.cli.bank.arguments import DEFAULT_WORKERS, SITE, WORKERS, volume_id
 from cinderbank.cli.bank_config.file import open_backup, open_bank, way_out_of_damage
@@ -123,7 +123,7 @@ def _salvage(bank: StoredBank, arguments: argparse.Namespace) -> int:
         left = replace(left, volume_id=arguments.volume or _volume(bank, left))
 
     with bank.pinned(partial(bank.pin_remains, BaseRef(left.site, left.backup_id, left.volume_id))):
-        remains = Remains(bank.store, left, bank.keys)
+        remains = BackupSalvage(bank.store, left, bank.keys)
         size_bytes = remains.geometry.size_bytes
         with open_sink(arguments.file, size_bytes, arguments.overwrite) as sink, Bar() as bar:
             salvage = Salvage(remains, sink, arguments.workers or _flight_of_remains(bank, remains))
@@ -134,13 +134,13 @@ def _salvage(bank: StoredBank, arguments: argparse.Namespace) -> int:
     return DAMAGED if salvage.lost or salvage.unproven else OK
 
 
-def _flight_of_remains(bank: StoredBank, remains: Remains) -> Flight:
+def _flight_of_remains(bank: StoredBank, remains: BackupSalvage) -> ChunkPool:
     # Any chunk may turn out to have patches.
     chunk_bytes = remains.geometry.chunk_bytes
-    return Flight(lines_of(bank.store), chunk_bytes, DEFAULT_WORKERS + 2, most_chunks(chunk_bytes, ROOM_BYTES // 2))
+    return ChunkPool(lines_of(bank.store), chunk_bytes, DEFAULT_WORKERS + 2, most_chunks(chunk_bytes, ROOM_BYTES // 2))
 
 
-def _volume(bank: StoredBank, left: Traces) -> VolumeId | None:
+def _volume(bank: StoredBank, left: FoundSession) -> VolumeId | None:
     """Find the volume by the backups that have borrowed from this one."""
     try:
         found = volume_by_borrowers(bank.store, left, bank.keys)
@@ -299,11 +299,11 @@ class Export:
     """Writes chunks in order while threads fetch the next ones. Runs once. Memory: the chunks of the flight, or 2 for
     each worker, and what `pieces` holds."""
 
-    def __init__(self, geometry: Geometry, pieces: Iterator[Piece], sink: Sink, workers: int | Flight) -> None:
+    def __init__(self, geometry: Geometry, pieces: Iterator[Piece], sink: Sink, workers: int | ChunkPool) -> None:
         self._geometry = geometry
         self._pieces = pieces
         self._sink = sink
-        self._flight = workers if isinstance(workers, Flight) else Flight.of_workers(workers)
+        self._flight = workers if isinstance(workers, ChunkPool) else ChunkPool.of_workers(workers)
         self._done = 0
 
     def write_all(self, progress: Callable[[int], None]) -> None:
@@ -330,7 +330,7 @@ class Export:
 class Salvage(Export):
     """As `Export`, with zeros in place of lost data."""
 
-    def __init__(self, remains: Remains, sink: Sink, workers: int | Flight) -> None:
+    def __init__(self, remains: BackupSalvage, sink: Sink, workers: int | ChunkPool) -> None:
         super().__init__(remains.geometry, remains.pieces(), sink, workers)
         self._remains = remains
         self._hashes = hashlib.sha256()

@@ -16,7 +16,7 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.catalog.listing import CatalogEntry, Filter
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.metadata.damage_reports import Damage
-from cinderbank.bank.store.interface import side_by_side
+from cinderbank.bank.store.interface import run_parallel
 from cinderbank.cli.bank.arguments import FILTER, filters_of
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
@@ -100,7 +100,7 @@ def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> 
             "origin": about and restored_text(about.volume_metadata),
         }
 
-    with closing(side_by_side((partial(row, each) for each in entries), listing.READERS)) as reading:
+    with closing(run_parallel((partial(row, each) for each in entries), listing.READERS)) as reading:
         yield from (each.result() for each in reading)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 
 from cinderbank.bank.bank import rebuild_header
-from cinderbank.bank.maintenance.repair import CopiesCompared, Flaw, Kind, Repair
+from cinderbank.bank.maintenance.repair import CopiesCompared, Defect, Kind, Repair
 from cinderbank.bank.store.interface import ask_clock
 from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
@@ -39,7 +39,7 @@ def repair(arguments: argparse.Namespace) -> int:
         return DAMAGED
     if rebuilt and not as_json:
         print("repaired: bank.json was rebuilt from the other objects")
-    found: list[Flaw] = []
+    found: list[Defect] = []
     of_header = _flaws_of_header(arguments.bank) if runs else []
     with formats.Bar() as bar, open_bank(arguments.bank, writes=runs) as bank:
         now = datetime.now(UTC)
@@ -71,13 +71,13 @@ def repair(arguments: argparse.Namespace) -> int:
     return UNCHECKED if left else OK
 
 
-def _flaws_of_header(place: BankPlace) -> list[Flaw]:
+def _flaws_of_header(place: BankPlace) -> list[Defect]:
     """Opening a bank for writing restores a copy of bank.json, so a repair would no longer find that flaw."""
     with open_bank(place) as bank:
         return list(CopiesCompared(bank.store, reads_all=True).of_header())
 
 
-def _with(flaws: Iterable[Flaw], earlier: list[Flaw]) -> Iterator[Flaw]:
+def _with(flaws: Iterable[Defect], earlier: list[Defect]) -> Iterator[Defect]:
     """Yield `flaws`, and then those of `earlier` that were not found again."""
     left = {flaw.key: flaw for flaw in earlier}
     for flaw in flaws:

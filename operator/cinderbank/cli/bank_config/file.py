@@ -45,7 +45,7 @@ from cinderbank.stores.config import BankConfig, Directory
 from cinderbank.stores.filesystem import FilesystemStore
 from cinderbank.stores.opening import Store
 from cinderbank.stores.s3.credential_renewal import Renewal
-from cinderbank.stores.s3.put_headers import Writing
+from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.user_credentials import (
     PLACES,
@@ -266,7 +266,7 @@ class BankFile(BaseModel):
             self.addressing.lower(),
             str(self._path(self.ca_file).absolute()) if self.ca_file else None,
             self.insecure_skip_verify,
-            Writing(*((sse.algorithm, sse.key_id) if sse else ("", "")), self.storage_class),
+            PutOptions(*((sse.algorithm, sse.key_id) if sse else ("", "")), self.storage_class),
         )
 
     def _config(self, *, with_credentials: bool) -> BankConfig:

@@ -15,7 +15,7 @@ from cinderbank.cli.backends.select import SHARED, backend_of, is_local, refuse_
 from cinderbank.cli.cluster import cluster_of, print_labeled
 from cinderbank.cli.command import AGREEMENT, SITE_NAME, Option, names, number, options, pairs
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.restore.confirm import agreed
+from cinderbank.cli.restore.confirm import confirm_plans
 from cinderbank.cli.restore.pvc_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.cli.restore.rollback import replace
@@ -203,7 +203,7 @@ def _restore(
         label: raw for label, spec in specs.items() if not arguments.dry_run and (raw := backend.unfinished(spec))
     }
     asked = {label: spec for label, spec in specs.items() if label not in bodies}
-    plans, code = agreed(asked, planner, arguments) if asked else ([], OK)
+    plans, code = confirm_plans(asked, planner, arguments) if asked else ([], OK)
     bodies |= {each.label: each.body for each in plans}
     if not bodies:
         return code

@@ -22,7 +22,7 @@ from cinderbank.kube.objects import Raw
 FIRST_BACKUP_IS_FULL = "the first backup of a restored volume is a full backup"
 
 
-def agreed(
+def confirm_plans(
     specs: dict[str, Raw], planner: Callable[[dict[str, Raw]], list[Planned]], arguments: argparse.Namespace
 ) -> tuple[list[Planned], int]:
     """Shows the plan and asks. Returns the restores to begin, and the exit code if all of them succeed."""
@@ -47,7 +47,7 @@ def require_one_volume(labels: Collection[str], arguments: argparse.Namespace) -
 
 
 @dataclass(frozen=True, slots=True)
-class Sheet:
+class PlanTable:
     """What a plan shows."""
 
     columns: str
@@ -65,7 +65,7 @@ class Sheet:
         plans: Sequence[Planned],
         notes: Sequence[str] = (),
         problems: Mapping[str, Problem] | None = None,
-    ) -> Sheet:
+    ) -> PlanTable:
         """Takes the warnings and problems of the plans, and adds the others."""
         # What the command has noted of a set or a catalogue is the same for many volumes.
         shared = [it.message for it, count in Counter(it for each in plans for it in each.noted).items() if count > 1]
@@ -80,11 +80,13 @@ def show_plan(plans: Sequence[Planned], arguments: argparse.Namespace) -> None:
     claims = "claim" if any(row["claim"] for row in rows) else ""
     columns = f"volume site snapshotAt backupID target {claims} type zone sizeBytes transferBytes"
     is_kept = any(not each.problem and not each.restore.spec.drill for each in plans)
-    show_sheet(Sheet.of(columns, rows, plans), arguments, lines=[("Note:", FIRST_BACKUP_IS_FULL)] if is_kept else [])
+    show_sheet(
+        PlanTable.of(columns, rows, plans), arguments, lines=[("Note:", FIRST_BACKUP_IS_FULL)] if is_kept else []
+    )
 
 
 def show_sheet(
-    sheet: Sheet, arguments: argparse.Namespace, fields: Row | None = None, lines: Iterable[tuple[str, object]] = ()
+    sheet: PlanTable, arguments: argparse.Namespace, fields: Row | None = None, lines: Iterable[tuple[str, object]] = ()
 ) -> None:
     """Prints to stdout if the plan is the result of the command, else to stderr. JSON also gets the `fields`, and text
     the `lines`."""

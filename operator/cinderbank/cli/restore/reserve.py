@@ -20,13 +20,13 @@ from cinderbank.cli.cluster import command, say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json
 from cinderbank.cli.progress import report
-from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, Sheet, confirmed, require_one_volume, show_sheet
+from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, PlanTable, confirmed, require_one_volume, show_sheet
 from cinderbank.client.advice import Problem, explained, has_delivered, is_stalled
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.pvc import disaster_recovery, operator_managed
 from cinderbank.client.pvc.lookup import owners_of_claims, volumes_of_claims
 from cinderbank.client.pvc.swaps import ClaimRestore, History
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.client.run_specs import claim_spec, claims_named
 from cinderbank.errors import CinderbankError, InvalidSpec
@@ -79,7 +79,7 @@ class _Survey:
             self.in_banks.setdefault(each, set()).update(claims)
         if names := [f"{each.key.volume_id} ({each.name})" for each in found.without_claim]:
             self.notes.append(
-                f"these volumes had no claim, and are not restored; `cinderbank restore ID` restores one: {some(names)}"
+                f"these volumes had no claim, and are not restored; `cinderbank restore ID` restores one: {format_names(names)}"
             )
         for point in found.unreadable:
             assert point.unreadable is not None
@@ -149,7 +149,7 @@ class _Survey:
             if expired:
                 self.notes.append(
                     f"these claims of namespace {backend.namespace} are not restored, as their backups have ended, and"
-                    f" only the copies in BackupBank {name} are left; --bank {name} restores them: {some(expired)}"
+                    f" only the copies in BackupBank {name} are left; --bank {name} restores them: {format_names(expired)}"
                 )
             yield name, {claim: old for claim, old in claims.items() if claim not in expired}
 
@@ -161,7 +161,7 @@ class _Survey:
         part.plans = [each for each in part.plans if each.label not in gone]
         if gone:
             self.notes.append(
-                f"these claims are not restored, as their volumes were only backed up after them: {some(gone)}"
+                f"these claims are not restored, as their volumes were only backed up after them: {format_names(gone)}"
             )
 
     def add_claims(
@@ -242,7 +242,7 @@ def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
         if not each.problem
     ]
     outlook = _outlook(parts, arguments)
-    sheet = Sheet.of(COLUMNS, rows, plans, [*dict.fromkeys(survey.notes), *outlook.notes()], survey.problems)
+    sheet = PlanTable.of(COLUMNS, rows, plans, [*dict.fromkeys(survey.notes), *outlook.notes()], survey.problems)
     shown = replace(sheet, problems={**sheet.problems, **outlook.problems})
     show_sheet(shown, arguments, lines=[("Note:", FIRST_BACKUP_IS_FULL)] if rows else ())
     code = FAILED if sheet.problems else OK
@@ -281,11 +281,13 @@ def _survey_namespace(backend: InCluster, survey: _Survey) -> None:
     others = sorted(survey.in_banks.keys() - {backend.namespace})
     if backend.namespace not in survey.seen and not survey.problems:
         raise InvalidSpec(
-            f"the bank has no claim of namespace {backend.namespace}, but of: {some(others) or 'none'}. Give --namespace,"
+            f"the bank has no claim of namespace {backend.namespace}, but of: {format_names(others) or 'none'}. Give --namespace,"
             f" --all-namespaces, or --map-namespace OLD={backend.namespace}"
         )
     if others:
-        survey.notes.append(f"the claims of these namespaces are not restored without --all-namespaces: {some(others)}")
+        survey.notes.append(
+            f"the claims of these namespaces are not restored without --all-namespaces: {format_names(others)}"
+        )
 
 
 def _survey_cluster(cluster: Cluster, survey: _Survey) -> None:
@@ -300,7 +302,7 @@ def _survey_cluster(cluster: Cluster, survey: _Survey) -> None:
         lacks = "its own BackupBank does not list them" if namespace in namespaces else "it has no BackupBank here"
         survey.problems[f"namespace {namespace}"] = Problem(
             "BankNotFound",
-            f"a bank has its claims {some(sorted(survey.in_banks[namespace]))}, but {lacks}",
+            f"a bank has its claims {format_names(sorted(survey.in_banks[namespace]))}, but {lacks}",
             "Each namespace restores with its own BackupBank and credentials. Secrets are never copied.",
             f"Create the namespace, and in it the Secrets and the BackupBank (`cinderbank init -n {namespace}`). Then run"
             f" this command again. Or add --map-namespace {namespace}=NEW.",
@@ -309,7 +311,7 @@ def _survey_cluster(cluster: Cluster, survey: _Survey) -> None:
         if missed := sorted(survey.in_banks.get(namespace, set()) - own):
             survey.notes.append(
                 f"these claims of namespace {namespace} are not restored, as only a BackupBank of another namespace"
-                f" lists them: {some(missed)}"
+                f" lists them: {format_names(missed)}"
             )
     if not survey.seen and not survey.problems:
         of_site = f" of site {survey.arguments.site}" if survey.arguments.site else ""

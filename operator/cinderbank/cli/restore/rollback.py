@@ -61,7 +61,9 @@ def _propose(backend: InCluster, arguments: argparse.Namespace, now: Now) -> Pro
         plans = [each.noting(warnings) for each in plans]
         specs = {each.label: swapping(each.body["spec"], each.label) for each in plans}
         if left := [each.label for each in idle if each.label not in specs]:
-            notes.append(f"these claims of scaled-down replicas have no such backup, and stay: {common_run.some(left)}")
+            notes.append(
+                f"these claims of scaled-down replicas have no such backup, and stay: {common_run.format_names(left)}"
+            )
     rows = [
         each.row | {"claim": each.label, "oldVolume": now.volumes.get(each.label) or "(none)"}
         for each in plans

@@ -18,13 +18,13 @@ from cinderbank.cli.backends.restarted_pods import wait_for_pods
 from cinderbank.cli.cluster import command, print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import Row, print_table
-from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, Sheet, asked, show_sheet
+from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, PlanTable, asked, show_sheet
 from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc import lookup
 from cinderbank.client.pvc.lookup import Selected
 from cinderbank.client.pvc.swaps import REPORTED_ANNOTATION, ClaimRestore, History, Swap, digest, members
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
@@ -102,9 +102,9 @@ def swap(cluster: Cluster, arguments: argparse.Namespace, propose: Proposer) -> 
 
 
 def _continue(cluster: Cluster, arguments: argparse.Namespace, found: Swap, state: str) -> int:
-    text = f"An earlier command {state}: {some([each.title for each in found.members])}."
+    text = f"An earlier command {state}: {format_names([each.title for each in found.members])}."
     if arguments.dry_run:
-        show_sheet(Sheet("", [], [f"{text} Without --dry-run this command only shows the result."]), arguments)
+        show_sheet(PlanTable("", [], [f"{text} Without --dry-run this command only shows the result."]), arguments)
         return OK
     say(text)
     return _follow(cluster, arguments, [each.raw for each in found.members])
@@ -112,13 +112,13 @@ def _continue(cluster: Cluster, arguments: argparse.Namespace, found: Swap, stat
 
 def _cancel(cluster: Cluster, arguments: argparse.Namespace, found: Swap) -> bool:
     """Returns True once all members have ended."""
-    say(f"An earlier command has left a set that cannot continue. It is canceled first: {some(found.claims)}.")
+    say(f"An earlier command has left a set that cannot continue. It is canceled first: {format_names(found.claims)}.")
     for each in found.members:
         if not each.has_ended and not each.is_given_up:
             cluster.api.merge_patch(cluster.path(each.raw), {"spec": {"cancel": True}})
     ended = watch(cluster, [each.raw for each in found.members], arguments, lambda raw: ClaimRestore(raw).has_ended)
     if left := [it.title for it in map(ClaimRestore, ended) if not it.has_ended]:
-        say(f"The clean-up of {some(left)} has not ended. Run this command again.")
+        say(f"The clean-up of {format_names(left)} has not ended. Run this command again.")
     return not left
 
 
@@ -127,7 +127,7 @@ def _begin(cluster: Cluster, arguments: argparse.Namespace, proposal: Proposal, 
     names, notes = [each.name for each in pods], [*proposal.notes]
     if arguments.undo and (lone := [each.name for each in pods if not each.returns]):  # other plans say so themselves
         notes.append(f"no controller creates these Pods again after they are deleted: {', '.join(lone)}")
-    sheet = Sheet.of(proposal.columns, proposal.rows, proposal.plans, notes)
+    sheet = PlanTable.of(proposal.columns, proposal.rows, proposal.plans, notes)
     lines = [
         ("Pods that restart:", ", ".join(names) or "none"),
         ("Note:", "" if arguments.undo else FIRST_BACKUP_IS_FULL),

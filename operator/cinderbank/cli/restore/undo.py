@@ -9,12 +9,12 @@ from cinderbank.api.view import stored
 from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.cluster import command, say
 from cinderbank.cli.output.formats import print_json
-from cinderbank.cli.restore.confirm import Sheet, show_sheet
+from cinderbank.cli.restore.confirm import PlanTable, show_sheet
 from cinderbank.cli.restore.swap import Now, Proposal, require_one_set, selected, swap
 from cinderbank.client.cluster import kind_and_name
 from cinderbank.client.pvc import undo as undoing
 from cinderbank.client.pvc.swaps import ClaimRestore, replacing
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.spec_overrides import with_fields
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 
@@ -56,11 +56,11 @@ def _spec(arguments: argparse.Namespace, undone: ClaimRestore, volume: str) -> R
 
 
 def _say_that_it_is_undone(arguments: argparse.Namespace, undos: list[ClaimRestore]) -> None:
-    text = f"This is undone already, so nothing is changed: {some([each.claim for each in undos])}."
+    text = f"This is undone already, so nothing is changed: {format_names([each.claim for each in undos])}."
     if undos[0].undoes:
         text += f" {command(arguments, 'restore', '--undo', undos[0].title)} takes the undo back."
     if arguments.dry_run:
-        show_sheet(Sheet("", [], [text]), arguments)
+        show_sheet(PlanTable("", [], [text]), arguments)
         return
     say(text)
     if arguments.output == "json":

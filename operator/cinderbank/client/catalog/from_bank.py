@@ -14,9 +14,9 @@ from cinderbank.bank.catalog import volume_listing
 from cinderbank.bank.catalog.listing import READERS, begun_at, entry, first_id
 from cinderbank.bank.catalog.search import around_restores
 from cinderbank.bank.catalog.selector import DAMAGED, Point
-from cinderbank.bank.catalog.volume_listing import Shelf
+from cinderbank.bank.catalog.volume_listing import VolumeListing
 from cinderbank.bank.metadata import state
-from cinderbank.bank.store.interface import side_by_side
+from cinderbank.bank.store.interface import run_parallel
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import PointKey, VolumeId
 from cinderbank.ports.bank import Choice, Described
@@ -36,12 +36,12 @@ def in_bank(bank: StoredBank, most: int) -> list[Listed]:
 def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]:
     """Site and id of each volume of one site that has a backup. Raises InvalidSpec if the site is not clear."""
 
-    def has_backup(shelf: Shelf) -> bool:
+    def has_backup(shelf: VolumeListing) -> bool:
         return any(entry(bank.store, key) for key in shelf.newest_first())
 
     def volumes(of: str) -> list[tuple[str, str]]:
         listed = volume_listing.of_site(bank.store, of, bank.now()).volumes
-        with closing(side_by_side((partial(has_backup, each) for each in listed.values()), READERS)) as reading:
+        with closing(run_parallel((partial(has_backup, each) for each in listed.values()), READERS)) as reading:
             return sorted((of, volume_id) for volume_id, has in zip(listed, reading, strict=True) if has.result())
 
     sites = list(state.sites(bank.store))
@@ -58,7 +58,7 @@ def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
     """Of the backups begun before `until`: the oldest of each volume and its two newest, of which one may be unreadable
     or too late. Also those that show whether a volume has changed since a restore."""
     end, keys = volume_listing.END if until is None else first_id(until), list[PointKey]()
-    listed: dict[tuple[str, str], Shelf] = {}
+    listed: dict[tuple[str, str], VolumeListing] = {}
     for site in state.sites(bank.store):
         for shelf in volume_listing.of_site(bank.store, site, bank.now()).volumes.values():
             listed[site, shelf.volume_id] = shelf
@@ -71,7 +71,7 @@ def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
 def read(bank: StoredBank, keys: Sequence[PointKey]) -> list[Listed]:
     catalog, found = StoredCatalog(bank), []
     damaged = catalog.damaged(set(keys))
-    with closing(side_by_side((partial(catalog.look, key) for key in keys), READERS)) as reading:
+    with closing(run_parallel((partial(catalog.look, key) for key in keys), READERS)) as reading:
         for key, seen in zip(keys, (each.result() for each in reading), strict=True):
             if isinstance(seen, Described):
                 point = Point.of(seen.about, DAMAGED if key in damaged else "", seen.fingerprint)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from cinderbank.api.volume_backup_policy import Retention, VolumeBackupPolicySpec, VolumePattern
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 
 _MACROS = {
     "@hourly": "0 * * * *",
@@ -104,14 +104,14 @@ def _matches(pattern: VolumePattern) -> Iterator[str]:
     if claims := pattern.persistent_volume_claims:
         yield f"PVCs labeled {labels_text(claims.match_labels)}"
     if names := pattern.volume_names:
-        yield "all volumes" if "*" in names else f"volumes named {some(names)}"
+        yield "all volumes" if "*" in names else f"volumes named {format_names(names)}"
     if ids := pattern.volume_ids:
-        yield f"volume{'s' * (len(ids) > 1)} {some(ids, most=3)}"
+        yield f"volume{'s' * (len(ids) > 1)} {format_names(ids, most=3)}"
     if pattern.metadata:
         yield f"volumes with the metadata {labels_text(pattern.metadata)}"
     if servers := pattern.servers:
         if named := (*servers.names, *servers.ids):
-            yield f"the volumes of server{'s' * (len(named) > 1)} {some(named)}"
+            yield f"the volumes of server{'s' * (len(named) > 1)} {format_names(named)}"
         if servers.metadata:
             yield f"the volumes of servers with the metadata {labels_text(servers.metadata)}"
 

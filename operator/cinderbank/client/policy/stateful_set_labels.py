@@ -8,7 +8,7 @@ from urllib.parse import quote
 from cinderbank.client.cluster import Cluster, at
 from cinderbank.client.policy.descriptions import labels_text
 from cinderbank.client.pvc.lookup import claims_of_stateful_set
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import claim_path
@@ -61,7 +61,7 @@ def exact_labels(stateful_set: Raw, claims: Mapping[str, Mapping[str, str]], nam
         )
     if others := sorted(matching(labels) - own):
         raise InvalidSpec(
-            f"the labels of StatefulSet {name} also select other PVCs: {some(others)}. Use --claims {text} to back up"
+            f"the labels of StatefulSet {name} also select other PVCs: {format_names(others)}. Use --claims {text} to back up"
             " all of them, or give its PVCs a label of their own for --claims"
         )
     return labels

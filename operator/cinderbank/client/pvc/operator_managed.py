@@ -14,7 +14,7 @@ from cinderbank.bank.catalog.name_resolution import ORIGINAL_ENDED
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.advice import Problem, explained
 from cinderbank.client.pvc.swaps import ClaimRestore
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.client.spec_overrides import merged
 from cinderbank.restore.pvc_state import ClaimMode
@@ -50,11 +50,13 @@ def obstacle(planned: Planned, points: Iterable[Point], owners: Mapping[str, str
     own = next((each for each in of_site if each.key.backup_id == resolved.backup_id), None)
     owner = owner_in(own.tags) if own else ""
     if early := sorted(name for name, its in owners.items() if name == claim or (owner and its == owner)):
-        return explained("ControllerStarted", f"its controller already has these PVCs here: {some(early)}")
+        return explained("ControllerStarted", f"its controller already has these PVCs here: {format_names(early)}")
     in_runs = (each for each in of_site if own and each.claim == own.claim and each.at <= own.at and any(_run_of(each)))
     last = max(in_runs, key=lambda each: each.at, default=own)
     if later := sorted({it.claim[1] for it in of_site if own and last and it.claim and _outlives(it, own, last)}):
-        return explained("ClaimOutdated", f"these PVCs were backed up again after its last backup: {some(later)}")
+        return explained(
+            "ClaimOutdated", f"these PVCs were backed up again after its last backup: {format_names(later)}"
+        )
     return None
 
 
@@ -115,7 +117,7 @@ class Outlook:
         """What follows once every volume is restored."""
         if unknown := sorted({*self.problems, *self.doubtful}):
             return (
-                f"But it is not known whether the applications of these PVCs will find their data: {some(unknown)}."
+                f"But it is not known whether the applications of these PVCs will find their data: {format_names(unknown)}."
                 " Check them as docs/databases.md describes before you sync."
             )
         if self.has_controllers:

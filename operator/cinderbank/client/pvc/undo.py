@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cinderbank.client.pvc.swaps import ClaimRestore, History, Swap
-from cinderbank.client.restore.common_run import some
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.errors import InvalidSpec, SourceGone
 
 NOTHING_TO_UNDO = "NothingToUndo"
@@ -37,7 +37,7 @@ def of_claims(history: History, claims: Sequence[str], volumes: Mapping[str, str
             swaps[swap.name] = swap
     if not swaps and not found.already:
         raise InvalidSpec(
-            f"no completed VolumeRestore with the mode Replace gave {some(others)} the present volume; `cinderbank get"
+            f"no completed VolumeRestore with the mode Replace gave {format_names(others)} the present volume; `cinderbank get"
             " restores` lists those that exist",
             reason=NOTHING_TO_UNDO,
         )
@@ -45,13 +45,13 @@ def of_claims(history: History, claims: Sequence[str], volumes: Mapping[str, str
         members = _whole(swap)
         if left := [it.claim for it in members if it.claim not in claims or not _is_in_force(history, it, volumes)]:
             raise InvalidSpec(
-                f"{members[0].title} has swapped {some(swap.claims)} together, but this would leave out {some(left)}."
+                f"{members[0].title} has swapped {format_names(swap.claims)} together, but this would leave out {format_names(left)}."
                 f" To undo the whole set, give `--undo {members[0].title}` alone",
                 reason="SetNotWhole",
             )
         _add(found, members)
     if unchanged := [*others, *(each.claim for each in found.already)]:
-        found.notes.append(f"not changed, as they have no rollback to undo: {some(unchanged)}")
+        found.notes.append(f"not changed, as they have no rollback to undo: {format_names(unchanged)}")
     return _checked(found)
 
 
@@ -66,7 +66,7 @@ def of_restore(history: History, name: str, volumes: Mapping[str, str]) -> Undo:
     found.already = [history.giver(each.claim, each.swap.old_volume) or each for each in back]
     _add(found, [_keeper(history, each) for each in members if each not in back])
     if changed := [each.claim for each in found.restores if not _is_in_force(history, each, volumes)]:
-        found.notes.append(f"these claims have got other volumes since restore/{name}: {some(changed)}")
+        found.notes.append(f"these claims have got other volumes since restore/{name}: {format_names(changed)}")
     return _checked(found)
 
 

@@ -98,10 +98,12 @@ def _runs(plans: Iterable[Planned]) -> str:
     runs: dict[tuple[str, str], list[Planned]] = defaultdict(list)
     for each in sorted(plans, key=_taken_at):
         runs[run_of(each)].append(each)
-    return some([f"{some([it.label for it in own])} of {_shown(_taken_at(own[0]))}" for own in runs.values()], "; ")
+    return format_names(
+        [f"{format_names([it.label for it in own])} of {_shown(_taken_at(own[0]))}" for own in runs.values()], "; "
+    )
 
 
-def some(names: Collection[str], between: str = ", ", most: int = 10) -> str:
+def format_names(names: Collection[str], between: str = ", ", most: int = 10) -> str:
     """Joins the first names, and counts the others."""
     return between.join([*names][:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
 

@@ -26,7 +26,7 @@ from cinderbank.kube.objects import BACKUP_BANK, Key, Raw, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.model import clipped, seconds_left
 from cinderbank.ports.jobs import CopyTransfer, Transfers
-from cinderbank.runs.retry import NO_TRANSFER_SLOT, Curve, jittered
+from cinderbank.runs.retry import NO_TRANSFER_SLOT, BackoffCurve, jittered
 from cinderbank.runs.state import Timeouts
 from cinderbank.transfer.copy import refuse_wrong_pair
 
@@ -159,9 +159,9 @@ def delete_copy(source: StoredBank, target: StoredBank, copy: Unwanted) -> bool:
 # copies by comparing both banks, so a restart loses only the delays after failures.
 
 COMPARE_EVERY = timedelta(minutes=5)
-RETRIES = Curve(10, 600)
+RETRIES = BackoffCurve(10, 600)
 """Delay of all copies after an error that may go away by itself, such as a bank that does not answer."""
-STALLS = Curve(300, 6 * 3600)
+STALLS = BackoffCurve(300, 6 * 3600)
 """Delay of a single copy after an error that a human must fix, such as a damaged backup. Other copies continue."""
 LONGEST_STALL = timedelta(hours=8)
 """The longest delay of `STALLS` with its random part. A later time was written while the clock was wrong."""

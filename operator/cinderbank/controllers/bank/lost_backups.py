@@ -64,7 +64,7 @@ class _Round:
     damaged: Set[SessionRef] = frozenset()
 
 
-class Losses:
+class LostBackups:
     """Compares each bank with its VolumeBackups at an interval, and after a start of the operator."""
 
     def __init__(self, context: Context) -> None:

@@ -34,8 +34,8 @@ from cinderbank.api.recovery_point import BANK_LABEL
 from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.format.records import FORMAT_MAJOR
 from cinderbank.bank.verify.store_check import LONGEST_INTERVAL, OtherWriters
-from cinderbank.controllers.bank.lost_backups import Losses
-from cinderbank.controllers.bank.recovery_points import Catalogue, owner_reference
+from cinderbank.controllers.bank.lost_backups import LostBackups
+from cinderbank.controllers.bank.recovery_points import CatalogSync, owner_reference
 from cinderbank.controllers.context.clients import Context, merged, read_cluster_uid, require_enough
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, Retryable, StoreFull, Unavailable
 from cinderbank.facts import BackupCount, JobAbsent, JobFailed, JobRunning, StoreCapabilities
@@ -71,8 +71,8 @@ class BankReconciler:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._cluster_uid = cache(partial(read_cluster_uid, context.api))
-        self._catalogue = Catalogue(context)
-        self._losses = Losses(context)
+        self._catalogue = CatalogSync(context)
+        self._losses = LostBackups(context)
         self._synced: set[str] = set()
         """The uids of banks whose last tick between two validations synced RecoveryPoints."""
 

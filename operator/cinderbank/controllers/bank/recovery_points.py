@@ -63,7 +63,7 @@ MAX_SKIPPED = 20_000
 """Number of skipped backups that are remembered; any more are read again in each sync."""
 
 
-class Catalogue:
+class CatalogSync:
     """Syncs the RecoveryPoints of BackupBanks that are Ready. Only one slice of a namespace runs at a time: this
     limits its memory to one manifest and one page of objects, and a slow store delays no other namespace."""
 

@@ -36,9 +36,9 @@ from cinderbank.bank.store.versions import keeps_versions
 from cinderbank.bank.verify.store_check import BankHealth, OtherWriters, naming_missing_rights, read, sign, validate
 from cinderbank.cache import Cache
 from cinderbank.controllers.context.iam_roles import AllowedRoles
-from cinderbank.controllers.context.orphans import LeftInCloud
-from cinderbank.controllers.context.owner_cache import Surveys
-from cinderbank.controllers.context.restore_index import ClaimRestores
+from cinderbank.controllers.context.orphans import OrphanCleaner
+from cinderbank.controllers.context.owner_cache import OwnerCache
+from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.controllers.context.set_index import SetIndex
 from cinderbank.errors import Forbidden, InvalidSpec, StoreFull, naming
 from cinderbank.facts import MIB, StoreCapabilities
@@ -50,8 +50,8 @@ from cinderbank.kube.jobs import Runner
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter
-from cinderbank.kube.work_queue import Turns
-from cinderbank.lineage import Maker
+from cinderbank.kube.work_queue import RunQueue
+from cinderbank.lineage import BackupOrigin
 from cinderbank.metrics import Metrics
 from cinderbank.model import Condition, condition_of, merge_conditions
 from cinderbank.openstack.cinder import OpenStackCinder
@@ -59,14 +59,14 @@ from cinderbank.openstack.compat import OpenStackGroups
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.openstack.rate_limit import Budget, ProjectLists
+from cinderbank.openstack.rate_limit import ProjectLists, RateLimiter
 from cinderbank.openstack.session import TOKEN_TYPES, Connection, LogIns, connect, parse_cloud, whereabouts
 from cinderbank.ports.clock import Clock, Identities
 from cinderbank.process import write_secret_files
 from cinderbank.runs.state import Timeouts
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.opening import open_bank
-from cinderbank.stores.s3.put_headers import Writing
+from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.web_identity import WebIdentity
@@ -143,7 +143,7 @@ class Cloud:
 class Clouds:
     """Caches one set of clients per cloud. A changed Secret gets new clients."""
 
-    def __init__(self, secrets: KubeSecrets, size: int, authorities: Path, budget: Budget) -> None:
+    def __init__(self, secrets: KubeSecrets, size: int, authorities: Path, budget: RateLimiter) -> None:
         self._secrets = secrets
         self._authorities = authorities
         self._budget = budget
@@ -493,7 +493,7 @@ def location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
         addressing=spec.s3.addressing.value.lower(),
         ca_file=ca_file,
         insecure_skip_tls_verify=spec.s3.insecure_skip_verify,
-        writing=Writing(*((sse.algorithm, sse.key_id or "") if sse else ("", "")), spec.s3.storage_class or ""),
+        writing=PutOptions(*((sse.algorithm, sse.key_id or "") if sse else ("", "")), spec.s3.storage_class or ""),
     )
 
 
@@ -601,14 +601,14 @@ class Context:
     """Number of transfers that this operator runs at once."""
     retry_seconds: float
     """The longest delay before an object is processed again that waits for something whose changes are not watched."""
-    left: LeftInCloud
-    turns: Turns
+    left: OrphanCleaner
+    turns: RunQueue
     sets: SetIndex
     csi_auth_urls: tuple[str, ...] = ()
     devices: DeviceSettings = field(default_factory=DeviceSettings)
-    claim_restores: ClaimRestores = field(default_factory=ClaimRestores)
-    surveys: Surveys = field(default_factory=Surveys)
-    makers: Cache[tuple[str, ...], Maker] = field(default_factory=lambda: Cache(MOST_MAKERS))
+    claim_restores: RestoreIndex = field(default_factory=RestoreIndex)
+    surveys: OwnerCache = field(default_factory=OwnerCache)
+    makers: Cache[tuple[str, ...], BackupOrigin] = field(default_factory=lambda: Cache(MOST_MAKERS))
     """What the manifests of backups say about their makers; see `controllers.ownership`."""
     started_at: datetime | None = None
     """When this operator began to work."""

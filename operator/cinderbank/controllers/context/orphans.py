@@ -38,7 +38,7 @@ INTERVAL_SECONDS = 600.0
 LABEL = f"{GROUP}/left-in-cloud"
 
 
-class LeftInCloud:
+class OrphanCleaner:
     """`projects` returns the clients of each project that a Secret has opened; `count` is called with the number of objects
     that may have left something."""
 

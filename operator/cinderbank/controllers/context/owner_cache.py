@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.owners import Survey
+from cinderbank.bank.owners import OwnerScan
 from cinderbank.kube.inventory import Inventory
 from cinderbank.policy.adoption import group_of
 
@@ -23,27 +23,27 @@ UNUSED = timedelta(hours=24)
 class _Shared:
     wanted_at: datetime
     read_at: datetime | None = None
-    survey: Survey = field(default_factory=lambda: Survey(group_of))
+    survey: OwnerScan = field(default_factory=lambda: OwnerScan(group_of))
     lock: threading.Lock = field(default_factory=threading.Lock)
 
 
 @dataclass(frozen=True, slots=True)
-class Surveyed:
-    survey: Survey
+class ScanResult:
+    survey: OwnerScan
     is_recent: bool
     """True if the survey is complete, and as new as was asked for."""
     has_read: bool
     """True if this caller has read a slice and more are left. It should come back after GAP; the others need not."""
 
 
-class Surveys:
+class OwnerCache:
     """Thread-safe."""
 
     def __init__(self) -> None:
         self._shared: dict[Hashable, _Shared] = {}
         self._lock = threading.Lock()
 
-    def of(self, bank: StoredBank, inventory: Inventory, now: datetime, since: datetime) -> Surveyed:
+    def of(self, bank: StoredBank, inventory: Inventory, now: datetime, since: datetime) -> ScanResult:
         """Returns the survey of a bank, after reading one slice if one is due. It is recent if it was begun at `since` or
         later. Raises what the store raises."""
         # BackupBanks share it only if they can read the same.
@@ -63,4 +63,4 @@ class Surveys:
             finally:
                 shared.lock.release()
         is_recent = survey.as_of is not None and survey.as_of >= since
-        return Surveyed(survey, is_recent, has_read and (survey.is_reading or not is_recent))
+        return ScanResult(survey, is_recent, has_read and (survey.is_reading or not is_recent))

@@ -18,7 +18,7 @@ _Group = tuple[str, str, str]
 
 
 @dataclass(eq=False, repr=False)
-class ClaimRestores:
+class RestoreIndex:
     """Thread-safe."""
 
     _wake: Callable[[Key], None] = lambda key: None

@@ -16,7 +16,7 @@ from cinderbank.api.volume_backup_policy import MOST_GONE
 from cinderbank.backup.server_metadata import Server
 from cinderbank.backup.sets import MOST_MEMBERS, SET_TAG
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.owners import Survey
+from cinderbank.bank.owners import OwnerScan
 from cinderbank.controllers.context.clients import Cloud, Context
 from cinderbank.controllers.ownership import Ownership
 from cinderbank.controllers.policy.backup_presence import present
@@ -105,7 +105,7 @@ def _adopt(
     objects: PolicyObjects,
     tick: Tick,
     bank: StoredBank,
-    survey: Survey,
+    survey: OwnerScan,
     left: Left,
     held: Collection[str],
 ) -> int:

@@ -27,7 +27,7 @@ class _Proof:
     wanted_at: float
 
 
-class Proofs:
+class BackupPresence:
     """Thread-safe. An answer is void when the address or the keys of its BackupBank change."""
 
     def __init__(self, context: Context, clock: Callable[[], float]) -> None:

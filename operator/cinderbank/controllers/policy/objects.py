@@ -17,7 +17,7 @@ from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.backup.server_metadata import Server
 from cinderbank.bank.bank import StoredBank
 from cinderbank.controllers.context.clients import Context
-from cinderbank.controllers.policy.backup_presence import Proofs, present
+from cinderbank.controllers.policy.backup_presence import BackupPresence, present
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, QuotaLeft, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.inventory import Project
@@ -81,7 +81,7 @@ class _Answer(Generic[V]):
     wanted_at: float = 0.0
 
 
-class Answers(Generic[K, V]):
+class TtlCache(Generic[K, V]):
     """A cache whose values are read again when they are older than `max_age_seconds`; thread-safe."""
 
     def __init__(self, max_age_seconds: float, forgotten_seconds: float, clock: Callable[[], float]) -> None:
@@ -150,13 +150,13 @@ class PolicyObjects:
     def __init__(self, context: Context, clock: Callable[[], float] = time.monotonic) -> None:
         self._context = context
         self._api = context.api
-        self._volumes: Answers[str, _Volumes] = Answers(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
-        self._servers: Answers[str, Sequence[ServerFacts]] = Answers(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
-        self._described: Answers[tuple[str, ...], Server] = Answers(MAX_AGE_SECONDS, MAX_AGE_SECONDS, clock)
-        self._claims: Answers[tuple[str, str], _Claims] = Answers(MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
+        self._volumes: TtlCache[str, _Volumes] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
+        self._servers: TtlCache[str, Sequence[ServerFacts]] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
+        self._described: TtlCache[tuple[str, ...], Server] = TtlCache(MAX_AGE_SECONDS, MAX_AGE_SECONDS, clock)
+        self._claims: TtlCache[tuple[str, str], _Claims] = TtlCache(MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
         self._clock = clock
-        self._proofs = Proofs(context, clock)
-        self._banks: Answers[tuple[str, str], _BankState] = Answers(DAMAGE_MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
+        self._proofs = BackupPresence(context, clock)
+        self._banks: TtlCache[tuple[str, str], _BankState] = TtlCache(DAMAGE_MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
 
     # Volumes.
 

@@ -19,10 +19,10 @@ from datetime import datetime, timedelta
 
 from cinderbank.facts import Warned
 from cinderbank.runs.pvc.interface import CSI_DRIVER
-from cinderbank.runs.retry import Curve
+from cinderbank.runs.retry import BackoffCurve
 from cinderbank.runs.state import Phase
 
-RETRY = Curve(30, 3600)
+RETRY = BackoffCurve(30, 3600)
 WATCHED_SECONDS = 300.0
 """A change wakes the claim earlier. This repeats its Events, which expire."""
 UNWATCHED_SECONDS = 30.0

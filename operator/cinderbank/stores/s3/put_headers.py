@@ -25,7 +25,7 @@ _KEY_ID = re.compile(r"[!-~]{1,2048}", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
-class Writing:
+class PutOptions:
     """What the owner of a bucket demands of a PUT. An empty text leaves that to the store."""
 
     algorithm: str = ""

@@ -35,7 +35,7 @@ from cinderbank.bank.store.interface import Body, Buffer, body_bytes
 from cinderbank.errors import InvalidSpec
 from cinderbank.stores.s3.aws_hosts import REGION, regional_host, s3_host
 from cinderbank.stores.s3.errors import S3Problem, problem_of_answer
-from cinderbank.stores.s3.put_headers import Writing
+from cinderbank.stores.s3.put_headers import PutOptions
 
 ADDRESSINGS = ("auto", "path", "virtual")
 DEFAULT_REGION = "us-east-1"
@@ -83,7 +83,7 @@ class S3Location:
     addressing: str = "auto"
     ca_file: str | None = None
     insecure_skip_tls_verify: bool = False
-    writing: Writing = field(default=Writing(), repr=False)
+    writing: PutOptions = field(default=PutOptions(), repr=False)
     """Not in the repr, which identifies the place."""
 
     def check(self) -> None:

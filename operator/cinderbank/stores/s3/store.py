@@ -22,7 +22,7 @@ from xml.sax.saxutils import escape
 import urllib3
 
 from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, OutOfTime, Peeked, body_bytes
-from cinderbank.bank.store.parallel import Line, Outcome
+from cinderbank.bank.store.parallel import Outcome, RequestLimiter
 from cinderbank.bank.store.versions import NO_IDS, BucketLock, Retention, Version
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
 from cinderbank.stores.s3.credential_renewal import MOST_RENEWALS, Keys, Renewal, StoredKeys
@@ -107,7 +107,7 @@ class S3Store:
         slow_down: Callable[[], None] = lambda: None,
         bandwidth: Bandwidth | None = None,
         listing_seconds: float = math.inf,
-        line: Line | None = None,
+        line: RequestLimiter | None = None,
         renewal: Renewal | None = None,
     ) -> None:
         """Sends no request. Raises InvalidSpec for an invalid location.
