@@ -37,9 +37,9 @@ WITHOUT_RIG = {
     "releases": pytest("tests/unit/bank/test_earlier_releases.py"),
     "life": pytest("-n", "auto", "tests/life"),
     "memory": pytest("tests/unit/transfer/test_memory.py"),
-    "schedules": pytest("-s", "tests/unit/policy"),
+    "schedules": pytest("-s", "tests/unit/policy", "tests/unit/controllers/policy"),
     "fuzz": ["-m", "tests.fuzz", "all", "--seconds", str(FUZZ_SECONDS)],
-    "files": pytest("tests/contract/files", "tests/contract/images/test_served.py"),
+    "files": pytest("tests/contract/files", "tests/contract/images/test_nbd.py"),
     "sets": pytest("tests/crash/test_sets.py", "tests/unit/kube/test_hooks.py"),
     "watch": pytest("tests/unit/kube/test_watch.py"),
 }
@@ -47,7 +47,7 @@ SIDE_BY_SIDE = {
     "two-sites": pytest("-s", "tests/e2e/test_two_sites.py"),
     "alerts": ["-m", "pytest", "-v", "tests/e2e/test_monitoring.py"],
     "people": pytest("tests/e2e/test_commands.py", "tests/e2e/test_failures.py"),
-    "locks": pytest("-n", "4", "tests/e2e/test_stolen_keys.py", "tests/unit/bank/test_thief.py"),
+    "locks": pytest("-n", "4", "tests/e2e/test_stolen_keys.py", "tests/unit/bank/object_lock/test_active_attacker.py"),
     "boot": pytest("tests/e2e/test_boot.py", "tests/e2e/test_ui_files.py"),
     "shell": pytest("tests/e2e/test_without_kubernetes.py"),
     "ui": pytest("-s", "tests/e2e/test_ui.py"),
@@ -64,7 +64,7 @@ ALONE = {
     "in-cluster": pytest("-s", "tests/e2e/test_in_cluster.py"),
     "swaps": pytest("-s", "tests/e2e/test_swap_races.py"),
     "devices": pytest(
-        "-s", "tests/e2e/test_claim_life.py", "tests/e2e/test_policy_claims.py", "tests/e2e/test_devices.py"
+        "-s", "tests/e2e/test_pvc_lifecycle.py", "tests/e2e/test_policy_rollback.py", "tests/e2e/test_devices.py"
     ),
     "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),

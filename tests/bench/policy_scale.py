@@ -14,8 +14,8 @@ from typing import Any
 
 from cinderbank.kube.objects import key_of
 from tests.fakes.kube import Object
+from tests.unit.controllers.policy.test_reconciler import BACKUPS, House
 from tests.unit.policy.children import volume, volume_id
-from tests.unit.policy.test_work import BACKUPS, House
 
 DAY_SECONDS = 86_400.0
 READS = ("get", "list_all")

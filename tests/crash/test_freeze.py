@@ -11,7 +11,7 @@ from tests.crash.test_sets import Shop, hook
 from tests.fakes.pods import add_pod
 from tests.stage.namespace import condition
 from tests.sweeps import sampled
-from tests.unit.kube.test_delays import no_bank
+from tests.unit.controllers.runs.test_stalls import no_bank
 
 CRASHING = [{"name": "db", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]
 INITIALIZING = {

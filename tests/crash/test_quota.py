@@ -32,7 +32,7 @@ from tests.fakes.quota import CINDER_DEFAULTS
 from tests.fakes.transfers import FakeTransfers
 from tests.stage.namespace import condition
 from tests.sweeps import sampled
-from tests.unit.kube.test_left import BACKUP, House
+from tests.unit.controllers.context.test_orphans import BACKUP, House
 
 SEEDS = 500 if os.environ.get("CINDERBANK_NIGHTLY") else 10
 

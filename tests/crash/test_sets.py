@@ -30,7 +30,7 @@ from tests.fakes.pods import FakeContainers, add_pod
 from tests.fakes.transfers import FakeTransfers
 from tests.stage.namespace import condition
 from tests.sweeps import sample_and_all
-from tests.unit.kube.test_left import BACKUP, House
+from tests.unit.controllers.context.test_orphans import BACKUP, House
 
 NIGHTLY = bool(os.environ.get("CINDERBANK_NIGHTLY"))
 

@@ -86,7 +86,7 @@ class Running:
 def _running(stage: Stage, letter: str) -> Iterator[Running]:
     site = stage.site(letter)
     site.install()
-    # Volumes of this cloud may become persistent volumes: test_claims.py.
+    # Volumes of this cloud may become persistent volumes: test_pvcs.py.
     auth_url = stage.rig.site(letter).auth_url
     running = Running(
         site, site.operator({"CINDERBANK_CSI_AUTH_URLS": auth_url, "CINDERBANK_MAX_CONCURRENT_TRANSFERS": "3"})

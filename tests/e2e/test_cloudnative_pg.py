@@ -15,7 +15,7 @@ import pytest
 
 from cinderbank.client.spec_overrides import merged
 from tests.e2e.conftest import Running, Scene
-from tests.e2e.test_claims import bound, claim, driver  # noqa: F401  a fixture
+from tests.e2e.test_pvcs import bound, claim, driver  # noqa: F401  a fixture
 from tests.stage.cloud import MIB, until
 from tests.stage.cloudnative_pg import controller
 from tests.stage.docs import blocks

@@ -18,7 +18,7 @@ import yaml
 from cinderbank.cli import main
 from cinderbank.client.cluster import CLOUD_ANNOTATION
 from tests.e2e.conftest import Running
-from tests.e2e.test_claims import bound, claim
+from tests.e2e.test_pvcs import bound, claim
 from tests.stage.cloud import Content, until
 from tests.stage.docs import bank_variables, blocks, shell, with_openrc
 from tests.stage.operator_process import ROOT

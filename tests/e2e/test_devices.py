@@ -14,11 +14,11 @@ import pytest
 import yaml
 
 from cinderbank.errors import Permanent
-from cinderbank.kube.pvc.client import ZONE_LABEL
+from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from cinderbank.runs.intents import UNFINISHED
 from tests.e2e.conftest import Running, Scene
-from tests.e2e.test_claim_life import nodes, running  # noqa: F401  `nodes` is a fixture
 from tests.e2e.test_encrypted import PIECES, Keys, encrypted_bank, written_volume
+from tests.e2e.test_pvc_lifecycle import nodes, running  # noqa: F401  `nodes` is a fixture
 from tests.rig import node
 from tests.rig.up import up
 from tests.stage import devices, luks

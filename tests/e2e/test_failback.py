@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.test_claim_life import nodes  # noqa: F401  a fixture
+from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_rebuild import TABLE, serving, write
 from tests.stage.docs import bank_variables, blocks, shell
 from tests.stage.operator_process import ROOT

@@ -9,7 +9,7 @@ from contextlib import suppress
 import pytest
 
 from cinderbank.kube.hooks import ANNOTATION
-from tests.e2e.test_claims import STORAGE_CLASS, bound, claim, gone_from_cinder
+from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
 from tests.stage import devices, image
 from tests.stage.databases import allow_hooks
 from tests.stage.namespace import Refused, condition

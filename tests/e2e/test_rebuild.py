@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.conftest import Running
-from tests.e2e.test_claim_life import nodes  # noqa: F401  a fixture
-from tests.e2e.test_claims import STORAGE_CLASS
+from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
+from tests.e2e.test_pvcs import STORAGE_CLASS
 from tests.stage.cloud import until
 from tests.stage.namespace import Namespace, Object, condition
 from tests.stage.person import Command, Person

@@ -12,7 +12,7 @@ from contextlib import closing, contextmanager, nullcontext, suppress
 import pytest
 
 from tests.e2e.conftest import make_scene
-from tests.e2e.test_claims import claim, driver  # noqa: F401  (a fixture)
+from tests.e2e.test_pvcs import claim, driver  # noqa: F401  (a fixture)
 from tests.stage.cloud import until
 from tests.stage.namespace import Refused
 from tests.stage.person import Person

@@ -13,7 +13,8 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.facts import BackupId, TransferProgress
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
-from cinderbank.transfer.pipeline import Limits, ProgressMeter
+from cinderbank.transfer.pipeline import Limits
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, SITE, bank_on
 from tests.fakes.object_store import MemoryStore
 

@@ -20,7 +20,8 @@ from cinderbank.bank.store.versions import LockMode, Retention
 from cinderbank.errors import Forbidden
 from cinderbank.facts import ImageFacts
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import Limits, ProgressMeter
+from cinderbank.transfer.pipeline import Limits
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, IMAGE, SITE, VOLUME, backup_transfer
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.volumes import read_backup

@@ -10,7 +10,8 @@ from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.metadata import state
 from cinderbank.facts import BackupId, ImageFacts, ImageId, TransferProgress
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import Limits, ProgressMeter
+from cinderbank.transfer.pipeline import Limits
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import MemoryStore

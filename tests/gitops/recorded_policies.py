@@ -11,9 +11,9 @@ from cinderbank.facts import VolumeId
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY
 from tests.gitops.kstatus import CURRENT, FAILED, IN_PROGRESS, TERMINATING
 from tests.gitops.recorded import DELETED_AT, Recorded, unseen
+from tests.unit.controllers.policy.test_drills import DRILLED, end_drills
+from tests.unit.controllers.policy.test_reconciler import HOUR, House
 from tests.unit.policy.children import volume
-from tests.unit.policy.test_drill_runs import DRILLED, end_drills
-from tests.unit.policy.test_work import HOUR, House
 
 ABSENT = VolumeId("ffffffff-0000-4000-8000-000000000000")
 

@@ -28,8 +28,9 @@ from cinderbank.facts import (
     TransferProgress,
     VolumeFacts,
     VolumeId,
+    Warned,
 )
-from cinderbank.restore.placement import Placement, Plan, Warned, Why
+from cinderbank.restore.placement import Placement, Plan, Why
 from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.state import Intent, LastError, Memory, Outcome, Phase, Report, Temporary, Transport
 from tests.rig.cluster import ApiError, Cluster

@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.bench.local_store import local_store
+from tests.unit.cli.backends.test_local import status
 from tests.unit.cli.conftest import bank_file, cloud, run  # noqa: F401
-from tests.unit.cli.test_local import status
 from tests.unit.conftest import forking_python, preloaded  # noqa: F401
 
 

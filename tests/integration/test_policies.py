@@ -28,8 +28,8 @@ from tests.fakes.context import FakeContext
 from tests.fakes.object_store import MemoryStore
 from tests.stage.namespace import GROUP, Namespace, Object, Refused, condition
 from tests.stage.site import Site
+from tests.unit.controllers.policy.test_reconciler import TEMPLATE, FakeClouds
 from tests.unit.policy.children import volume, volume_id
-from tests.unit.policy.test_work import TEMPLATE, FakeClouds
 
 ROOT = Path(__file__).resolve().parents[2]
 DAY_SECONDS = 86_400.0

@@ -15,7 +15,7 @@ from cinderbank.jobs.job import ObjectJobs
 from cinderbank.ports.jobs import BackupTransfer, CheckRequest, CollectionRequest, CompareTransfer, CopyTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.disk_images import vdi_of
 from tests.fakes.glance_images import FakeGlance
 

@@ -24,7 +24,7 @@ from cinderbank.client.spec_overrides import merged
 from cinderbank.facts import ServerFacts
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import claim_path, namespace_path, object_path, persistent_volume_path, secret_path
-from cinderbank.kube.pvc.client import ZONE_LABEL
+from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from tests.fakes.quota import CINDER_DEFAULTS
 from tests.life.cluster import copied
 from tests.life.control_plane import CLASSES, DRIVER, NODE, STATEFUL_SETS

@@ -21,7 +21,7 @@ from cinderbank.bank.metadata import state
 from cinderbank.bank.verify.check import Checker, Level, Plan
 from cinderbank.facts import BackupId, Device, VolumeId
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, READER, SITE, backup_transfer, bank_on
 from tests.fakes.far_store import Cost, FarStore
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import timedelta
 
-from cinderbank.backup.size import with_image_size as with_image_size
 from cinderbank.backup.steps import BackupObserved, EncryptedVolumes
 from cinderbank.errors import InvalidSpec, Unsupported
 from cinderbank.facts import ImageFacts, ImageId, VolumeFacts

@@ -164,6 +164,13 @@ class Sets(Protocol):
     def run_is_snapshotting(self) -> bool:
         """True if another set of the same run of a policy is about to take snapshots."""
 
+    @property
+    def at_once(self) -> int:
+        """Deprecated: how many backups have a temporary volume at the same time. `Reservations` decides that."""
+
+    def ahead(self) -> Sequence[Member]:
+        """Deprecated: the unfinished backups that are older, or whose set has begun. `Reservations` orders them."""
+
 
 @dataclass(frozen=True, slots=True)
 class Answer:

@@ -9,7 +9,7 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 
 from cinderbank.api.run_status import shown_bytes
-from cinderbank.api.view import BackupBank, Run, VolumeBackup, VolumeBackupPolicy, VolumeRestore, typed
+from cinderbank.api.view import BackupBank, Run, VolumeBackup, VolumeBackupPolicy, VolumeRestore, time_of, typed
 from cinderbank.cli.cluster import OBJECTS, cluster_of, print_labeled, problem_lines
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import OK
@@ -22,7 +22,7 @@ from cinderbank.client.object_lock import shown_lock
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.updates import manager_of
 from cinderbank.errors import Forbidden
-from cinderbank.kube.objects import Raw, time_of
+from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path
 from cinderbank.model import MESSAGE, REASON
 

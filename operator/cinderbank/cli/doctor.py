@@ -17,8 +17,8 @@ from cinderbank.cli.output.formats import print_json
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.diagnostics import s3_permissions
-from cinderbank.client.diagnostics.doctor import Finding, examine
-from cinderbank.client.diagnostics.findings import tried
+from cinderbank.client.diagnostics.doctor import examine
+from cinderbank.client.diagnostics.findings import Finding, tried
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK
 from cinderbank.stores.s3.store import S3Store

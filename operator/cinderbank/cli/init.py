@@ -43,7 +43,8 @@ from cinderbank.cli.time_options import AT
 from cinderbank.client.advice import is_ready, problems
 from cinderbank.client.clouds import MOST_CA_BYTES, connected, read_cloud
 from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, credentials_text, title
-from cinderbank.client.diagnostics.doctor import examine_cloud, examine_objects, is_out_of_reach
+from cinderbank.client.diagnostics.doctor import examine_cloud, examine_objects
+from cinderbank.client.diagnostics.findings import is_out_of_reach
 from cinderbank.client.spec_overrides import merged, with_fields
 from cinderbank.controllers.context.clients import CACERT, CLOUDS_YAML, location_of
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec
@@ -52,10 +53,10 @@ from cinderbank.kube.paths import namespace_path, secret_path
 from cinderbank.model import API_VERSION
 from cinderbank.openstack.session import load_clouds, parse_cloud, whereabouts
 from cinderbank.process import secret_files
+from cinderbank.stores.s3.aws_profile import MOST_FILE_BYTES
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.user_credentials import (
-    MOST_FILE_BYTES,
     PLACES,
     SCHEME,
     aws_endpoint,

@@ -6,13 +6,13 @@ import argparse
 import sys
 from contextlib import suppress
 
-from cinderbank.cli.bank.arguments import moment
 from cinderbank.cli.cluster import cluster_of, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import named_objects
 from cinderbank.cli.output.formats import clean, print_json
 from cinderbank.cli.output.sanitize import Verbatim
+from cinderbank.cli.time_options import moment
 from cinderbank.client.cluster import Cluster, is_over, title
 from cinderbank.client.diagnostics.object_logs import Line, log_of
 from cinderbank.client.times import told

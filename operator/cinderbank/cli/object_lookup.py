@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from cinderbank.api.backup_bank import AccessMode, is_read_only
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.run_status import shown_seconds
-from cinderbank.api.view import EPOCH, BackupBank, RecoveryPoint, Run, VolumeBackup, VolumeRestore, typed
+from cinderbank.api.view import EPOCH, BackupBank, RecoveryPoint, Run, VolumeBackup, VolumeRestore, time_of, typed
 from cinderbank.bank.history.point_in_time import shown
 from cinderbank.cli.cluster import command
 from cinderbank.client.advice import has_failed, is_ready, is_reserved, problems
@@ -19,7 +19,7 @@ from cinderbank.client.cluster import KINDS, Cluster, at, condition, kind_and_na
 from cinderbank.client.object_lock import shown_lock, shown_setting
 from cinderbank.client.pvc.swaps import ClaimRestore
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw, time_of
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import LOCKED_UNTIL, Column
 
 COLUMNS = {each.kind: each.columns for each in RESOURCES}

@@ -8,9 +8,7 @@ from cinderbank.cli.backends.in_cluster import named_runs, start
 from cinderbank.cli.backends.select import TIMEOUT, WAIT
 from cinderbank.cli.cluster import OBJECTS, SET, cluster_of, say
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, options
-from cinderbank.client.retry import repeats_of, spec_alone
-
-__all__ = ["retry", "spec_alone"]
+from cinderbank.client.retry import repeats_of
 
 
 @options(OBJECTS, SET, AGREEMENT, WAIT, TIMEOUT, *CLUSTER, OUTPUT)

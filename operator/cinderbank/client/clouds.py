@@ -15,7 +15,6 @@ import yaml
 from cinderbank.errors import InvalidSpec, naming
 from cinderbank.jobs.job import JobCloud
 from cinderbank.openstack.session import SYSTEM_AUTHORITIES, Connection, auth_plugin, connect, known_in, parse_cloud
-from cinderbank.openstack.user_clouds import FOLDERS as FOLDERS
 from cinderbank.openstack.user_clouds import VARIABLES, UserCloud, find_cloud, unusable_variables
 from cinderbank.process import secret_files
 from cinderbank.text_files import read_text

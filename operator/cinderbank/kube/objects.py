@@ -6,8 +6,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from cinderbank.api.view import time_of as time_of
-
 VOLUME_BACKUP = "VolumeBackup"
 VOLUME_RESTORE = "VolumeRestore"
 VOLUME_BACKUP_POLICY = "VolumeBackupPolicy"

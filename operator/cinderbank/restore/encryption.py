@@ -14,9 +14,9 @@ from dataclasses import dataclass, replace
 
 from cinderbank.backup.encryption import MOST_HEADER_BYTES
 from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unsupported
-from cinderbank.facts import GIB, VolumeEncryption, VolumeFacts, VolumeId
+from cinderbank.facts import GIB, VolumeEncryption, VolumeFacts, VolumeId, Warned
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.restore.placement import Placement, Warned, Why
+from cinderbank.restore.placement import Placement, Why
 from cinderbank.restore.steps import BEING_MADE, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.runs import intents
 from cinderbank.runs.image_format import ENCRYPTED_AS_RAW

@@ -21,7 +21,6 @@ from cinderbank.restore.placement import MOST_WARNINGS
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.intents import without_tags
-from cinderbank.runs.properties import NOT_PUT_BACK as NOT_PUT_BACK
 from cinderbank.runs.properties import NOT_RESTORED, is_put_back, named
 from cinderbank.runs.state import known
 from cinderbank.runs.steps import Effect, Step, TickContext

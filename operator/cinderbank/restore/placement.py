@@ -17,8 +17,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from cinderbank.errors import InvalidSpec, OverQuota
-from cinderbank.facts import ChunksFound, QuotaLeft, VolumeFacts, VolumeTypeFacts
-from cinderbank.facts import Warned as Warned
+from cinderbank.facts import ChunksFound, QuotaLeft, VolumeFacts, VolumeTypeFacts, Warned
 from cinderbank.runs.quota import Need, Part, shortage
 from cinderbank.runs.quota_steps import too_small
 from cinderbank.runs.transport.disk_size import in_cinder_bytes, is_disk_of

@@ -23,7 +23,8 @@ from cinderbank.restore.pvc.binding import (
     with_pods,
 )
 from cinderbank.restore.pvc.checks import with_nodes
-from cinderbank.restore.pvc.swap import is_taken, leaves_volume, needs_checks
+from cinderbank.restore.pvc.swap import leaves_volume, needs_checks
+from cinderbank.restore.pvc.swap_binding import is_taken
 from cinderbank.restore.pvc.swap_checks import with_checks
 from cinderbank.restore.pvc.swap_revert import FAILURES, turns_back
 from cinderbank.restore.pvc.swap_set import with_peers

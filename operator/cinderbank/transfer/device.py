@@ -24,12 +24,13 @@ import numpy as np
 
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import ALLOCATION_BITS, Entry, Geometry, allocation_map
+from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.bank.store.parallel import MOST_WAITING
 from cinderbank.errors import DataCorrupt, Retryable, Unsupported
 from cinderbank.facts import MIB, Device, LostRanges
 from cinderbank.transfer.image_writer import RangeCollector
-from cinderbank.transfer.pipeline import IN_FLIGHT_BYTES, Limits, Unread, limits_for
+from cinderbank.transfer.pipeline import Limits, Unread, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 
 MOST_HEADER_BYTES = 64 * MIB

@@ -44,9 +44,7 @@ from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.bank.store.parallel import ChunkPool, RequestLimiter, lines_of
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.transfer.image_reader import Chunk, Holes
-from cinderbank.transfer.progress import PROGRESS_INTERVAL_SECONDS as PROGRESS_INTERVAL_SECONDS
-from cinderbank.transfer.progress import RATE_WINDOW_SECONDS as RATE_WINDOW_SECONDS
-from cinderbank.transfer.progress import ProgressMeter as ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 
 log = logging.getLogger(__name__)
 

@@ -23,7 +23,7 @@ from tests.fakes.backups import (
     sample,
     write_chunks,
 )
-from tests.unit.bank.test_round_trip import read_all
+from tests.unit.bank.data.test_round_trip import read_all
 
 CONTENT = sample("tzrs" * 4, tail=77)
 

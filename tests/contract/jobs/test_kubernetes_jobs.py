@@ -31,7 +31,7 @@ from tests.stage.operator_process import ROOT
 from tests.stage.required import required_rig
 from tests.stage.site import Site, Stage
 from tests.stage.stand_in_node import StandInNode
-from tests.unit.jobs.test_new_keys import NEW, OLD, access
+from tests.unit.jobs.test_credential_renewal import NEW, OLD, access
 from tests.unit.jobs.test_processes import (  # noqa: F401
     ACCESS,
     BLOCKS,

@@ -17,7 +17,7 @@ from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, back_up, sample
 from tests.fakes.copies import Pair, chunk_puts, read_all
 from tests.fakes.object_store import Crash, MemoryStore
 from tests.sweeps import sample_and_all
-from tests.unit.bank.test_incremental import chunks_of
+from tests.unit.bank.data.test_incremental import chunks_of
 
 CONTENT = chunks_of(0, 1) + sample("zz") + chunks_of(5) + b"tail"
 CHANGED = chunks_of(0, 9) + sample("zz") + chunks_of(8) + b"tail"

@@ -16,8 +16,8 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.metadata.keyring import read_key_file
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import Volume
+from tests.unit.bank.data.test_round_trip import read_all
 from tests.unit.bank.test_independent_reader import restore
-from tests.unit.bank.test_round_trip import read_all
 from tests.unit.bank.test_upgrade import Golden
 
 GOLDEN = Path(__file__).parents[2] / "golden"

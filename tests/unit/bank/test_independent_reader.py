@@ -17,7 +17,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
 from cinderbank.bank.format.index import Geometry
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import (
     BACKUP,
     CHUNK,

@@ -20,13 +20,13 @@ from cinderbank.bank.salvage.backup import BackupSalvage, find_traces
 from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan
 from cinderbank.errors import DataCorrupt
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, IMAGE, SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import Crash, MemoryStore
 from tests.stage.releases import RELEASES
+from tests.unit.bank.data.test_round_trip import read_all
 from tests.unit.bank.test_independent_reader import restore
-from tests.unit.bank.test_round_trip import read_all
 
 GOLDEN = Path(__file__).parents[2] / "golden"
 DELETIONS = [f"{release}/deletion" for release in RELEASES]

@@ -40,7 +40,7 @@ from cinderbank.ports.jobs import (
     RestoreTransfer,
 )
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, IMAGE, OTHER_BACKUP, SITE, VOLUME, backup_transfer
 
 SECRET = "very-secret-key-0123456789"

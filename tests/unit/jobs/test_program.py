@@ -30,7 +30,7 @@ from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, backup_transfer, 
 from tests.fakes.copies import read_all
 from tests.fakes.s3_server import Answer, S3Server, serving
 from tests.fakes.s3_server import Request as Asked
-from tests.unit.s3.test_s3_tls import write_certificate
+from tests.unit.stores.s3.test_tls import write_certificate
 
 SECRET = "very-secret-key-0123456789"
 CONTENT = sample("tzrszz", tail=77)

@@ -21,7 +21,7 @@ from cinderbank.kube.paths import object_path
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.stage.cloud import until
 from tests.stage.namespace import condition
-from tests.unit.kube.test_left import BACKUP
+from tests.unit.controllers.context.test_orphans import BACKUP
 
 GREEN = {
     "type": "Ready",

@@ -6,11 +6,11 @@ import pytest
 
 from cinderbank.api.volume_backup_policy import MAX_LISTED
 from cinderbank.lineage import CSI_CLAIM_NAME, CSI_CLAIM_NAMESPACE, RESTORE_UID, marks_of_restored
+from tests.unit.controllers.policy.test_pvcs import LABELS, claim
+from tests.unit.controllers.policy.test_reconciler import POLICIES, House
+from tests.unit.controllers.policy.test_servers import DB, OF_DB, with_servers
 from tests.unit.policy.children import volume, volume_id
-from tests.unit.policy.nights import kept, later, nights
-from tests.unit.policy.test_claims import LABELS, claim
-from tests.unit.policy.test_servers import DB, OF_DB, with_servers
-from tests.unit.policy.test_work import POLICIES, House
+from tests.unit.policy.failing_runs import kept, later, nights
 
 BY_CLAIM = {"persistentVolumeClaims": {"matchLabels": LABELS}}
 DATA = {CSI_CLAIM_NAMESPACE: "team", CSI_CLAIM_NAME: "data"}

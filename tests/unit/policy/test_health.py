@@ -12,9 +12,9 @@ from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
 from cinderbank.policy.retention import drilled
 from tests.fakes.backups import back_up, bank_on
 from tests.fakes.object_store import MemoryStore
+from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, House
 from tests.unit.policy.children import child, volume, volume_id
-from tests.unit.policy.nights import later, nights, running
-from tests.unit.policy.test_work import HOUR, POLICIES, House
+from tests.unit.policy.failing_runs import later, nights, running
 
 
 @pytest.fixture

@@ -23,8 +23,8 @@ from tests.contract.bank.test_bank import (  # noqa: F401
     test_the_life_of_a_backup,
     test_the_self_test,
 )
-from tests.contract.bank.test_collect import test_the_store_says_when  # noqa: F401
 from tests.contract.bank.test_encrypted import test_a_backup_restores_after_its_key_was_replaced  # noqa: F401
+from tests.contract.bank.test_gc import test_the_store_says_when  # noqa: F401
 from tests.contract.bank.test_object_store import (  # noqa: F401
     test_a_new_object_is_of_an_instant_class_and_its_beginning_can_be_read,
     test_absent_things,

@@ -18,7 +18,7 @@ from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, SourceGone, Unavailable, Unsupported
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import (
     BACKUP,
     CHUNK,
@@ -33,7 +33,7 @@ from tests.fakes.backups import (
 )
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import MemoryStore
-from tests.unit.bank.test_round_trip import read_all
+from tests.unit.bank.data.test_round_trip import read_all
 
 CONTENT = sample("tzrszt", tail=1000)
 

@@ -28,7 +28,8 @@ from cinderbank.bank.store.interface import Body
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import fresh_attempt
-from cinderbank.transfer.pipeline import ProgressMeter, limits_for
+from cinderbank.transfer.pipeline import limits_for
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import (
     BACKUP,
     CHUNK,

@@ -22,7 +22,7 @@ from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.device import open_device
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_compare, run_restore
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer, bank_on, content_hash_of
 from tests.fakes.cloud import LUKS

@@ -15,11 +15,11 @@ from cinderbank.bank.format.index import Geometry
 from cinderbank.errors import CinderbankError, DataCorrupt, Unavailable
 from cinderbank.openstack.glance import CONTINUATIONS, OpenStackGlance
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, CHUNK, IMAGE, SITE, VOLUME, backup_transfer, bank_on, sample
 from tests.fakes.glance_images import Answer
 from tests.fakes.object_store import MemoryStore
-from tests.unit.bank.test_round_trip import read_all
+from tests.unit.bank.data.test_round_trip import read_all
 
 CONTENT = sample("rtzrt" * 4, tail=777)
 SIZE = len(CONTENT)

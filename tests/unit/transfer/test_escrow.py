@@ -25,7 +25,7 @@ from cinderbank.facts import VolumeEncryption
 from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
 from tests.fakes.backups import BACKUP, CHUNK, IMAGE, OTHER_BACKUP, SITE, VOLUME, backup_transfer, bank_on, sample
 from tests.fakes.backups import back_up as back_up_plain

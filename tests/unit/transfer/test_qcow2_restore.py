@@ -12,7 +12,7 @@ from cinderbank.bank import layout
 from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import LostRanges
 from cinderbank.ports.jobs import RestoreTransfer
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import Restored, run_restore
 from tests.fakes.backups import BACKUP, CHUNK, IMAGE, SITE, VOLUME, back_up, bank_on, content_hash_of, sample
 from tests.fakes.disk_images import qcow2_with, volume_in

@@ -9,7 +9,7 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, OverQuota, SourceGone, Unsupported
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.image_writer import RawBody
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import Restored, run_restore
 from tests.fakes.backups import BACKUP, IMAGE, SITE, back_up, bank_on, content_hash_of, sample
 from tests.fakes.glance_images import FakeGlance, Image

@@ -14,7 +14,7 @@ from cinderbank.bank.maintenance.gc import CollectRules, collect
 from cinderbank.bank.store import redundancy
 from cinderbank.errors import DataCorrupt, SourceGone
 from cinderbank.ports.jobs import RestoreTransfer
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import Restored, run_restore
 from tests.fakes.backups import BACKUP, IMAGE, READER, SITE, VOLUME, back_up, bank_on, content_hash_of, sample
 from tests.fakes.glance_images import FakeGlance, Image

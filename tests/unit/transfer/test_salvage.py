@@ -11,7 +11,7 @@ from cinderbank.errors import DataCorrupt, SourceGone, Unavailable
 from cinderbank.facts import MAX_LOST_RANGES, LostRanges
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.image_writer import RangeCollector
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import Restored, run_restore
 from tests.fakes.backups import BACKUP, CHUNK, IMAGE, SITE, VOLUME, back_up, bank_on, content_hash_of, sample
 from tests.fakes.glance_images import FakeGlance, Image

@@ -12,7 +12,7 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.image_writer import Layout
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
 from tests.fakes.backups import BACKUP, IMAGE, SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.disk_images import cut, vdi_of

@@ -6,7 +6,8 @@ import threading
 
 import pytest
 
-from cinderbank.transfer.pipeline import FEWEST, MOST, RECOVERY_SECONDS, REFUSALS_SECONDS, UploadSlots
+from cinderbank.bank.store.concurrency import FEWEST, RECOVERY_SECONDS
+from cinderbank.transfer.pipeline import MOST, REFUSALS_SECONDS, UploadSlots
 
 
 class Clock:

@@ -13,7 +13,7 @@ from cinderbank.bank.format.index import Geometry
 from cinderbank.errors import CinderbankError, DataCorrupt, Unavailable, Unsupported
 from cinderbank.facts import BackupId
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import (
     BACKUP,
     CHUNK,
@@ -30,7 +30,7 @@ from tests.fakes.backups import (
 from tests.fakes.disk_images import MIB, vdi_of, vdi_with
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import MemoryStore
-from tests.unit.bank.test_round_trip import read_all
+from tests.unit.bank.data.test_round_trip import read_all
 
 CONTENT = sample("tzrszzzzt").ljust(MIB, b"\0") + bytes(2 * MIB) + sample("zt").ljust(MIB, b"\0") + b"end".ljust(512)
 

@@ -31,7 +31,8 @@ from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.facts import ImageFacts, ImageId
 from cinderbank.transfer.image_reader import HashThread, ImageHash, cut, raw_extents
 from cinderbank.transfer.image_writer import RawBody
-from cinderbank.transfer.pipeline import Known, Pipeline, ProgressMeter, UploadSlots, limits_for
+from cinderbank.transfer.pipeline import Known, Pipeline, UploadSlots, limits_for
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, describe
 from tests.fakes.object_store import MemoryStore
 

@@ -20,7 +20,7 @@ from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, SITE, VOLUME, bank_on, describe
 from tests.unit.transfer.virtual_backup import MIB, DiscardingStore, blocks, peak_rss_mib
 

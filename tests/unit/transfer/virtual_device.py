@@ -25,7 +25,7 @@ from cinderbank.facts import MIB, Device
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.device import device_limits
-from cinderbank.transfer.pipeline import ProgressMeter
+from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.object_store import MemoryStore

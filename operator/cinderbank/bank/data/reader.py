@@ -22,7 +22,7 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.patch import Below, Patch, decode_pack, patched
 from cinderbank.bank.format.records import LockClaim
 from cinderbank.bank.metadata import damage_reports, state
-from cinderbank.bank.metadata.chunk_presence import OPEN_LISTINGS, ChunkListing
+from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
 from cinderbank.bank.store.concurrency import most_chunks
 from cinderbank.bank.store.interface import (
@@ -37,8 +37,6 @@ from cinderbank.bank.store.parallel import ChunkPool, lines_of
 from cinderbank.errors import DataCorrupt, InvalidSpec, Permanent, SourceGone, Unsupported
 from cinderbank.facts import BackupId, ChunksFound, VolumeId
 from cinderbank.ports.cloud import Secret
-
-__all__ = ["MAX_LOOKED", "OPEN_LISTINGS", "BackupReader", "ChunkListing", "find_chunks"]
 
 MAX_LOOKED = 1_000_000
 """The maximum number of chunks to check, including holes: a volume of 4 TiB in chunks of 4 MiB, with some 1000 LISTs

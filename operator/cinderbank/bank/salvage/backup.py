@@ -29,23 +29,12 @@ from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import read_rolls
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.salvage.adjacent_backups import AdjacentBackups
-from cinderbank.bank.salvage.index import MAX_PART_BYTES, IndexSalvage
-from cinderbank.bank.salvage.lookup import (
-    FoundSession,
-    begin_deletion,
-    find_traces,
-    find_traces_anywhere,
-    volume_by_borrowers,
-)
-from cinderbank.bank.salvage.orphan_chunks import LOOKED_AT_CHUNKS, UNREADABLE, Found, OrphanChunks
+from cinderbank.bank.salvage.index import IndexSalvage
+from cinderbank.bank.salvage.lookup import FoundSession
+from cinderbank.bank.salvage.orphan_chunks import UNREADABLE, Found, OrphanChunks
 from cinderbank.bank.store.interface import Buffer, ObjectStore
 from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import BackupId
-
-__all__ = [
-    "LOOKED_AT_CHUNKS", "MAX_PART_BYTES", "IndexRemains", "Neighbour", "Neighbours", "Piece", "Remains", "Traces",
-    "begin_deletion", "find_traces", "find_traces_anywhere", "volume_by_borrowers",
-]  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)

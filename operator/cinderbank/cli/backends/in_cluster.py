@@ -29,7 +29,6 @@ from cinderbank.client.catalog import from_cluster
 from cinderbank.client.catalog.from_bank import Listed
 from cinderbank.client.catalog.sync import Synced, synced
 from cinderbank.client.cluster import Cluster, title
-from cinderbank.client.creation import create_once as create_once
 from cinderbank.client.policy.specs import selecting
 from cinderbank.client.restore.dry_run import Planned, plan, volumes_in, with_lost
 from cinderbank.client.restore.mixed_runs import with_runs_apart

@@ -15,7 +15,7 @@ from functools import partial
 
 from cinderbank.api.view import BackupBank
 from cinderbank.bank.catalog.selector import Point, diverged, has_tags, is_in_time
-from cinderbank.cli.backends.in_cluster import InCluster, create_once, watch
+from cinderbank.cli.backends.in_cluster import InCluster, watch
 from cinderbank.cli.cluster import command, say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json
@@ -23,6 +23,7 @@ from cinderbank.cli.progress import report
 from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, PlanTable, confirmed, require_one_volume, show_sheet
 from cinderbank.client.advice import Problem, explained, has_delivered, is_stalled
 from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.creation import create_once
 from cinderbank.client.pvc import disaster_recovery, operator_managed
 from cinderbank.client.pvc.lookup import owners_of_claims, volumes_of_claims
 from cinderbank.client.pvc.swaps import ClaimRestore, History

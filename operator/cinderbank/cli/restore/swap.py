@@ -13,7 +13,7 @@ from contextlib import redirect_stdout, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from cinderbank.cli.backends.in_cluster import create_once, follow, watch
+from cinderbank.cli.backends.in_cluster import follow, watch
 from cinderbank.cli.backends.restarted_pods import wait_for_pods
 from cinderbank.cli.cluster import command, print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
@@ -21,6 +21,7 @@ from cinderbank.cli.output.formats import Row, print_table
 from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, PlanTable, asked, show_sheet
 from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster
+from cinderbank.client.creation import create_once
 from cinderbank.client.pvc import lookup
 from cinderbank.client.pvc.lookup import Selected
 from cinderbank.client.pvc.swaps import REPORTED_ANNOTATION, ClaimRestore, History, Swap, digest, members

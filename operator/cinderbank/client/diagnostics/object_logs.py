@@ -9,11 +9,12 @@ from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
 
+from cinderbank.api.view import time_of
 from cinderbank.client.cluster import Cluster, at
 from cinderbank.client.diagnostics.operator_status import OURS, operators
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.jobs import KIND_LABEL, NAMESPACE_LABEL
-from cinderbank.kube.objects import Raw, time_of
+from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path, namespace_path
 from cinderbank.logs import redact
 

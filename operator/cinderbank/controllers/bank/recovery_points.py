@@ -26,12 +26,13 @@ from cinderbank.api.recovery_point import (
     shown_tags,
     status_of,
 )
+from cinderbank.api.view import time_of
 from cinderbank.bank.bank import StoredCatalog
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.objects import RECOVERY_POINT, Key, Raw, time_of
+from cinderbank.kube.objects import RECOVERY_POINT, Key, Raw
 from cinderbank.kube.paths import collection_path, object_path
 from cinderbank.kube.status_writer import apply_status
 from cinderbank.kube.summaries import sync_request_of

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from math import inf
 
 from cinderbank.api.compat import DrillCounts
+from cinderbank.api.view import time_of
 from cinderbank.api.volume_backup_policy import (
     MAX_LISTED,
     PolicyRepeat,
@@ -52,7 +53,7 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import Condition, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.inventory import Project
-from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw, time_of
+from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw
 from cinderbank.kube.paths import object_path
 from cinderbank.lineage import RESTORE_UID
 from cinderbank.model import parse_duration

@@ -17,7 +17,8 @@ from cinderbank.facts import DeviceFacts, VolumeFacts, VolumeId
 from cinderbank.kube.jobs import OBJECT
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.paths import claim_path, persistent_volume_path
-from cinderbank.kube.pvc.client import ZONE_LABEL, KubeClaims, csi_of, zone_affinity
+from cinderbank.kube.pvc.client import KubeClaims, csi_of, zone_affinity
+from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from cinderbank.model import GROUP
 from cinderbank.ports.cloud import Cinder
 from cinderbank.runs.pvc.interface import CSI_DRIVER

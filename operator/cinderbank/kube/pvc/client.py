@@ -18,11 +18,11 @@ from urllib.parse import quote
 
 from kubernetes.utils.quantity import parse_quantity
 
+from cinderbank.api.view import time_of
 from cinderbank.cache import Cache
 from cinderbank.errors import BrokenInvariant, Forbidden, SourceGone, Unavailable
 from cinderbank.facts import VolumeId, size_gib
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.objects import time_of
 from cinderbank.kube.paths import claim_path, namespace_path, persistent_volume_path
 from cinderbank.kube.pvc import swap_checks
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL, add_options, class_facts, options_of, zone_of

@@ -20,9 +20,8 @@ from dataclasses import dataclass, replace
 
 from cinderbank import lineage
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, ResourceFailed
-from cinderbank.facts import GIB, VolumeFacts
+from cinderbank.facts import GIB, VolumeFacts, Warned
 from cinderbank.restore.image_properties import kept_metadata
-from cinderbank.restore.placement import Warned
 from cinderbank.restore.pvc.checks import new_persistent_volume, with_class
 from cinderbank.restore.pvc_state import ClaimMode
 from cinderbank.restore.steps import BEING_MADE, ClaimRequest, RestoreMemory, RestoreObserved

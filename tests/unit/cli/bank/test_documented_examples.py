@@ -1,0 +1,85 @@
+"""Runs every example of docs/bank-cli.md and compares its output with the page.
+
+CINDERBANK_WRITE_EXAMPLES=1 writes the new output into the page. Read it before you commit it.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+
+from cinderbank import cli
+from cinderbank.bank import layout
+from cinderbank.bank.format.records import BankHeader
+from cinderbank.bank.maintenance import repair
+from cinderbank.cli import exit_codes
+from tests.fakes.backups import CHUNK, READER, SITE, VOLUME, sample
+from tests.fakes.s3_server import S3Server
+from tests.fakes.volumes import BACKUPS, Volume
+
+PAGE = Path(__file__).parents[4] / "docs" / "bank-cli.md"
+WHERE = "https://s3.example.org:9000/cinderbank/backups"
+BLOCK = re.compile(r"```console\n\$ (?P<command>[^\n]*)\n(?P<output>.*?)```", re.DOTALL)
+
+
+def example_bank(s3: S3Server) -> Volume:
+    """Three backups of one volume; the second one changed two chunks, the third one of these."""
+    header = BankHeader(READER, "2026-11-22T20:00:00+00:00")
+    s3.store.spoil(layout.BANK, header.dump())
+    volume = Volume(sample("tzrsrtrttzz" * 3, tail=500), store=s3.store, part_entries=65_536)
+    volume.back_up(0)
+    volume.write(4 * CHUNK, b"changed")
+    volume.write(9 * CHUNK, b"changed, too")
+    volume.back_up(1)
+    volume.write(4 * CHUNK, b"once more")
+    volume.back_up(2)
+    return volume
+
+
+def test_every_example_of_the_page(s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    volume = example_bank(s3)
+    text, told = PAGE.read_text(), []
+    repair.mend_copies(s3.store)
+
+    def answer(found: re.Match[str]) -> str:
+        if "--level full" in found["command"]:
+            s3.store.flip(layout.chunk(SITE, BACKUPS[1], 1, 4), 999)
+        if found["command"].endswith("bank repair"):
+            del s3.store.objects[layout.manifest(SITE, BACKUPS[0], VOLUME)]
+            s3.store.lose(layout.seal(SITE, BACKUPS[2], VOLUME))
+        program, *arguments = shlex.split(found["command"])
+        assert program == "cinderbank"
+        code = cli.main(arguments)
+        out, err = capsys.readouterr()
+        status = f"(exit status {code})\n" if code else ""
+        told.append(found["command"])
+        said = (out + err).replace(s3.client().where(), WHERE)
+        return f"```console\n$ {found['command']}\n{said}{status}```"
+
+    answered = BLOCK.sub(answer, text)
+    assert len(told) >= 12
+    assert (tmp_path / "db.raw").read_bytes() == volume.contents[0]
+    lost = bytearray(volume.contents[1])
+    lost[4 * CHUNK : 5 * CHUNK] = bytes(CHUNK)
+    assert (tmp_path / "lost.raw").read_bytes() == lost
+    assert volume.read(2) == volume.contents[2]
+    if os.environ.get("CINDERBANK_WRITE_EXAMPLES") == "1":
+        PAGE.write_text(answered)
+    assert answered == PAGE.read_text()
+
+
+def test_the_table_of_exit_codes_is_whole() -> None:
+    codes = {value for name, value in vars(exit_codes).items() if name.isupper() and isinstance(value, int)}
+    assert {int(row) for row in re.findall(r"^\| (\d+) \|", PAGE.read_text(), re.M)} == codes
+
+
+def test_the_table_of_fields_is_whole() -> None:
+    from cinderbank.cli.bank_config.file import BankFile
+
+    text = PAGE.read_text().partition("## Answers")[0]
+    told = set(re.findall(r"`([A-Za-z]+)`", "".join(re.findall(r"^\| (`.*?) \|", text, re.M))))
+    assert told == {each.alias for each in BankFile.model_fields.values()}

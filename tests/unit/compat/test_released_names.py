@@ -1,0 +1,115 @@
+"""Tests that today's tree offers every public name of every release (tests/releases).
+
+If one of these tests fails, bring the name back. Never take a line out of a list.
+"""
+
+import inspect
+import re
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+from pkgutil import resolve_name
+
+import pytest
+
+from cinderbank.cli import registry
+from cinderbank.cli.command import flattened
+from cinderbank.cli.help_cache import cached_help
+from tests.stage.releases import RELEASES
+
+ROOT = Path(__file__).parents[3]
+FOLDER = ROOT / "tests/releases"
+LISTS = [path for path in sorted(FOLDER.glob("*.txt")) if path.stem != "gone"]
+GONE = [line for line in (FOLDER / "gone.txt").read_text().splitlines() if not line.startswith("#")]
+RELEASED = sorted({line for path in LISTS for line in path.read_text().splitlines()})
+
+
+@pytest.fixture(scope="module")
+def offered():
+    command = [sys.executable, FOLDER / "names.py", ROOT, "--no-python"]
+    return set(subprocess.check_output(command, stdin=subprocess.DEVNULL, text=True).splitlines())
+
+
+def is_gone(name):
+    return any(re.match(rf"{re.escape(each)}($|[ .=\[])", name) for each in GONE)
+
+
+def test_every_field_command_setting_metric_value_path_and_route_is_offered(offered):
+    wanted = [name for name in RELEASED if not name.startswith("python ") and not is_gone(name)]
+    assert wanted
+    missing = [name for name in wanted if name not in offered]
+    assert not missing, "\n".join(missing)
+
+
+def test_only_released_names_that_are_not_offered_count_as_gone(offered):
+    assert set(GONE).isdisjoint(offered)
+    assert [each for each in GONE if not any(name.startswith(each) for name in RELEASED)] == []
+
+
+def abbreviations(meanings):
+    """Map each word that argparse accepts to the meaning of its option."""
+    starts = [(flag[:end], flag) for flag in meanings for end in range(3, len(flag))]
+    counts = Counter(start for start, _ in starts)
+    return {start: meanings[flag] for start, flag in starts if counts[start] == 1} | meanings
+
+
+def test_every_abbreviation_of_the_last_release_means_the_same_option():
+    """If a new option takes one away, add the abbreviation as a hidden option."""
+    released = re.findall(r"^option cinderbank (.+) (--[\w-]+)$", (FOLDER / f"{RELEASES[-1]}.txt").read_text(), re.M)
+    for command in {command for command, _ in released} - set(registry.GROUPS):
+        meanings = {flag: each.attribute for each in flattened(cached_help(command).options) for flag in each.names}
+        was = abbreviations({flag: meanings[flag] for of, flag in released if of == command} | {"--help": "help"})
+        assert was.items() - abbreviations(meanings | {"--help": "help"}).items() == set(), command
+
+
+def by_place(signature):
+    return [name for name, each in signature.parameters.items() if each.kind <= each.POSITIONAL_OR_KEYWORD]
+
+
+def misfit(released, value):
+    """Return why a call with the `released` parameters, such as `(a, b=0)`, does not fit `value`; None if all do."""
+    was, now = inspect.signature(eval(f"lambda {released[1:-1]}: None")), inspect.signature(value)
+    if by_place(now)[: len(by_place(was))] != by_place(was):
+        return f"the positional parameters are {by_place(now)}"
+    named = [each for each in was.parameters.values() if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
+    try:
+        for given in (named, [each for each in named if each.default is each.empty]):
+            words = {each.name: None for each in given if each.kind is not each.POSITIONAL_ONLY}
+            now.bind(*[None] * (len(given) - len(words)), **words)
+    except TypeError as error:
+        return str(error)
+    return None
+
+
+@pytest.mark.parametrize(
+    ("value", "fits"),
+    [
+        (lambda a, b=1, c=2: None, True),
+        (lambda a=1, b=1: None, True),
+        (lambda a, b: None, False),
+        (lambda a, other=1: None, False),
+        (lambda a, new=1, b=1: None, False),
+        (lambda a, *, b=1: None, False),
+        (lambda a, b=1, *, new: None, False),
+        (lambda a, /, b=1: None, False),
+    ],
+)
+def test_a_signature_fits_only_if_every_old_call_means_the_same(value, fits):
+    assert (misfit("(a, b=0)", value) is None) == fits
+
+
+@pytest.mark.filterwarnings("error")
+def test_every_function_class_and_constant_is_found_and_takes_the_same_calls():
+    wanted = [re.fullmatch(r"python ([^(]+)(.*)", name) for name in RELEASED if name.startswith("python ")]
+    assert wanted
+    problems = []
+    for name, parameters in (each.groups() for each in wanted):
+        try:
+            value = resolve_name(name)
+        except (ImportError, AttributeError) as error:
+            problems.append(f"{name}: {error}")
+            continue
+        if parameters and (why := misfit(parameters, value)):
+            problems.append(f"{name}{parameters}: {why}")
+    assert not problems, "\n".join(problems)

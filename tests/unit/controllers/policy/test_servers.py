@@ -1,0 +1,100 @@
+"""Tests policies that select servers."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from cinderbank.errors import Unavailable
+from cinderbank.facts import ServerFacts
+from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL
+from cinderbank.runs.intents import BACKUP_TAG
+from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, House
+from tests.unit.policy.children import volume, volume_id
+
+DB = ServerFacts(volume_id(101), "db-1", "p", volume_ids=(volume_id(1), volume_id(2)), metadata={"tier": "gold"})
+WEB = ServerFacts(volume_id(102), "web", "p", volume_ids=(volume_id(3),))
+BARE = ServerFacts(volume_id(103), "bare", "p")
+OF_DB = {"servers": {"names": ["db-*"]}}
+
+
+def with_servers(**spec: Any) -> House:
+    house = House(**spec)
+    house.clouds.nova.cloud.servers = {each.id: each for each in (DB, WEB, BARE)}
+    house.settle()
+    return house
+
+
+@pytest.mark.parametrize(
+    ("selector", "expected"),
+    [
+        (OF_DB, {1: "db-1", 2: "db-1"}),
+        ({"servers": {"ids": [WEB.id]}}, {3: "web"}),
+        ({"servers": {"metadata": {"tier": "gold"}}, "volumeNames": ["v3"]}, {1: "db-1", 2: "db-1", 3: None}),
+        ({"servers": {"names": ["*"]}, "exclude": OF_DB}, {3: "web"}),
+    ],
+)
+def test_a_server_brings_all_its_volumes(selector: dict[str, Any], expected: dict[int, str | None]) -> None:
+    specs = [each["spec"] for each in with_servers(selector=selector, trigger="now").children()]
+    found = {each["source"]["volumeID"]: each.get("server", {}).get("name") for each in specs}
+    assert found == {volume_id(number): name for number, name in expected.items()}
+
+
+def test_an_excluded_volume_is_marked_in_the_description() -> None:
+    [child] = with_servers(selector=OF_DB | {"exclude": {"volumeNames": ["v2"]}}, trigger="now").children()
+    assert [each["excluded"] for each in child["spec"]["server"]["volumes"]] == [False, True]
+
+
+def test_a_set_does_not_need_our_temporary_volume_on_a_node() -> None:
+    house = with_servers(selector=OF_DB)
+    house.clouds.found[1] = volume(2, metadata={BACKUP_TAG: "another"})
+    house.days(1)
+    [child] = house.children()
+    assert [each["excluded"] for each in child["spec"]["server"]["volumes"]] == [False, True]
+
+
+def test_each_run_is_one_set() -> None:
+    house = with_servers(selector=OF_DB)
+    house.days(2)
+    sets = [each["spec"]["server"]["setID"] for each in house.children()]
+    assert [sets.count(each) for each in sets] == [2, 2, 2, 2]
+
+
+def test_servers_that_get_no_backup_are_named() -> None:
+    house = with_servers(selector={"servers": {"names": ["*"], "ids": [volume_id(999)]}})
+    assert f"not found in the project: {volume_id(999)}" in str(house.status)
+    assert f"not backed up, such as {BARE.id}" in str(house.status)
+
+
+def test_a_run_waits_for_nova() -> None:
+    house = with_servers(selector=OF_DB)
+    house.clouds.nova.cloud.faults.fail_next("servers", Unavailable("away"))
+    house.clock.advance(24 * HOUR)
+    house.settle()
+    assert (house.condition("Ready"), house.children()) == (("False", "Unavailable"), [])
+    house.settle()
+    assert len(house.children()) == 2
+
+
+@pytest.mark.parametrize("how", ["failed", "working", "lost"])
+def test_retention_keeps_the_last_complete_set(how: str) -> None:
+    def kept() -> list[str]:
+        labels = [c["metadata"]["labels"] for c in house.children() if "deletionTimestamp" not in c["metadata"]]
+        return [each[RUN_LABEL] for each in labels if each[VOLUME_LABEL] == volume_id(1)]
+
+    house = with_servers(selector=OF_DB, retention={"keepLast": 1})
+    house.days(1)
+    house.clock.advance(24 * HOUR)
+    house.settle()
+    house.end()
+    last = max(house.children(), key=lambda each: each["metadata"]["name"])
+    if how == "lost":
+        house.not_held.add(last["status"]["backupID"])
+    else:
+        status = last["status"] | {"phase": "Failed"} if how == "failed" else {}
+        house.kube.put(f"{BACKUPS}/{last['metadata']['name']}", last | {"status": status})
+    house.settle()
+    assert len(kept()) == 2
+    house.days(2)
+    assert len(kept()) == 1
