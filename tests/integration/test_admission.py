@@ -58,6 +58,7 @@ class Installed:
         return bool(group) and '.v1alpha1.VolumeRestore"' in self.home.run("get", "--raw", group["serverRelativeURL"])
 
     def install(self) -> None:
+        self.site.install()
         # The types of a policy are checked once, against the OpenAPI document, which follows a new CRD with a delay.
         until(self.has_published_our_schemas, SECONDS, "the OpenAPI schema of VolumeRestore")
         self.home.apply(self.home.body, self.team.body, self.other.body)
