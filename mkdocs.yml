@@ -67,6 +67,7 @@ nav:
   - Settings: reference/settings.md
   - Metrics: reference/metrics.md
   - S3 stores: reference/s3-stores.md
+  - Python API: reference/python.md
   - Bank format: bank-format.md
   - Benchmarks: benchmarks.md
 - Develop:

@@ -3,7 +3,7 @@
     git archive RELEASE | tar x -C TREE
     python tests/releases/names.py TREE > tests/releases/RELEASE.txt
 
-tests/unit/test_releases.py requires that today's tree offers every name of every list.
+tests/unit/compat/test_released_names.py requires that today's tree offers every name of every list.
 """
 
 import argparse
@@ -14,8 +14,10 @@ import io
 import json
 import re
 import sys
+import tomllib
 from contextlib import redirect_stderr, redirect_stdout
 from enum import Enum
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 
@@ -140,8 +142,13 @@ def interfaces(tree):
     }
 
 
+@cache
+def syntax_of(path):
+    return ast.parse(path.read_text())
+
+
 def defined_in(path):
-    for node in ast.parse(path.read_text()).body:
+    for node in syntax_of(path).body:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
             yield node.name
         elif isinstance(node, ast.Assign | ast.AnnAssign) and node.value is not None:
@@ -171,13 +178,24 @@ def parameters(value):
     return str(inspect.Signature(bare))
 
 
+def methods(path, name):
+    """Yield the public methods and properties that the class `name` defines."""
+    for node in syntax_of(path).body:
+        if isinstance(node, ast.ClassDef) and node.name == name:
+            for each in node.body:
+                if isinstance(each, ast.FunctionDef | ast.AsyncFunctionDef) and not each.name.startswith("_"):
+                    yield each.name
+
+
 def python_names(tree):
+    # Versions 0.1.0 to 0.3.0, which all have this number, offer every name. Later ones add only those in `__all__`.
+    offers_all = tomllib.loads((tree / "pyproject.toml").read_text())["project"]["version"] == "0.1.0"
     for path in (tree / "operator").glob("cinderbank/**/*.py"):
         parts = path.relative_to(tree / "operator").with_suffix("").parts
         if parts[-1] == "__main__":
             continue
         module = import_module(".".join(parts).removesuffix(".__init__"))
-        for name in defined_in(path):
+        for name in defined_in(path) if offers_all else vars(module).get("__all__", ()):
             if name.startswith("_") or name == "log":
                 continue
             value = getattr(module, name)
@@ -185,6 +203,8 @@ def python_names(tree):
                 yield from (f"python {module.__name__}:{name}.{member}" for member in value.__members__)
             else:
                 yield f"python {module.__name__}:{name}{parameters(value)}"
+            for method in methods(path, name):
+                yield f"python {module.__name__}:{name}.{method}{parameters(getattr(value, method))}"
 
 
 def main():

@@ -108,3 +108,10 @@ def test_only_user_yaml_loads_yaml() -> None:
     by_library = r"load_kube_config|load_config\b|list_kube_config|KubeConfigMerger|new_client_from|kopf\.login_|openstack\.connect\("
     found = [path.name for path in SOURCES if re.search(f"{loads}|{by_library}", path.read_text())]
     assert found == ["user_yaml.py"]
+
+
+def test_the_folders_of_unit_tests_mirror_the_source() -> None:
+    unit = ROOT / "tests/unit"
+    folders = {path.parent.relative_to(unit) for path in unit.rglob("test_*.py")}
+    places = (ROOT / "operator/cinderbank", ROOT / "tests", ROOT)
+    assert [each for each in folders if not any((place / each).is_dir() for place in places)] == []

@@ -1,4 +1,4 @@
-"""The command line `cinderbank`. table.py lists the commands; each has a file of its name."""
+"""The command line `cinderbank`. registry.py lists the commands; each has a file of its name."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""What the commands and the web page do for a user, with the rights of that user. Nothing here prints."""
+"""What the CLI and the web UI do for a user, with that user's permissions. Nothing here prints or parses options."""

@@ -1,1 +1,1 @@
-"""Access to the Kubernetes API: client, watches, work queue, the inventory of our objects, Jobs, claims and hooks."""
+"""Access to the Kubernetes API: client, watches, work queue, leader election, status, Jobs, PVCs and hooks."""

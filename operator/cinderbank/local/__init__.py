@@ -1,1 +1,1 @@
-"""Backups and restores without Kubernetes: the same ticks, with records in files and jobs as child processes."""
+"""Backups and restores without Kubernetes: the same reconciliation, with state in files and jobs as child processes."""

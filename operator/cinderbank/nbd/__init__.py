@@ -1,1 +1,1 @@
-"""Serves a backup as a read-only disk, straight from its bank."""
+"""Serves a backup as a read-only NBD disk, directly from its bank."""

@@ -1,1 +1,1 @@
-"""Clients for Cinder, Glance and Barbican. No other package imports openstack or keystoneauth1."""
+"""Clients for Keystone, Cinder, Glance, Nova and Barbican. No other package imports openstack or keystoneauth1."""

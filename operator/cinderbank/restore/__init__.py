@@ -1,1 +1,1 @@
-"""The kind VolumeRestore: its fields, its steps, and the rules that choose the next one."""
+"""One restore or drill: what it observes (`reconcile`), the rules that choose its next step, and the steps."""

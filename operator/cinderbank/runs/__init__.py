@@ -1,1 +1,1 @@
-"""What backups and restores share: the tick, steps, rules, back-off, conditions and models."""
+"""What backups and restores share: the reconciliation loop, steps, intents, retries, quota and conditions."""

@@ -1,1 +1,1 @@
-"""Opens a bank from its BankConfig, in an S3 bucket or in a directory."""
+"""The implementations of ObjectStore (S3 and a directory), and the opening of a bank from its BankConfig."""

@@ -1,1 +1,1 @@
-"""The web page of `cinderbank ui`, and the local server behind it."""
+"""The web UI of `cinderbank ui`: its local server, and in page/ the files that the browser gets."""

@@ -35,10 +35,11 @@ FILES = {
     "/page.css": ("page.css", "text/css"),
     **{
         f"/{name}.js": (f"{name}.js", "text/javascript")
-        for name in ("page", "lists", "nights", "dialog", "deeds", "restore", "files", "parts")
+        for name in ("page", "lists", "backup_history", "dialog", "mutations", "restore", "files", "parts")
     },
     "/icon.svg": ("icon.svg", "image/svg+xml"),
 }
+FILES |= {"/nights.js": FILES["/backup_history.js"], "/deeds.js": FILES["/mutations.js"]}  # routes of version 0.3.0
 HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self';"
     " connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none';"

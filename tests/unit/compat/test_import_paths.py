@@ -5,12 +5,14 @@ import subprocess
 import sys
 from importlib import import_module
 from importlib.machinery import PathFinder
+from importlib.resources import files
 from pathlib import Path
+from pkgutil import get_data
 
 import pytest
 
 import cinderbank
-from cinderbank.compat.import_paths import MOVED, SPLIT
+from cinderbank.compat.import_paths import MOVED, RENAMED, SPLIT
 
 pytestmark = pytest.mark.filterwarnings("error")
 
@@ -90,3 +92,30 @@ def test_the_table_imports_nothing_before_it_is_asked():
     )
     importer = ["cinderbank.compat", "cinderbank.compat.import_paths", "cinderbank.compat.importer"]
     assert in_new_process(code) == ["cinderbank.banks", *importer, "cinderbank.ports"]
+
+
+def test_a_renamed_name_is_the_same_object_also_in_a_star_import():
+    for place, renamed in RENAMED.items():
+        names = {}
+        exec(f"from cinderbank.{place} import *", names)
+        for old, new in renamed.items():
+            assert names[old] is getattr(module(place), old) is vars(module(place))[new], f"{place}.{old}"
+
+
+def test_a_module_that_became_a_package_has_its_renamed_names():
+    code = "from cinderbank.bank.store import side_by_side; print(side_by_side.__name__)"
+    assert in_new_process(code) == ["run_parallel"]
+
+
+def test_a_moved_module_is_an_attribute_of_its_old_package():
+    code = "import cinderbank.bank; print(cinderbank.bank.pace.__name__)"
+    assert in_new_process(code) == ["cinderbank.bank.store.concurrency"]
+
+
+def test_the_import_of_a_submodule_loads_no_successor_of_its_package():
+    code = "import sys; from cinderbank.ports import clock; print('cinderbank.ports.jobs' in sys.modules)"
+    assert in_new_process(code) == ["False"]
+
+
+def test_a_package_that_has_lost_names_keeps_its_files():
+    assert (files("cinderbank.ui") / "page/index.html").read_bytes() == get_data("cinderbank.ui", "page/index.html")

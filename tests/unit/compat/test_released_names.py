@@ -4,6 +4,7 @@ If one of these tests fails, bring the name back. Never take a line out of a lis
 """
 
 import inspect
+import os
 import re
 import subprocess
 import sys
@@ -113,3 +114,28 @@ def test_every_function_class_and_constant_is_found_and_takes_the_same_calls():
         if parameters and (why := misfit(parameters, value)):
             problems.append(f"{name}{parameters}: {why}")
     assert not problems, "\n".join(problems)
+
+
+@pytest.mark.parametrize(
+    ("version", "public"), [("0.1.0", ["Listed", "Listed.get", "other"]), ("0.4.0", ["Listed", "Listed.get"])]
+)
+def test_a_new_python_name_is_public_only_if_all_lists_it(tmp_path, version, public):
+    (tmp_path / "pyproject.toml").write_text(f'project.version = "{version}"')
+    (tmp_path / "operator/cinderbank").mkdir(parents=True)
+    (tmp_path / "operator/cinderbank/__init__.py").write_text(
+        '__all__ = ["Listed"]\nclass Listed:\n  def get(self): ...\ndef other(): ...'
+    )
+    code = "import names, pathlib; print(*names.python_names(pathlib.Path()))"
+    path = {"PYTHONPATH": f"{tmp_path / 'operator'}:{FOLDER}"}
+    printed = subprocess.check_output([sys.executable, "-c", code], cwd=tmp_path, env=os.environ | path, text=True)
+    assert re.findall(r"cinderbank:([\w.]+)", printed) == public
+
+
+def test_the_reference_recommends_only_released_names_and_its_script_works(capsys):
+    page = (ROOT / "docs/reference/python.md").read_text()
+    rows = re.findall(r"^\| `(\S+)` \| (.+?) \|", page, re.M)
+    recommended = {f"python {module}:{name}" for module, names in rows for name in re.findall(r"\w+", names)}
+    assert recommended
+    assert recommended - {each.partition("(")[0] for each in RELEASED} == set()
+    exec(re.search(r"```python\n(.+?)```", page, re.S)[1], {})
+    assert "spec.source.volumeID" in capsys.readouterr().out

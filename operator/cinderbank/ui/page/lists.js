@@ -1,6 +1,6 @@
 // How each list of ui/lists.py looks, and which buttons its rows have.
 
-import { history, inWords, legend, strip } from "./nights.js";
+import { history, inWords, legend, strip } from "./backup_history.js";
 import { age, date, due, el, joined, number, prose, size, whatToDo } from "./parts.js";
 
 export const address = (place) => `#${new URLSearchParams(place)}`;
@@ -21,7 +21,7 @@ const volumeLink = (row, key) => el("a", {
 /** The plan of the restore has all of them in full. */
 const newer = ([first, ...more]) => first && el("small.newer", first, more.length > 0 && ` (and ${more.length} more)`);
 
-/** It opens this deed of deeds.js, or files.js. `subject` must not change with time, or the button would be replaced under a click. */
+/** It opens this deed of mutations.js, or files.js. `subject` must not change with time, or the button would be replaced under a click. */
 function button(text, deed, subject, about) {
   const data = JSON.stringify(subject);
   return el("button", text, { "aria-label": `${text} ${about}`, "data-deed": deed, "data-subject": data, "data-key": deed + data });

@@ -1,6 +1,6 @@
 // Shows the lists and keeps them current. View, search and position are in the address.
 
-import { DEEDS } from "./deeds.js";
+import { MUTATIONS } from "./mutations.js";
 import { announce, openDialog } from "./dialog.js";
 import { openFiles } from "./files.js";
 import { LISTS, address, link, volume } from "./lists.js";
@@ -174,7 +174,7 @@ find("#search").addEventListener("input", ({ target }) => {
 find("main").addEventListener("click", ({ target }) => {
   if (target.dataset.key === "sync") syncCatalogs();
   else if (target.dataset.deed === "files") openFiles(JSON.parse(target.dataset.subject));
-  else if (target.dataset.deed) openDialog(DEEDS[target.dataset.deed](JSON.parse(target.dataset.subject)));
+  else if (target.dataset.deed) openDialog(MUTATIONS[target.dataset.deed](JSON.parse(target.dataset.subject)));
 });
 addEventListener("keydown", (event) => {
   if (event.key !== "/" || event.target.closest("input, dialog")) return;

@@ -69,7 +69,7 @@ function edit(row) {
   return { ...deed, plan: (values) => deed.plan({ version: offered.version, form: form(values) }) };
 }
 
-export const DEEDS = {
+export const MUTATIONS = {
   restore,
   edit,
   run: (row) => ofPolicy("run", row, "Run"),
