@@ -74,6 +74,8 @@ RULES = [
     "policy/retry",
     "policy/consistency_groups",
     "policy/retention",
+    "policy/rpo",
+    "policy/drills",
     "policy/schedule",
     "policy/volume_selection",
 ]

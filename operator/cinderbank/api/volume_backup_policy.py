@@ -445,9 +445,9 @@ class PolicyDrill(ApiModel):
     """Deprecated: without it the last drill of each volume is kept. Number of drills that could not run to keep of each
     volume; 3 if every is set."""
 
-    def to_history(self) -> rules_of_retention.DrillHistory:
+    def to_history(self) -> rules_of_DrillHistory:
         passed, failed = (0, 0) if self.every is None else (1, 3)
-        return rules_of_retention.DrillHistory(
+        return rules_of_DrillHistory(
             self.successful_history_limit or passed,
             failed if self.failed_history_limit is None else self.failed_history_limit,
         )

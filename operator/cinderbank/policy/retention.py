@@ -1,43 +1,40 @@
-"""Decides which backups of a policy to keep and to drill, and whether its RPO is met."""
+"""Decides which backups are kept or deleted, and why. Pure functions.
+
+Each volume is judged alone, by the snapshot times of its backups. Only Completed backups count as copies. The current
+time plays no role, so nothing is deleted just because time passes without a new backup. The exception is asked for
+by expireGoneAfter (`policy.deleted_volumes`).
+
+| a good backup is kept as | because |
+|---|---|
+| `Held` | its `spec.hold` is true |
+| `MinGood` | it is among the newest minGood |
+| `Last` `Hourly` `Daily` `Weekly` `Monthly` `Yearly` | it is among the newest keepLast, or the newest of its hour (day, ...), for the newest keepHourly (keepDaily, ...) hours that have one |
+| `Within` | it is at most keepWithin older than the newest |
+| `Adopted` | it was found in the bank, and may have had a hold, or be another cluster's (`policy.adoption`) |
+| `NotOwner` | another namespace or cluster owns it (`controllers.ownership`) |
+| `WholeServer` `WholeSet` `Consistent` | it is in a group that is kept (`needed_together`) |
+| `NewestFailed` | the last finished backup of its volume failed or was lost, so the older ones stay |
+| `NoRule` | the policy has no keep rule, so nothing is deleted |
+| `DeletesLimited` | it is deleted after a later run (maxDeletesPerRun) |
+
+A failed backup has no data in the bank. The newest failedLast are kept for users to read, and the newest one always
+until there is a newer good backup (`NewestFailed`). A running backup is left alone (`Working`), and so is one whose
+data is lost or damaged (`Lost`): neither counts as good.
+"""
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
-from itertools import islice
 from math import inf
 from zoneinfo import ZoneInfo
 
-from cinderbank.facts import Condition, VolumeFacts, VolumeId
+from cinderbank.facts import VolumeId
 from cinderbank.policy.consistency_groups import BOUND, Kind, Lines, complete_groups, histories, server_histories
-from cinderbank.policy.schedule import CronSchedule
-from cinderbank.policy.volume_selection import Child, ChildState, newest_good
-
-# Retention: decides which backups are kept or deleted, and why. Pure functions.
-#
-# Each volume is judged alone, by the snapshot times of its backups. Only Completed backups count as copies. The current
-# time plays no role, so nothing is deleted just because time passes without a new backup. The exception is asked for
-# by expireGoneAfter (`policy.deleted_volumes`).
-#
-# | a good backup is kept as | because |
-# |---|---|
-# | `Held` | its `spec.hold` is true |
-# | `MinGood` | it is among the newest minGood |
-# | `Last` `Hourly` `Daily` `Weekly` `Monthly` `Yearly` | it is among the newest keepLast, or the newest of its hour (day, ...), for the newest keepHourly (keepDaily, ...) hours that have one |
-# | `Within` | it is at most keepWithin older than the newest |
-# | `Adopted` | it was found in the bank, and may have had a hold, or be another cluster's (`policy.adoption`) |
-# | `NotOwner` | another namespace or cluster owns it (`controllers.ownership`) |
-# | `WholeServer` `WholeSet` `Consistent` | it is in a group that is kept (`needed_together`) |
-# | `NewestFailed` | the last finished backup of its volume failed or was lost, so the older ones stay |
-# | `NoRule` | the policy has no keep rule, so nothing is deleted |
-# | `DeletesLimited` | it is deleted after a later run (maxDeletesPerRun) |
-#
-# A failed backup has no data in the bank. The newest failedLast are kept for users to read, and the newest one always
-# until there is a newer good backup (`NewestFailed`). A running backup is left alone (`Working`), and so is one whose
-# data is lost or damaged (`Lost`): neither counts as good.
+from cinderbank.policy.volume_selection import Child, ChildState
 
 LEAST_DELETES_PER_RUN = 10
 
@@ -120,7 +117,7 @@ def judge(
     """Decides about each backup. Returns those to delete, oldest first, then those to keep, newest first.
 
     Backups that are already being deleted are not returned. `deleted_in_run` is the number that was deleted since the
-    last run began. `needed` is the result of `needed_together` or `needed_by_servers`.
+    last run began. `needed` is the result of `needed_together`, or the names that servers need.
     """
     per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:
@@ -167,13 +164,6 @@ def needed_together(retention: Retention, children: Iterable[Child], zone: ZoneI
         or (group.kind is Kind.SERVER and member.server_id)
         or (group.kind is Kind.CONSISTENT and member.is_consistent)
     }
-
-
-def needed_by_servers(retention: Retention, children: Iterable[Child], zone: ZoneInfo) -> set[str]:
-    """Returns the part of `needed_together` that servers need, if all volumes are selected."""
-    found = list(children)
-    needed = needed_together(retention, found, zone, {each.volume_id: each.volume_id for each in found})
-    return {name for name, why in needed.items() if why is Why.WHOLE_SERVER}
 
 
 def limit_of(retention: Retention, volumes: int) -> Retention:
@@ -262,171 +252,3 @@ def _keep_consistent_attempts(good: list[Child], reasons: dict[str, list[Why]]) 
         best = consistent.get((child.volume_id, child.first_run_at))
         if best and reasons[child.name] and not reasons[best.name]:
             reasons[best.name].append(Why.CONSISTENT)
-
-
-# RPO: checks whether the newest good backup of every selected volume is recent enough.
-
-
-@dataclass(frozen=True, slots=True)
-class RpoVerdict:
-    """Whether a policy meets its RPO."""
-
-    met: bool
-    late: int
-    """Number of volumes without a recent enough good backup."""
-    worst: VolumeFacts
-    """The volume with the oldest recovery point."""
-    worst_point_at: datetime | None
-    """The newest recovery point of that volume; None if it has none."""
-    turns_at: datetime | None
-    """When the next volume becomes late without a new backup; None if all are late already."""
-
-
-def counted_from(volume: VolumeFacts, newest: Child | None, since: datetime) -> datetime:
-    """Returns the time from which the RPO of a volume counts."""
-    return newest.point_at if newest is not None else max(since, volume.created_at or since)
-
-
-def judge_rpo(
-    rpo: timedelta, volumes: Iterable[VolumeFacts], newest: Mapping[VolumeId, Child], now: datetime, since: datetime
-) -> RpoVerdict | None:
-    """Returns None if no volume is selected. A volume without a backup is late once `rpo` has passed since the policy
-    (`since`) and the volume were created, so a new one is not late at once."""
-    worst: tuple[datetime, VolumeFacts, datetime | None] | None = None
-    late, turns_at = 0, None
-    for volume in volumes:
-        child = newest.get(volume.id)
-        counted = counted_from(volume, child, since)
-        if now - counted > rpo:
-            late += 1
-        elif turns_at is None or counted + rpo < turns_at:
-            turns_at = counted + rpo
-        if worst is None or (counted, volume.id) < (worst[0], worst[1].id):
-            worst = (counted, volume, None if child is None else child.point_at)
-    if worst is None:
-        return None
-    return RpoVerdict(late == 0, late, worst[1], worst[2], turns_at)
-
-
-# Restore drills: decides which backups are drilled next and which old drills are deleted. Pure functions.
-#
-# The newest good backup of a volume is drilled if it was made at least `interval` after the one that was drilled last.
-# A drill has the labels of its backup, so nothing of this is stored in the status. And as it is also named after its
-# backup, none is created twice.
-
-BATCH = 20
-"""Maximum number of drills to create, and of old ones to delete, per tick."""
-
-
-@dataclass(frozen=True, slots=True)
-class DrillPlan:
-    """The drills to create and to delete."""
-
-    start: tuple[Child, ...]
-    """The backups to drill, those of the volume with the oldest last drill first."""
-    waiting: int
-    """Number of other drills that are due and must wait, also for an earlier drill of their own volume."""
-    delete: tuple[Child, ...]
-    """Drills that have ended and are not the last one of their volume. One that found a difference is never deleted."""
-
-
-@dataclass(frozen=True, slots=True)
-class Runs:
-    """A distance between two backups of a volume, counted in runs."""
-
-    count: int
-    timetable: CronSchedule
-
-    def lie_between(self, earlier: Child, later: Child, children: Iterable[Child]) -> bool:
-        """Retention deletes backups, so the times of the schedule count too; those of triggers only have backups."""
-        made = {c.first_run_at for c in children if c.volume_id == later.volume_id and c.first_run_at > earlier.run_at}
-        if len(made) >= self.count and later.run_at > earlier.run_at:
-            return True
-        times = islice(self.timetable.times_after(earlier.run_at), self.count)
-        return all(at <= later.run_at for at in times)
-
-
-@dataclass(frozen=True, slots=True)
-class DrillHistory:
-    """How many drills of each volume are kept, by their result. The last one is kept in any case."""
-
-    passed: int = 0
-    failed: int = 0
-
-
-ONLY_THE_LAST = DrillHistory()
-
-
-def plan_drills(
-    interval: timedelta | Runs,
-    most_at_once: int,
-    children: Iterable[Child],
-    drills: Sequence[Child],
-    selected: Collection[VolumeId],
-    now: datetime,
-    history: DrillHistory = ONLY_THE_LAST,
-) -> DrillPlan:
-    """Decides which drills to create and to delete. With `most_at_once` 0, none is created."""
-    # later ones were made while the clock was wrong
-    children, drills = ([each for each in made if each.run_at <= now] for made in (children, drills))
-    last = _newest(drills)
-    per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
-    for child in children:
-        per_volume[child.volume_id].append(child)
-    due = []
-    for volume_id, child in newest_good(children).items():
-        drill = last.get(volume_id)
-        if isinstance(interval, Runs):
-            is_due = drill is None or interval.lie_between(drill, child, per_volume[volume_id])
-        else:
-            is_due = drill is None or child.run_at - drill.run_at >= interval
-        if is_due and volume_id in selected and not child.encrypted:
-            due.append((drill is not None and drill.run_at.timestamp(), volume_id, child))
-    working = sum(each.state is ChildState.WORKING for each in drills)
-    busy = {volume_id for volume_id, drill in last.items() if drill.state is ChildState.WORKING}
-    free = [child for _, volume_id, child in sorted(due) if volume_id not in busy]
-    start = tuple(free[: max(0, min(BATCH, most_at_once - working))])
-    ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
-    kept = {each.name for each in _newest(ended).values()}
-    seen: Counter[tuple[VolumeId, ChildState]] = Counter()
-    for each in sorted(ended, key=lambda drill: drill.run_at, reverse=True):
-        seen[each.volume_id, each.state] += 1
-        if seen[each.volume_id, each.state] <= (history.passed if each.state is ChildState.GOOD else history.failed):
-            kept.add(each.name)
-    return DrillPlan(start, len(due) - len(start), tuple(each for each in ended if each.name not in kept)[:BATCH])
-
-
-def _newest(drills: Iterable[Child]) -> dict[VolumeId, Child]:
-    return {each.volume_id: each for each in sorted(drills, key=lambda drill: drill.run_at)}
-
-
-def drilled(drills: Sequence[Child], selected: Collection[VolumeId], waiting: int) -> Condition:
-    """Returns the condition Drilled. The last drill of each selected volume counts, and every drill that found a
-    difference."""
-    different = [each for each in drills if each.state is ChildState.DIFFERENT]
-    ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
-    last = [each for each in _newest(ended).values() if each.volume_id in selected]
-    if different:
-        message = f"{_named(different)} got different bytes back than were backed up"
-        return Condition("Drilled", "False", "DrillFoundDifference", message)
-    failed = [each for each in last if each.state is ChildState.FAILED]
-    if failed:
-        message = f"{_named(failed)} could not run ({failed[0].reason}); later drills are still created"
-        return Condition("Drilled", "False", "DrillFailed", message)
-    stuck = [each for each in drills if each.state is ChildState.WORKING and each.reason]
-    if stuck and waiting:
-        message = f"{_named(stuck)} cannot continue ({stuck[0].reason}), and {waiting} more drills wait for it"
-        return Condition("Drilled", "False", "DrillWaits", message)
-    if not last:
-        return Condition("Drilled", "Unknown", "NoDrillYet", "no drill has ended yet")
-    if never := set(selected) - {each.volume_id for each in last}:
-        message = f"{len(never)} of {len(selected)} volumes were never drilled, such as {min(never)}; the others passed"
-        return Condition("Drilled", "Unknown", "NoDrillYet", message)
-    message = f"the last drill of each of {len(last)} volumes got every byte back"
-    return Condition("Drilled", "True", "DrillsPassed", message)
-
-
-def _named(drills: Sequence[Child]) -> str:
-    names = ", ".join(sorted(each.name for each in drills)[:3])
-    more = f" and {len(drills) - 3} more" if len(drills) > 3 else ""
-    return f"VolumeRestore {names}{more}"

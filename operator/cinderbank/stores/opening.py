@@ -8,8 +8,8 @@ from cinderbank.bank.store.parallel import RequestLimiter
 from cinderbank.errors import InvalidSpec
 from cinderbank.stores.config import BankConfig, Directory
 from cinderbank.stores.filesystem import FilesystemStore
+from cinderbank.stores.s3.bandwidth import Bandwidth
 from cinderbank.stores.s3.credential_renewal import Renewal
-from cinderbank.stores.s3.signed_http import Bandwidth
 from cinderbank.stores.s3.store import S3Store
 
 Store = S3Store | FilesystemStore

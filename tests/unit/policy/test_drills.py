@@ -9,7 +9,7 @@ from itertools import pairwise
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cinderbank.policy.retention import DrillPlan, drilled, plan_drills
+from cinderbank.policy.drills import DrillPlan, drilled, plan_drills
 from cinderbank.policy.volume_selection import Child, ChildState, child_name, drill_name, is_child, labels_of
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, volume_id

@@ -9,7 +9,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.controllers.policy.objects import MOST_PROOFS
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
-from cinderbank.policy.retention import drilled
+from cinderbank.policy.drills import drilled
 from tests.fakes.backups import back_up, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, House

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from cinderbank.policy.retention import judge_rpo
+from cinderbank.policy.rpo import judge_rpo
 from cinderbank.policy.volume_selection import ChildState, newest_good
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, volume

@@ -59,17 +59,8 @@ from cinderbank.lineage import RESTORE_UID
 from cinderbank.model import parse_duration
 from cinderbank.policy.coverage import Coverage, judge_coverage
 from cinderbank.policy.deleted_volumes import has_gap
-from cinderbank.policy.retention import (
-    Retention,
-    Runs,
-    Verdict,
-    Why,
-    drilled,
-    judge,
-    limit_of,
-    needed_together,
-    plan_drills,
-)
+from cinderbank.policy.drills import Runs, drilled, plan_drills
+from cinderbank.policy.retention import Retention, Verdict, Why, judge, limit_of, needed_together
 from cinderbank.policy.retry import due_in, pending_repeats, with_repeat
 from cinderbank.policy.schedule import (
     Concurrency,

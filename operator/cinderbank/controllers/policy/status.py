@@ -32,7 +32,8 @@ from cinderbank.model import clipped, condition_of
 from cinderbank.policy.adoption import Left
 from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.health import backups_succeeded, consistent, not_covered
-from cinderbank.policy.retention import RpoVerdict, Verdict, Why, counted_from, judge_rpo
+from cinderbank.policy.retention import Verdict, Why
+from cinderbank.policy.rpo import RpoVerdict, counted_from, judge_rpo
 from cinderbank.policy.schedule import RunMemory
 from cinderbank.policy.volume_selection import MOST_CLAIMS, Child, ChildState, Selection, newest_good
 from cinderbank.runs.conditions import blocked, ready, retrying, stalled

@@ -1,6 +1,6 @@
 """Sends signed HTTP requests to one S3 bucket.
 
-This includes region, proxies, TLS and bandwidth. Failed requests are not retried here (see s3.store).
+This includes region, proxies and TLS. Failed requests are not retried here (see s3.store).
 
 The SDK of MinIO creates the signatures. Its own requests are not used: they hash every body (five times the CPU of
 everything else), cannot send If-None-Match with one, and take any 404 for a missing object. The signature is sent in a
@@ -13,9 +13,7 @@ from __future__ import annotations
 import hashlib
 import os
 import re
-import threading
-import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
@@ -34,6 +32,7 @@ from cinderbank.bank.store.concurrency import MOST_REQUESTS
 from cinderbank.bank.store.interface import Body, Buffer, body_bytes
 from cinderbank.errors import InvalidSpec
 from cinderbank.stores.s3.aws_hosts import REGION, regional_host, s3_host
+from cinderbank.stores.s3.bandwidth import Bandwidth, split_body
 from cinderbank.stores.s3.errors import S3Problem, problem_of_answer
 from cinderbank.stores.s3.put_headers import PutOptions
 
@@ -329,7 +328,7 @@ class S3Requests:
             # The pieces are never joined. Without a length they would be sent chunked, which S3 refuses with 411.
             headers.setdefault("Content-Length", str(body_bytes(body)))
             sent = body if isinstance(body, tuple) else (body,)
-            sent = _pieces(sent, SENT_BYTES) if self._bandwidth is None else self._bandwidth.pieces(sent)
+            sent = split_body(sent, SENT_BYTES) if self._bandwidth is None else self._bandwidth.pieces(sent)
         # urllib3 passes each piece to the socket unchanged, whatever its annotation says.
         pieces = cast("Iterable[bytes] | None", sent)
         return self._pool.urlopen(
@@ -397,56 +396,3 @@ def refusal_of(answer: urllib3.BaseHTTPResponse) -> S3Problem:
     """Return the problem that an error response describes; reads its body."""
     region = answer.headers.get("x-amz-bucket-region", "")
     return problem_of_answer(answer.status, answer.read(ERROR_BODY_BYTES), region)
-
-
-# The bandwidth to and from a bank, shared by all threads of a process.
-
-PIECE_BYTES = 64 << 10
-"""A body is sent in pieces of this size, so that no server waits long for the next one."""
-
-BURST_SECONDS = 0.25
-"""Unused bandwidth can be used later, but at most this much of it."""
-
-
-class Bandwidth:
-    """Limits the bandwidth with a token bucket. Thread-safe. Callers are served in the order of their requests."""
-
-    def __init__(
-        self,
-        bytes_per_second: int,
-        clock: Callable[[], float] = time.monotonic,
-        sleep: Callable[[float], None] = time.sleep,
-    ) -> None:
-        if bytes_per_second < 1:
-            raise ValueError(f"the bandwidth must be at least 1 byte per second, not {bytes_per_second}")
-        self._rate = float(bytes_per_second)
-        self._clock = clock
-        self._sleep = sleep
-        self._lock = threading.Lock()
-        self._paid_until = clock()
-
-    def take(self, count: int) -> None:
-        """Wait until `count` bytes may be transferred."""
-        pause = self._reserve(count)
-        if pause > 0:
-            self._sleep(pause)
-
-    def _reserve(self, count: int) -> float:
-        with self._lock:
-            now = self._clock()
-            begin = max(self._paid_until, now - BURST_SECONDS)
-            self._paid_until = begin + count / self._rate
-            return self._paid_until - now
-
-    def pieces(self, body: Iterable[Buffer]) -> Iterator[memoryview]:
-        """Yield the same bytes in pieces, each when it may be sent."""
-        for piece in _pieces(body, PIECE_BYTES):
-            self.take(len(piece))
-            yield piece
-
-
-def _pieces(body: Iterable[Buffer], piece_bytes: int) -> Iterator[memoryview]:
-    for buffer in body:
-        view = memoryview(buffer)
-        for first in range(0, len(view), piece_bytes):
-            yield view[first : first + piece_bytes]

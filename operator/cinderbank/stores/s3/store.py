@@ -25,6 +25,7 @@ from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, OutOfTi
 from cinderbank.bank.store.parallel import Outcome, RequestLimiter
 from cinderbank.bank.store.versions import NO_IDS, BucketLock, Retention, Version
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
+from cinderbank.stores.s3.bandwidth import PIECE_BYTES, Bandwidth
 from cinderbank.stores.s3.credential_renewal import MOST_RENEWALS, Keys, Renewal, StoredKeys
 from cinderbank.stores.s3.documents import (
     NAMESPACE,
@@ -52,15 +53,7 @@ from cinderbank.stores.s3.errors import (
     problem_of_exception,
 )
 from cinderbank.stores.s3.put_headers import Checksum, lock_headers
-from cinderbank.stores.s3.signed_http import (
-    ERROR_BODY_BYTES,
-    PIECE_BYTES,
-    Bandwidth,
-    S3Credentials,
-    S3Location,
-    S3Requests,
-    refusal_of,
-)
+from cinderbank.stores.s3.signed_http import ERROR_BODY_BYTES, S3Credentials, S3Location, S3Requests, refusal_of
 from cinderbank.stores.s3.web_identity import AssumedKeys, WebIdentity
 
 T = TypeVar("T")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.stores.s3.signed_http import BURST_SECONDS, PIECE_BYTES, Bandwidth
+from cinderbank.stores.s3.bandwidth import BURST_SECONDS, PIECE_BYTES, Bandwidth
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import CREDENTIALS, serving
 
