@@ -1,6 +1,6 @@
 """Keeps a summary of each of our objects in memory, and follows their changes with one watch for each kind.
 
-So the page never waits for the API server, and still shows the last known state while the API server is away.
+So the web UI never waits for the API server, and still shows the last known state while the API server is away.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ from cinderbank.client.advice import problems
 from cinderbank.client.catalog.from_cluster import claim_in, point_of
 from cinderbank.client.cluster import NOT_INSTALLED, Cluster
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
+from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import collection_path
 from cinderbank.kube.summaries import child_of
@@ -186,11 +187,12 @@ def _of_backup(backup: VolumeBackup) -> _Subject:
     )
 
 
-class Collection:
+class Collection(ListWatch):
     """The objects of one kind. One thread runs `follow`; others may read the attributes, and copy `items`."""
 
     def __init__(self, cluster: Cluster, kind: str, *, everywhere: bool) -> None:
-        self._cluster = cluster
+        super().__init__(cluster.api, collection_path(kind, None), WATCH_SECONDS)
+        self._namespace = cluster.namespace
         self._wants_everywhere = everywhere
         self.kind = kind
         self.everywhere = everywhere
@@ -202,34 +204,23 @@ class Collection:
 
     def follow(self) -> None:
         """Lists and watches until the process ends."""
-        while True:
-            try:
-                self._watch(self._list_what_is_allowed())
-            except Forbidden as error:
-                self.error, self.items = error, {}
-                self.changes += 1
-                time.sleep(FORBIDDEN_RETRY_SECONDS)
-            except Exception as error:  # noqa: BLE001 - the page must say that it is outdated, whatever the cause
-                self.error = error
-            time.sleep(RETRY_SECONDS)
+        self.run(threading.Event())
 
-    def _list_what_is_allowed(self) -> str:
+    def _list(self) -> str:
         if self._wants_everywhere:
             with suppress(Forbidden):
-                return self._list(everywhere=True)
+                return self._list_in(everywhere=True)
         self.everywhere = False
-        return self._list(everywhere=False)
+        return self._list_in(everywhere=False)
 
-    def _path(self, everywhere: bool) -> str:
-        return collection_path(self.kind, None if everywhere else self._cluster.namespace)
-
-    def _list(self, *, everywhere: bool) -> str:
-        """Returns the resourceVersion of the list. The first list is visible while it grows, later ones when whole."""
-        if not self.current_at and (first := self._cluster.api.get(f"{self._path(everywhere)}?limit={FIRST_ITEMS}")):
+    def _list_in(self, *, everywhere: bool) -> str:
+        """The first list is visible while it grows, later ones when they are complete."""
+        self._path = collection_path(self.kind, None if everywhere else self._namespace)
+        if not self.current_at and (first := self._api.get(f"{self._path}?limit={FIRST_ITEMS}")):
             self.items = {raw["metadata"]["uid"]: item_of(raw) for raw in first["items"]}
             self.changes += 1
         found: dict[str, Item] = {}
-        for page in self._cluster.api.pages(self._path(everywhere)):
+        for page in self._api.pages(self._path):
             found.update({raw["metadata"]["uid"]: item_of(raw) for raw in page["items"]})
             if not self.current_at or not page["metadata"].get("continue"):
                 self.items, self.everywhere, self.error = found, everywhere, None
@@ -237,24 +228,26 @@ class Collection:
         self.current_at = time.time()
         return str(page["metadata"]["resourceVersion"])
 
-    def _watch(self, version: str) -> None:
-        """Returns when a new list is needed."""
-        try:
-            while True:
-                next_at = time.monotonic() + RETRY_SECONDS  # a proxy may end each watch at once
-                for change, raw in self._cluster.api.watch(self._path(self.everywhere), version, WATCH_SECONDS):
-                    version = raw["metadata"]["resourceVersion"]
-                    if change == "DELETED":
-                        self.items.pop(raw["metadata"]["uid"], None)
-                    elif change != "BOOKMARK":
-                        self.items[raw["metadata"]["uid"]] = item_of(raw)
-                    self.changes += 1
-                self.current_at = time.time()
-                time.sleep(max(0, next_at - time.monotonic()))
-        except SourceGone:  # the version is too old
-            return
-        except Forbidden:  # a user who may only list
-            time.sleep(FORBIDDEN_RETRY_SECONDS)
+    def _on_change(self, change: str, raw: Raw) -> None:
+        if change == "DELETED":
+            self.items.pop(raw["metadata"]["uid"], None)
+        elif change != "BOOKMARK":
+            self.items[raw["metadata"]["uid"]] = item_of(raw)
+        self.changes += 1
+
+    def _on_end(self, error: Exception | None) -> float:
+        if error is None:
+            self.current_at = time.time()
+            return RETRY_SECONDS
+        self._version, is_forbidden = None, isinstance(error, Forbidden)
+        # An expired watch is no outage, and neither is a user who may only list.
+        if not (self._is_watching and isinstance(error, SourceGone | Forbidden)):
+            self.error = error
+            if is_forbidden:
+                self.items = {}
+                self.changes += 1
+        time.sleep(RETRY_SECONDS + FORBIDDEN_RETRY_SECONDS * is_forbidden)  # however long the round has taken
+        return 0.0
 
 
 class ObjectCache:
