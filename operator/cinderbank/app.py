@@ -13,13 +13,15 @@ from datetime import datetime
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from typing import NamedTuple
 
 from cinderbank.address_filter import LOOPBACK, deny
 from cinderbank.api.compat import DEPRECATED, has_ranges_as_objects, owes_copies, warnings_of
 from cinderbank.compat.backup_copies import BackupCopies
 from cinderbank.config import Settings, installed_version
+from cinderbank.controllers.bank.check_reconciler import CheckReconciler
 from cinderbank.controllers.bank.copies import CopyReconciler
-from cinderbank.controllers.bank.reconciler import BankReconciler, CheckReconciler
+from cinderbank.controllers.bank.reconciler import BankReconciler
 from cinderbank.controllers.context.clients import Banks, Clouds, Context, DeviceSettings
 from cinderbank.controllers.context.iam_roles import AllowedRoles
 from cinderbank.controllers.context.orphans import OrphanCleaner
@@ -35,7 +37,7 @@ from cinderbank.jobs.job import CHECK, COLLECTION, TRANSFER, Kind
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.active_runs import RunningWork
 from cinderbank.kube.client import KubeApi, KubeSecrets, connect, is_in_pod, own_namespace
-from cinderbank.kube.inventory import Inventory
+from cinderbank.kube.inventory import Inventory, Seen
 from cinderbank.kube.jobs import KubeJobs, Runner
 from cinderbank.kube.leader_election import REQUEST_SECONDS, Lease
 from cinderbank.kube.namespaces import NAMESPACE, Namespaces
@@ -127,6 +129,14 @@ def _stand_by(settings: Settings, lease: Lease, stop: threading.Event) -> bool:
         probes.close()  # the operator opens the port again
 
 
+class _Observer(NamedTuple):
+    """A component with per-object state. `see` gets the listed or watched objects that `wants` accepts."""
+
+    forget: Callable[[Key], None]
+    see: Callable[[Key, Raw], None] = lambda key, raw: None
+    wants: Callable[[Seen, Raw], bool] = lambda seen, raw: True
+
+
 class Operator:
     """Everything that exists once per process."""
 
@@ -140,33 +150,37 @@ class Operator:
         self._lease = lease
         self._resting = 0
         self._queue: WorkQueue[Key] = WorkQueue(settings.max_concurrent_ticks, lambda key: key.namespace)
-        self._context = self._make_context(api)
-        self._runs = {VOLUME_BACKUP: BackupReconciler(self._context), VOLUME_RESTORE: RestoreReconciler(self._context)}
-        self._banks = BankReconciler(self._context)
-        self._copies = CopyReconciler(self._context, self._banks.reconcile)
-        works: dict[str, Work] = {
-            BACKUP_BANK: self._copies.reconcile,
-            VOLUME_BACKUP: BackupCopies(self._context, self._runs[VOLUME_BACKUP].reconcile).reconcile,
-            VOLUME_RESTORE: self._runs[VOLUME_RESTORE].reconcile,
-            BANK_CHECK: CheckReconciler(self._context).reconcile,
-        }
-        self._failing = ErrorReporter(self._context)
+        self._context = context = self._make_context(api)
+        backups, restores, banks = BackupReconciler(context), RestoreReconciler(context), BankReconciler(context)
+        copies, errors = CopyReconciler(context, banks.reconcile), ErrorReporter(context)
         self._works: dict[str, Work] = {
-            VOLUME_BACKUP_POLICY: PolicyReconciler(self._context).reconcile,  # it reports its failures itself
-            **{kind: partial(self._failing.run, work) for kind, work in works.items()},
+            VOLUME_BACKUP_POLICY: PolicyReconciler(context).reconcile,  # it reports its failures itself
+            BACKUP_BANK: partial(errors.run, copies.reconcile),
+            VOLUME_BACKUP: partial(errors.run, BackupCopies(context, backups.reconcile).reconcile),
+            VOLUME_RESTORE: partial(errors.run, restores.reconcile),
+            BANK_CHECK: partial(errors.run, CheckReconciler(context).reconcile),
         }
         self._claim_watches = ClaimWatches(api, settings.namespaces, self._on_event)
-        self._populator = Populator(self._context, self._queue.wake, self._claim_watches.is_watched)
+        self._populator = Populator(context, self._queue.wake, self._claim_watches.is_watched)
+        self._observers = [
+            _Observer(lambda key: context.writer.forget(key.uid)),
+            _Observer(context.sets.forget, context.sets.see, lambda _, raw: is_in_set(raw)),
+            _Observer(context.claim_restores.forget, context.claim_restores.see),
+            _Observer(self._populator.forget, lambda _, raw: self._populator.see(raw)),
+            _Observer(backups.forget, backups.see, lambda it, _: it.must_run and it.key.kind == VOLUME_BACKUP),
+            _Observer(restores.forget, restores.see, lambda it, _: it.must_run and it.key.kind == VOLUME_RESTORE),
+            *(_Observer(each.forget) for each in (errors, banks, copies, *self._jobs)),  # last: ending a job may fail
+        ]
         self._namespaces = namespaces = Namespaces(
-            api, settings.namespaces, self._context.clock, on_listed=self._on_listed, on_change=self._on_namespace
+            api, settings.namespaces, context.clock, on_listed=self._on_listed, on_change=self._on_namespace
         )
         self._workers: Workers[Key] = Workers(
-            self._queue, self._work, settings.max_concurrent_ticks, self._context.metrics.error
+            self._queue, self._work, settings.max_concurrent_ticks, context.metrics.error
         )
         self._chores = {
-            "left-in-cloud": self._context.left.clean,
+            "left-in-cloud": context.left.clean,
             "running": RunningWork(
-                api, own_namespace(), self._context.inventory, self._context.claim_restores.count_swapping
+                api, own_namespace(), context.inventory, context.claim_restores.count_swapping
             ).publish,
         }
         for name in self._chores:
@@ -176,7 +190,7 @@ class Operator:
         )
         self._resync = Resync(
             namespaces.objects,
-            self._context.inventory,
+            context.inventory,
             on_seen=self._on_listed,
             on_missing=self._queue.add,
             interval_seconds=settings.resync_interval_seconds,
@@ -188,7 +202,7 @@ class Operator:
             settings.listen_port,
             healthz=self._health_problems,
             readyz=self._readiness_problems,
-            metrics=self._context.metrics.render,
+            metrics=context.metrics.render,
         )
 
     def run(self) -> int:
@@ -294,17 +308,14 @@ class Operator:
 
     def _see(self, raw: Raw) -> Key:
         seen = self._context.inventory.see(raw)
-        if is_in_set(raw):
-            self._context.sets.see(seen.key, raw)
-        self._context.claim_restores.see(seen.key, raw)
-        self._populator.see(raw)
-        if seen.key.kind in self._runs and (owes_copies(raw) or has_ranges_as_objects(raw)):
+        for observer in self._observers:
+            if observer.wants(seen, raw):
+                observer.see(seen.key, raw)
+        if seen.key.kind in (VOLUME_BACKUP, VOLUME_RESTORE) and (owes_copies(raw) or has_ranges_as_objects(raw)):
             self._queue.remind(seen.key)  # for the inventory it is finished
         if seen.must_run:
             for warning in warnings_of(raw):
                 self._context.events.say(raw, DEPRECATED, warning, warning=True)
-            if seen.key.kind in self._runs:
-                self._runs[seen.key.kind].see(seen.key, raw)
             self._queue.add(seen.key, self._rest_seconds(seen.next_try_at))
         for secret in seen.secrets:
             self._queue.remind(secret, self._settings.blocked_retry_seconds)
@@ -349,18 +360,9 @@ class Operator:
     def _on_gone(self, key: Key) -> None:
         for dependent in self._context.inventory.forget(key):
             self._queue.wake(dependent)
-        self._context.writer.forget(key.uid)
-        self._failing.forget(key)
-        for work in self._runs.values():
-            work.forget(key)
-        self._context.sets.forget(key)
-        self._context.claim_restores.forget(key)
-        self._populator.forget(key)
-        self._banks.forget(key)
-        self._copies.forget(key)
-        for jobs in self._jobs:
-            jobs.forget(key)
-        if self._context.devices.are_enabled and key.kind in self._runs:
+        for observer in self._observers:
+            observer.forget(key)
+        if self._context.devices.are_enabled and key.kind in (VOLUME_BACKUP, VOLUME_RESTORE):
             delete_device(self._context, key)  # it may have gone without its clean-up
 
     # Construction.

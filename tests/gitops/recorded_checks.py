@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from cinderbank.controllers.bank.reconciler import CheckReconciler
+from cinderbank.controllers.bank.check_reconciler import CheckReconciler
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import JobFailed, JobRunning
 from cinderbank.kube.objects import BANK_CHECK, Key, Raw

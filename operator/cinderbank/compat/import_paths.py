@@ -345,6 +345,7 @@ SPLIT: dict[str, tuple[str, ...]] = {
     "client.diagnostics.doctor": ("client.diagnostics.findings",),
     "client.spec_overrides": ("client.times",),
     "controllers.bank": ("controllers.bank.reconciler",),
+    "controllers.bank.reconciler": ("controllers.bank.check_reconciler",),
     "controllers.context": ("controllers.context.clients",),
     "controllers.policy": ("controllers.policy.reconciler",),
     "controllers.policy.objects": ("controllers.policy.backup_presence",),

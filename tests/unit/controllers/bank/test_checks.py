@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cinderbank.api.bank_check import BankCheckStatus
-from cinderbank.controllers.bank.reconciler import CheckReconciler, seed_of
+from cinderbank.controllers.bank.check_reconciler import CheckReconciler, seed_of
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning
 from cinderbank.kube.objects import Key, Raw
