@@ -21,8 +21,8 @@ from cinderbank.client.advice import problems
 from cinderbank.client.catalog.from_cluster import point_of
 from cinderbank.client.catalog.sync import synced
 from cinderbank.client.cluster import KINDS, Cluster, kind_and_name, title
-from cinderbank.client.deletion import Deletion, begin, deletion_of, forget_points, namespace_of, withdrawn
-from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, Unavailable
+from cinderbank.client.deletion import Deletion, PendingDeletion, deletion_of, namespace_of
+from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 
 PATIENCE_SECONDS = 300.0
@@ -70,20 +70,31 @@ def delete(arguments: argparse.Namespace) -> int:
     if not asked(f"Delete {'this' if len(deletions) == 1 else f'these {len(deletions)}'}?", arguments):
         say("Nothing was deleted.")
         return FAILED
-    going, refused = [], []
+    return _delete_and_wait(cluster, deletions, arguments)
+
+
+def _delete_and_wait(cluster: Cluster, deletions: Sequence[Deletion], arguments: argparse.Namespace) -> int:
+    pending, refused = [], []
+
+    def on_refused(deletion: Deletion, why: str) -> None:
+        say(f"{title(deletion.raw)}: {why}. `cinderbank bank delete` deletes a backup of any owner.")
+        refused.append(deletion)
+
     for each in deletions:
         try:
-            going.append((each, begin(cluster, each)))
+            pending.append(PendingDeletion(cluster, each))
         except CinderbankError as error:
             say(f"{title(each.raw)} was not deleted: {error.reason}: {error.message}")
             refused.append(each)
-    left = _awaited(cluster, going, arguments.timeout or PATIENCE_SECONDS, refused)
-    for _, raw in left:
+    deadline = time.monotonic() + (arguments.timeout or PATIENCE_SECONDS)
+    while (pending := [it for it in pending if not it.is_over(on_refused)]) and time.monotonic() <= deadline:
+        cluster.pause()
+    for raw in (it.raw for it in pending):
         say(f"{title(raw)} is still being deleted; {command(arguments, 'describe', title(raw))} shows its state.")
         for problem in problems(raw):
             print_labeled(problem_lines(problem), sys.stderr)
-    code = FAILED if refused or any(needs_attention(raw) for _, raw in left) else TRY_AGAIN if left else OK
-    return _report(deletions, [*refused, *(each for each, _ in left)], code, arguments)
+    code = FAILED if refused or any(needs_attention(it.raw) for it in pending) else TRY_AGAIN if pending else OK
+    return _report(deletions, [*refused, *(it.deletion for it in pending)], code, arguments)
 
 
 def _named(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
@@ -148,31 +159,6 @@ def _backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> lis
     if len(banks := sorted({bank for bank, _ in found})) > 1:
         raise InvalidSpec(f"several banks have backups of {given!r}; choose one with --bank: {', '.join(banks)}")
     return list(found.values())
-
-
-def _awaited(
-    cluster: Cluster, going: list[tuple[Deletion, Raw]], seconds: float, refused: list[Deletion]
-) -> list[tuple[Deletion, Raw]]:
-    """Returns those that still exist at the end. Adds those to `refused` whose backups stay for another owner."""
-    deadline = time.monotonic() + seconds
-    while True:
-        left = []
-        for deletion, raw in going:
-            try:
-                found = cluster.again(raw)
-                if why := withdrawn(cluster, found):
-                    say(f"{title(deletion.raw)}: {why}. `cinderbank bank delete` deletes a backup of any owner.")
-                    refused.append(deletion)
-                else:
-                    left.append((deletion, found))
-            except Unavailable:
-                left.append((deletion, raw))
-            except SourceGone:
-                if deletion.erases and raw["kind"] == VOLUME_BACKUP:
-                    forget_points(cluster, VolumeBackup(raw))
-        if not (going := left) or time.monotonic() > deadline:
-            return left
-        cluster.pause()
 
 
 def _report(deletions: Sequence[Deletion], left: Sequence[Deletion], code: int, arguments: argparse.Namespace) -> int:

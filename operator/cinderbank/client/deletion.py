@@ -26,9 +26,9 @@ from cinderbank.client.creation import create_once
 from cinderbank.client.object_lock import after_deletion, is_locked, shown_time
 from cinderbank.client.pvc.swaps import ClaimRestore, digest
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone, Unavailable
+from cinderbank.kube.client import spec_patch
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
-from cinderbank.lineage import ADOPT_ANNOTATION, NOT_OWNER, OBJECT_TAG
-from cinderbank.model import FINALIZER
+from cinderbank.lineage import NOT_OWNER, OBJECT_TAG
 from cinderbank.restore.steps import OnDelete
 
 CONFLICTS = 5
@@ -176,47 +176,55 @@ def begin(cluster: Cluster, deletion: Deletion) -> Raw:
     match typed(raw):
         case VolumeBackup() as backup if deletion.erases:
             if backup.status.ignores_delete:  # it ends only when the operator has seen Retain
-                raw = _changed(cluster, raw, "deletionPolicy", "Retain")
+                raw = _changed(cluster, raw, deletionPolicy="Retain")
                 raw = _awaited(cluster, raw, lambda it: not it.status.ignores_delete)
-            raw = _changed(cluster, raw, "deletionPolicy", "Delete", protects=True)
+            raw = _changed(cluster, raw, deletionPolicy="Delete")
         case VolumeBackup() if not has_failed(raw):
-            raw = _changed(cluster, raw, "deletionPolicy", "Retain")
+            raw = _changed(cluster, raw, deletionPolicy="Retain")
         case VolumeRestore() if not deletion.erases:
-            raw = _changed(cluster, raw, "onDelete", OnDelete.DETACH.value)
+            raw = _changed(cluster, raw, onDelete=OnDelete.DETACH.value)
     cluster.api.delete(cluster.path(raw), raw["metadata"]["uid"])
     return raw
 
 
-def withdrawn(cluster: Cluster, raw: Raw) -> str:
-    """If the operator refuses to delete the backup of this object because it has another owner, lets the object go
-    without it, and returns why. Otherwise it returns an empty text."""
-    refusal = next((each for each in problems(raw) if each.reason == NOT_OWNER), None)
-    if refusal is None or raw["kind"] != VOLUME_BACKUP:
-        return ""
-    with suppress(SourceGone, Unavailable):  # the operator does the same after a while
-        _changed(cluster, raw, "deletionPolicy", "Retain")
-    return refusal.message
+class PendingDeletion:
+    """Begins a deletion, and follows it to its end. Raises what `begin` raises."""
+
+    def __init__(self, cluster: Cluster, deletion: Deletion) -> None:
+        self._cluster = cluster
+        self.deletion = deletion
+        self.raw = begin(cluster, deletion)
+
+    def is_over(self, on_refused: Callable[[Deletion, str], None]) -> bool:
+        """Reads the object again. If the operator refuses to delete its backup because that has another owner, the
+        object is deleted without it, and `on_refused` gets the reason."""
+        try:
+            self.raw = self._cluster.again(self.raw)
+        except Unavailable:
+            return False
+        except SourceGone:
+            self.finish()
+            return True
+        refusal = next((each for each in problems(self.raw) if each.reason == NOT_OWNER), None)
+        if refusal is None or self.raw["kind"] != VOLUME_BACKUP:
+            return False
+        with suppress(SourceGone, Unavailable):  # the operator does the same after a while
+            _changed(self._cluster, self.raw, deletionPolicy="Retain")
+        on_refused(self.deletion, refusal.message)
+        return True
+
+    def finish(self) -> None:
+        """Removes a deleted backup from the catalog. A caller that does not wait for `is_over` calls this itself."""
+        if self.deletion.erases and self.raw["kind"] == VOLUME_BACKUP:
+            forget_points(self._cluster, VolumeBackup(self.raw))
 
 
-def _changed(cluster: Cluster, raw: Raw, field: str, value: str, *, protects: bool = False) -> Raw:
-    """Without our finalizer in the same write, the object could go before the operator has seen the change."""
-
-    def patch(metadata: Raw) -> Raw:
-        finalizers, changed = (
-            metadata.get("finalizers", ()),
-            {name: metadata[name] for name in ("uid", "resourceVersion")},
-        )
-        if protects:
-            changed["annotations"] = {ADOPT_ANNOTATION: metadata["uid"]}
-        if protects and FINALIZER not in finalizers and "deletionTimestamp" not in metadata:
-            changed["finalizers"] = [*finalizers, FINALIZER]
-        return cluster.api.merge_patch(cluster.path(raw), {"metadata": changed, "spec": {field: value}})
-
+def _changed(cluster: Cluster, raw: Raw, **spec: str) -> Raw:
     for _ in range(CONFLICTS):
         with suppress(Conflict):
-            return patch(raw["metadata"])
+            return cluster.api.merge_patch(cluster.path(raw), spec_patch(raw, **spec))
         raw = cluster.again(raw)
-    return patch(raw["metadata"])
+    return cluster.api.merge_patch(cluster.path(raw), spec_patch(raw, **spec))
 
 
 def _stand_in(cluster: Cluster, point: RecoveryPoint) -> Raw:
@@ -232,7 +240,7 @@ def _stand_in(cluster: Cluster, point: RecoveryPoint) -> Raw:
     named = {"metadata": {"name": f"delete-{spec.backup_id.lower()}-{digest(asked)}"}}
     made = create_once(cluster, new(VOLUME_BACKUP, "", asked) | named)
     try:
-        # The catalogue may be behind. If the backup is gone already, there is only this object to delete.
+        # The catalog may be behind. If the backup is gone already, there is only this object to delete.
         return _awaited(cluster, made, lambda it: bool(it.status.adopted) or _has_found_nothing(it))
     except BaseException:
         cluster.api.delete(cluster.path(made), made["metadata"]["uid"])

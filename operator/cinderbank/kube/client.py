@@ -39,6 +39,8 @@ from cinderbank.errors import (
 )
 from cinderbank.kube.kubeconfig import Kubeconfig
 from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, namespace_path, secret_path
+from cinderbank.lineage import ADOPT_ANNOTATION
+from cinderbank.model import FINALIZER
 
 JSON = "application/json"
 APPLY_PATCH = "application/apply-patch+yaml"
@@ -253,6 +255,18 @@ class KubeApi:
             raise Unavailable(
                 f"Kubernetes API: {method} {path}: no answer ({_cause(error)})", reason="KubernetesUnavailable"
             ) from error
+
+
+def spec_patch(raw: Mapping[str, Any], **spec: str) -> dict[str, Any]:
+    """A merge patch that applies only to the object as it was read. deletionPolicy Delete also adopts the backup and adds
+    our finalizer: without it the object could go before the operator has seen the change, and leave its data."""
+    metadata, finalizers = raw["metadata"], raw["metadata"].get("finalizers") or ()
+    changed = {name: metadata[name] for name in ("uid", "resourceVersion")}
+    if spec.get("deletionPolicy") == "Delete":
+        changed["annotations"] = {ADOPT_ANNOTATION: metadata["uid"]}
+        if FINALIZER not in finalizers and "deletionTimestamp" not in metadata:
+            changed["finalizers"] = [*finalizers, FINALIZER]
+    return {"metadata": changed, "spec": spec}
 
 
 def _cause(error: Exception) -> str:

@@ -1,4 +1,4 @@
-"""What the page does to an object that exists: retry, cancel, delete. A plan holds for that very object, by its uid."""
+"""What the web UI does to an object that exists: retry, cancel, delete. A plan holds for that very object, by its uid."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Literal
 
-from cinderbank.api.view import AnyKind, VolumeBackup, VolumeRestore
+from cinderbank.api.view import AnyKind, VolumeRestore
 from cinderbank.client import cancellation, deletion
 from cinderbank.client.cancellation import TooLate
 from cinderbank.client.cluster import Cluster, kind_named, title
@@ -127,9 +127,7 @@ class Delete(_OfObject):
                 present = deletion.deletion_of(cluster, cluster.again(planned.raw))
                 if (present.effect, present.erases) != (planned.effect, planned.erases):
                     raise InvalidSpec(f"{title(raw)} has changed since this plan; show the plan again")
-                deleted = deletion.begin(cluster, present)
-                if planned.erases and deleted["kind"] == VOLUME_BACKUP:
-                    deletion.forget_points(cluster, VolumeBackup(deleted))
+                deletion.PendingDeletion(cluster, present).finish()
                 return done(f"{title(raw)} is being deleted.")
             return done(f"{title(planned.raw)} was gone already, so nothing was deleted now.")
 

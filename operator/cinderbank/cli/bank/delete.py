@@ -34,7 +34,7 @@ def delete(arguments: argparse.Namespace) -> int:
             for row, _ in found:
                 bank.require_own(row["site"])
             for row, left in found:
-                _delete(bank, row["site"], row["backupID"], left)
+                delete_until_done(bank, row["site"], row["backupID"], left)
         held = held_space(bank.store) if arguments.yes else ""
     rows = [row for row, _ in found]
     if arguments.output == "json":
@@ -78,12 +78,8 @@ def _find(bank: StoredBank, backup_id: BackupId, site: str | None) -> tuple[dict
     return row, None
 
 
-def _delete(bank: StoredBank, site: str, backup_id: BackupId, left: FoundSession | None) -> None:
-    if left is not None:
-        bank.require_own(site)
-        if begin_deletion(bank.store, left, bank.keys) is None:
-            while not bank.discard(site, backup_id):
-                pass
-            return
-    while not bank.delete(site, backup_id):
+def delete_until_done(bank: StoredBank, site: str, backup_id: BackupId, left: FoundSession | None = None) -> None:
+    """Deletes a backup of the bank's own site, or what is `left` of one. Each step does a limited amount of work."""
+    step = bank.discard if left is not None and begin_deletion(bank.store, left, bank.keys) is None else bank.delete
+    while not step(site, backup_id):
         pass

@@ -16,6 +16,7 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.metadata import state
 from cinderbank.bank.verify.store_check import require_fit
 from cinderbank.cli.bank.arguments import VOLUME, volumes_of
+from cinderbank.cli.bank.delete import delete_until_done
 from cinderbank.cli.bank.import_owner import OWNER
 from cinderbank.cli.bank.prune_owner import pruner_of
 from cinderbank.cli.bank_config.file import objects_of, open_bank
@@ -83,8 +84,7 @@ def prune(arguments: argparse.Namespace) -> int:
             bank.require_writable()
             require_fit(bank)
             for backup_id in going:
-                while not bank.delete(bank.site, backup_id):
-                    pass
+                delete_until_done(bank, bank.site, backup_id)
                 _say(f"deleted {backup_id}", arguments)
     _show(verdicts, backups, arguments)
     if going and not (arguments.yes or arguments.dry_run):

@@ -20,13 +20,13 @@ from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.backup_presence import BackupPresence, present
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, QuotaLeft, ServerFacts, VolumeFacts, VolumeId
+from cinderbank.kube.client import spec_patch
 from cinderbank.kube.inventory import Project
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import claim_path, collection_path, object_path
 from cinderbank.kube.pvc.client import KubeClaims
 from cinderbank.kube.summaries import child_of
-from cinderbank.lineage import ADOPT_ANNOTATION
-from cinderbank.model import API_VERSION, FINALIZER
+from cinderbank.model import API_VERSION
 from cinderbank.policy.consistency_groups import Lines, recovery_points, relied_on
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.volume_selection import (
@@ -442,30 +442,12 @@ class PolicyObjects:
             return False  # by its labels it now belongs to another policy
         try:
             if child.state is ChildState.GOOD:
-                raw = self._with_its_data(path, raw)
+                raw = self._api.merge_patch(path, spec_patch(raw, deletionPolicy="Delete"))
             metadata = raw["metadata"]
             self._api.delete(path, metadata["uid"], metadata["resourceVersion"])
         except (Conflict, SourceGone):
             return False  # it was changed in the meantime: retention decides again
         return True
-
-    def _with_its_data(self, path: str, raw: Raw) -> Raw:
-        """Sets deletionPolicy Delete and our finalizer in the same write. Without the finalizer the object would be
-        gone at once and its data would stay in the bank."""
-        metadata = raw["metadata"]
-        finalizers = metadata.get("finalizers") or []
-        if FINALIZER not in finalizers:
-            finalizers = [*finalizers, FINALIZER]
-        patch = {
-            "metadata": {
-                "uid": metadata["uid"],
-                "resourceVersion": metadata["resourceVersion"],
-                "finalizers": finalizers,
-                "annotations": {ADOPT_ANNOTATION: metadata["uid"]},
-            },
-            "spec": {"deletionPolicy": "Delete"},
-        }
-        return self._api.merge_patch(path, patch)
 
     # Drills.
 

@@ -457,8 +457,6 @@ def _rights(kind: str) -> Iterator[None]:
     try:
         yield
     except Forbidden as error:
-        if error.reason == "ClaimsNotAllowed":
-            raise
         raise Forbidden(
             f"the operator has no right to do this with {kind}: a cluster administrator can set the chart's value"
             f" persistentVolumes=true, or without Helm apply deploy/persistent-volumes.yaml ({error.message})",
