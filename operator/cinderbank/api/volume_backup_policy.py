@@ -40,6 +40,7 @@ from cinderbank.model import (
 )
 from cinderbank.policy import retention as rules_of_retention
 from cinderbank.policy.age import AGE_ADVICE, AGE_FORM, parse_age
+from cinderbank.policy.drills import DrillHistory
 from cinderbank.policy.retention import Why
 from cinderbank.policy.schedule import Concurrency, RunMemory, RunRules, jitter_of, read_timetable
 from cinderbank.policy.volume_selection import is_foreign_label, trigger_digest
@@ -445,9 +446,9 @@ class PolicyDrill(ApiModel):
     """Deprecated: without it the last drill of each volume is kept. Number of drills that could not run to keep of each
     volume; 3 if every is set."""
 
-    def to_history(self) -> rules_of_DrillHistory:
+    def to_history(self) -> DrillHistory:
         passed, failed = (0, 0) if self.every is None else (1, 3)
-        return rules_of_DrillHistory(
+        return DrillHistory(
             self.successful_history_limit or passed,
             failed if self.failed_history_limit is None else self.failed_history_limit,
         )
