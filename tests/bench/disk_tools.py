@@ -20,10 +20,11 @@ from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.cli.bank_config.file import open_backup
 from cinderbank.facts import BackupId, Device, VolumeFacts
-from cinderbank.jobs.job import Job, JobAccess, JobBank, Request
+from cinderbank.jobs.job import Job, JobAccess, Request
 from cinderbank.jobs.processes import TUNING
 from cinderbank.ports.jobs import BackupTransfer, CheckRequest, RestoreTransfer
 from cinderbank.process import SystemClock, UlidMint
+from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.bench import names, shell
@@ -103,7 +104,7 @@ class Own(DiskTool):
         keys = S3Credentials(*store.keys.values())
         there, near = (S3Location(each.endpoint, BUCKET, self.prefix) for each in (store, beside))
         patches = False if name == names.OWN_WITHOUT_PATCHES else None
-        self._access = JobBank(there, keys, SITE, keks=tuple(keks), patches=patches)
+        self._access = BankConfig(there, keys, SITE, keks=tuple(keks), patches=patches)
         self._bank = StoredBank(S3Store(near, keys), SITE, keks=keks, patches=patches)
         self._mint = UlidMint(SystemClock())
 

@@ -14,10 +14,11 @@ from pathlib import Path
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.facts import ImageFacts, ImageId, VolumeFacts, VolumeId
-from cinderbank.jobs.job import Job, JobAccess, JobBank, JobCloud
+from cinderbank.jobs.job import Job, JobAccess, JobCloud
 from cinderbank.jobs.processes import MALLOC
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.process import SystemClock, UlidMint
+from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.bench.cinderbank_job import remove_all
@@ -42,7 +43,7 @@ class OwnTransfer:
         self._key = base64.b64encode(os.urandom(32)) if encrypted else None
         self._backup_id = UlidMint(SystemClock()).mint_backup_id()
         keys = target.keys
-        self._access = JobBank(
+        self._access = BankConfig(
             S3Location(target.endpoint, target.bucket.name, target.prefix),
             S3Credentials(keys["AWS_ACCESS_KEY_ID"], keys["AWS_SECRET_ACCESS_KEY"]),
             SITE,

@@ -23,7 +23,7 @@ BANK_ID = "77777777-2222-4333-8444-555555555555"
 def numbered_id(number: int) -> BackupId:
     """Begun `number` seconds after NOW."""
     moment = NOW + timedelta(seconds=number)
-    return BackupId(f"{listing._id_prefix(moment)}{number:016d}")
+    return BackupId(f"{listing.first_id(moment)[:10]}{number:016d}")
 
 
 def numbered(number: int, site: str = SITE, volume_id: VolumeId = VOLUME) -> PointKey:

@@ -32,6 +32,7 @@ from cinderbank.jobs import job
 from cinderbank.nbd.cached_disk import CachedDisk
 from cinderbank.nbd.protocol import Session
 from cinderbank.ports.jobs import CopyTransfer
+from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.transfer.image_reader import decode_vdi
 from tests.fakes import nbd_client as nbd
@@ -302,7 +303,7 @@ def _from_file(read: Callable[[Path], object]) -> Callable[[bytes], object]:
 
 
 def _job_samples() -> tuple[bytes, ...]:
-    bank = job.JobBank(S3Location("https://s3", "b", "p"), S3Credentials("a", "s"), SITE)
+    bank = BankConfig(S3Location("https://s3", "b", "p"), S3Credentials("a", "s"), SITE)
     cloud = job.JobCloud("cloud", b"clouds: {}")
     copy = CopyTransfer(SITE, BACKUP, BACKUP, 4)
     jobs = (

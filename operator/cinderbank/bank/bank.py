@@ -1,18 +1,15 @@
-"""Opens a bank and implements what the operator and the command line do with it.
+"""Opens a bank, and implements `ports.Bank`: what the operator and the CLI do with it.
 
 The file bank.json marks a place in a bucket as a bank and holds the bank's id. Encrypted objects are bound to this id:
 under a new one they could not be decrypted. So a new bank.json is written only where a bank has no objects, and a lost
 one is rebuilt with its old id.
-
-`StoredBank` implements `ports.Bank`, and `StoredCatalog` lists the newest backups for the catalogue of a BackupBank.
 """
 
 from __future__ import annotations
 
-import heapq
 import logging
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence, Set
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import KW_ONLY, dataclass
 from datetime import UTC, datetime
@@ -21,9 +18,7 @@ from itertools import islice
 from uuid import uuid4
 
 from cinderbank.bank import layout
-from cinderbank.bank.catalog import volume_listing
 from cinderbank.bank.catalog.absence import Absence
-from cinderbank.bank.catalog.listing import FUTURE, first_id
 from cinderbank.bank.catalog.search import Search, read_point
 from cinderbank.bank.catalog.search_cache import SearchCache
 from cinderbank.bank.catalog.selector import Point
@@ -52,8 +47,8 @@ from cinderbank.bank.store.interface import (
 )
 from cinderbank.bank.store.versions import SEE_THE_PAST, VersionedStore, versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
-from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunksFound, PointKey, Selection, VolumeId
-from cinderbank.ports.bank import BackupDescription, Choice, Described, Newest, Unreadable
+from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunksFound, Selection, VolumeId
+from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import Secret
 
 log = logging.getLogger(__name__)
@@ -509,86 +504,3 @@ class StoredBank:
     def heartbeat(self, session: str, site: str | None = None) -> None:
         if not self.read_only:
             self._heartbeats.heartbeat(site or self.site, session)
-
-
-LIST_SECONDS = 30.0
-"""The time limit for listing the bank and reading its damage reports."""
-OF_A_VOLUME = 3
-"""How far a catalogue goes back in the backups of a volume to find one that can be read."""
-
-_Ranked = tuple[bool, BackupId, PointKey]
-"""Sorts as `catalog.rank` does."""
-
-
-class StoredCatalog:
-    """Lists the newest backups of a bank for its catalogue (`ports.Catalog`). Writes nothing.
-
-    Other people write to the bank, so the size of manifests and the time are limited. Listing must end within
-    LIST_SECONDS, else Unavailable (BankTooSlow) is raised. A forged id with a time in the future never
-    displaces other backups.
-    """
-
-    def __init__(self, bank: StoredBank) -> None:
-        self._bank = bank
-        self._timed: ObjectStore | None = None
-
-    def newest(self, choice: Choice, passed: Set[PointKey], now: datetime) -> Newest:
-        self._bank.open()
-        still_there: set[PointKey] = set()
-        of_volumes: dict[tuple[str, VolumeId], list[_Ranked]] = {}
-        count, future = 0, first_id(now + FUTURE)
-
-        def candidates() -> Iterator[_Ranked]:
-            nonlocal count
-            for site in sorted(choice.sites) or state.sites(self._in_time()):
-                for key in volume_listing.keys(self._in_time(), site, now, choice.since):
-                    if choice.volume_ids and key.volume_id not in choice.volume_ids:
-                        continue
-                    if key in passed:
-                        still_there.add(key)
-                        continue
-                    count, ranked, volume = (
-                        count + 1,
-                        (key.backup_id < future, key.backup_id, key),
-                        (site, key.volume_id),
-                    )
-                    if volume in of_volumes or len(of_volumes) < volume_listing.MOST_VOLUMES:
-                        of_volumes[volume] = sorted([ranked, *of_volumes.get(volume, ())], reverse=True)[:OF_A_VOLUME]
-                    yield ranked
-
-        stream = candidates()
-        found = heapq.nlargest(choice.limit, stream)
-        for _ in stream:  # with a limit of 0 nlargest reads nothing, and the backups must be counted
-            pass
-        volumes = tuple(tuple(key for *_, key in own) for own in sorted(of_volumes.values(), reverse=True))
-        return Newest(tuple(key for *_, key in found), count, frozenset(still_there), volumes)
-
-    def _in_time(self) -> ObjectStore:
-        if self._timed is None:
-            self._timed = self._bank.within(LIST_SECONDS)
-        return self._timed
-
-    def look(self, key: PointKey) -> Described | Unreadable | None:
-        """Return the description of a backup; None when its seal is VOID or it was deleted in the meantime."""
-        self._bank.open()
-        store = self._bank.store
-        try:
-            keys = self._bank.keys
-            if (sealed := state.read_seal(store, *key)) is None or not sealed.is_ok:
-                return None
-            manifest = state.sealed_manifest(store, sealed, keys, state.MAX_CATALOG_MANIFEST_BYTES)
-        except CinderbankError as error:
-            if state.is_of_store(error):
-                raise
-            return Unreadable(error.reason, error.message)
-        return Described(
-            manifest.description, manifest.hash_key is not None, sealed.seal.locked_until, manifest.fingerprint
-        )
-
-    def damaged(self, among: Set[PointKey]) -> frozenset[PointKey]:
-        found: set[PointKey] = set()
-        for _, report in damage_reports.read_reports(self._in_time(), self._bank.site):
-            if not isinstance(report, CinderbankError):  # a BankCheck reports this error
-                backups = report.damage.backups.items()
-                found |= among & {PointKey(*session, volume) for session, volume in backups}
-        return frozenset(found)

@@ -1,6 +1,6 @@
 """Finds out which VolumeBackups have made the backups of our site, for a cluster that has lost these objects.
 
-Only a manifest tells, so a `OwnerScan` reads each one once, in slices, and none of a backup that still has its object.
+Only a manifest tells, so an `OwnerScan` reads each one once, in slices, and none of a backup that still has its object.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from cinderbank.bank.format.records import to_json
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, OutOfTime, run_parallel
-from cinderbank.errors import CinderbankError
+from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.facts import BackupId, VolumeId
-from cinderbank.ports.bank import Made
+from cinderbank.ports.bank import Made, Unreadable
 
 SLICE_LISTED = 20_000
 SLICE_READ = 500
@@ -91,8 +91,8 @@ class OwnerScan:
     ) -> tuple[list[SealKey], str, bool]:
         """Returns the backups of the next slice that must be read, its last id, and whether it is the last slice."""
         unread, cursor = list[SealKey](), at.cursor
-        since = listing.Filter(since=listing.begun_at(cursor) if cursor else None)
-        keys = (key for key in listing.of_site(store, site, since) if key.backup_id > at.cursor)
+        since = listing.Filter(site, since=listing.begun_at(cursor) if cursor else None)
+        keys = (key for key in listing.sealed_keys(store, since) if key.backup_id > at.cursor)
         try:
             for number, key in enumerate(keys, 1):
                 cursor = key.backup_id
@@ -121,15 +121,11 @@ class OwnerScan:
 def _read(bank: StoredBank, store: ObjectStore, key: SealKey) -> Made | None:
     """None if it is no backup."""
     begun_at, volume_id = listing.begun_at(key.backup_id), VolumeId(sys.intern(key.volume_id))
-    try:
-        manifest = state.open_manifest(store, key, bank.keys, state.MAX_CATALOG_MANIFEST_BYTES)
-    except CinderbankError as error:
-        if state.is_of_store(error):
-            raise
-        return Made(key.backup_id, volume_id, begun_at, begun_at)
-    if manifest is None:
+    if (seen := StoredCatalog(bank).look(key, store)) is None:
         return None
-    about, tags = manifest.description, manifest.description.tags
+    if isinstance(seen, Unreadable):
+        return Made(key.backup_id, volume_id, begun_at, begun_at)
+    about, tags = seen.about, seen.about.tags
     namespace, _, name = tags.get(lineage.OBJECT_TAG, "").partition("/")
     # Labels are read only of the claims in a backup's own namespace.
     if not name and any(each.startswith(lineage.CLAIM_METADATA_TAG) for each in tags):
@@ -156,14 +152,14 @@ def _read(bank: StoredBank, store: ObjectStore, key: SealKey) -> Made | None:
 def has_any_before(bank: StoredBank, moment: datetime) -> bool:
     """True if our site has a backup that was begun before `moment`. Sends LISTs only."""
     bank.open()
-    return any(listing.of_site(bank.within(SLICE_SECONDS), bank.site, listing.Filter(until=moment)))
+    return any(listing.sealed_keys(bank.within(SLICE_SECONDS), listing.Filter(bank.site, until=moment)))
 
 
 def made_since(bank: StoredBank, volume_id: VolumeId, since: datetime) -> Iterable[Made]:
     """Yields the first backups of a volume that our site began at `since` or later. One LIST if there is none."""
     bank.open()
     store, prefix = bank.within(SLICE_SECONDS), layout.backups_prefix(bank.site, volume_id)
-    first = layout.ulid(max(0, int((since - timedelta(minutes=1)).timestamp() * 1000)) << 80)
+    first = listing.first_id(since - timedelta(minutes=1))
     ids = (row.key.removeprefix(prefix).rstrip("/") for row in store.list_keys(prefix, "/", prefix + first))
     for backup_id in islice(map(BackupId, filter(layout.is_backup_id, ids)), MOST_FOLLOWING):
         made = _read(bank, store, SealKey(bank.site, backup_id, volume_id))

@@ -58,8 +58,6 @@ CLAIM_SECONDS = 30.0
 
 Request = BackupTransfer | RestoreTransfer | CompareTransfer | CopyTransfer | CheckRequest | CollectionRequest
 
-JobBank = BankConfig
-
 
 @dataclass(frozen=True, slots=True)
 class JobCloud:

@@ -15,10 +15,11 @@ import pytest
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import JobFailed, JobRunning
 from cinderbank.jobs.credential_renewal import renewed_file
-from cinderbank.jobs.job import CHECK, TRANSFER, Job, JobAccess, JobBank
+from cinderbank.jobs.job import CHECK, TRANSFER, Job, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.jobs import IDENTITY_VOLUME, KubeJobs
 from cinderbank.ports.jobs import CheckEnded, CheckRequest
+from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.web_identity import WebIdentity
 from tests.fakes.backups import SITE, back_up, sample
@@ -32,7 +33,7 @@ IDENTITY = WebIdentity(ROLE, "/token", "https://sts.example.org")
 
 
 def access(keys, location=HERE, **more):
-    return JobAccess(JobBank(location, keys, SITE, **more), renewal_seconds=120)
+    return JobAccess(BankConfig(location, keys, SITE, **more), renewal_seconds=120)
 
 
 @pytest.mark.usefixtures("preloaded")

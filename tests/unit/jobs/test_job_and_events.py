@@ -21,7 +21,6 @@ from cinderbank.jobs.job import (
     Events,
     Job,
     JobAccess,
-    JobBank,
     JobCloud,
     Request,
     Result,
@@ -39,12 +38,13 @@ from cinderbank.ports.jobs import (
     DamagedBackup,
     RestoreTransfer,
 )
+from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, IMAGE, OTHER_BACKUP, SITE, VOLUME, backup_transfer
 
 SECRET = "very-secret-key-0123456789"
-BANK = JobBank(
+BANK = BankConfig(
     S3Location("https://s3", "b", "p"),
     S3Credentials("user", SECRET),
     SITE,

@@ -21,7 +21,7 @@ from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
 from cinderbank.errors import Conflict, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning, LostRanges, TransferProgress, TransferSucceeded
 from cinderbank.jobs import job as of_jobs
-from cinderbank.jobs.job import JobAccess, JobBank, JobCloud, Request
+from cinderbank.jobs.job import JobAccess, JobCloud, Request
 from cinderbank.jobs.processes import JobProcesses, job_command
 from cinderbank.ports.jobs import (
     CheckEnded,
@@ -31,12 +31,13 @@ from cinderbank.ports.jobs import (
     CollectionRequest,
     DamagedBackup,
 )
+from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer
 
 SECRET = "very-secret-key-0123456789"
 KEK = KeyEncryptionKey(os.urandom(32))
-BANK = JobBank(S3Location("http://127.0.0.1:9", "bucket"), S3Credentials("user", SECRET), SITE, keks=(KEK,))
+BANK = BankConfig(S3Location("http://127.0.0.1:9", "bucket"), S3Credentials("user", SECRET), SITE, keks=(KEK,))
 CLOUD = JobCloud("cloud", b"clouds: {cloud: {auth: {password: pass-word-1}}}\n", b"-----CA-----")
 ACCESS = JobAccess(BANK, CLOUD)
 TRANSFER, CHECK, COLLECTION = backup_transfer(b"1234"), CheckRequest("full"), CollectionRequest(50)

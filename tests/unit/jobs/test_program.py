@@ -21,9 +21,10 @@ from cinderbank.bank.layout import ulid
 from cinderbank.cli.job import do
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferSucceeded
-from cinderbank.jobs.job import Job, JobAccess, JobBank, Request
+from cinderbank.jobs.job import Job, JobAccess, Request
 from cinderbank.jobs.processes import environment, job_command
 from cinderbank.ports.jobs import CheckEnded, CheckRequest, CollectionEnded, CollectionRequest, CopyTransfer
+from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, backup_transfer, bank_on, sample
@@ -50,7 +51,7 @@ def start(job: Path) -> subprocess.Popen[bytes]:
 
 def check_of(folder: Path, endpoint: str) -> Path:
     location = S3Location(endpoint, "bucket", addressing="path")
-    access = JobAccess(JobBank(location, S3Credentials("user", SECRET), SITE))
+    access = JobAccess(BankConfig(location, S3Credentials("user", SECRET), SITE))
     job = Job(request=CheckRequest("full"), access=access)
     (folder / "job.json").write_text(job.model_dump_json())
     return folder / "job.json"
@@ -157,8 +158,8 @@ def near() -> Iterator[S3Server]:
         yield server
 
 
-def bank(server: S3Server, name: str, **options: Any) -> JobBank:
-    return JobBank(server.location(), S3Credentials(f"user-of-{name}", SECRET), SITE, keks=(KEKS[name],), **options)
+def bank(server: S3Server, name: str, **options: Any) -> BankConfig:
+    return BankConfig(server.location(), S3Credentials(f"user-of-{name}", SECRET), SITE, keks=(KEKS[name],), **options)
 
 
 def users(server: S3Server) -> set[str]:

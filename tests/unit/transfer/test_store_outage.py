@@ -18,7 +18,8 @@ from cinderbank.bank.data.writer import BackupWriter
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.layout import SessionRef
 from cinderbank.errors import Unavailable
-from cinderbank.jobs.job import Job, JobAccess, JobBank, JobCloud
+from cinderbank.jobs.job import Job, JobAccess, JobCloud
+from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import Retries, S3Store
 from cinderbank.transfer.image_reader import Extent, cut
@@ -149,7 +150,7 @@ def test_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm
 def test_a_transfer_in_a_storm_is_cancelled_and_tells_nothing(storm: Storm, tmp_path: Path) -> None:
     location = S3Location(storm.url, CANCELLED, "p", "r", "path")
     access = JobAccess(
-        JobBank(location, S3Credentials("a", "s"), SITE), JobCloud("a", CLOUDS.replace("URL", storm.url).encode())
+        BankConfig(location, S3Credentials("a", "s"), SITE), JobCloud("a", CLOUDS.replace("URL", storm.url).encode())
     )
     job = Job(request=backup_transfer(b"1234"), access=access)
     (tmp_path / "job.json").write_text(job.model_dump_json())

@@ -28,7 +28,7 @@ from cinderbank.bank.format.records import SEAL_VOID
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, OutOfTime, run_parallel
+from cinderbank.bank.store.interface import ObjectStore, OutOfTime, for_each, run_parallel
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeId
 
@@ -101,8 +101,7 @@ class Absence:
         self._look_at(each.key(place) for each in rest for place in range(1, len(each.ids) - 1))
 
     def _look_at(self, keys: Iterable[SealKey]) -> list[tuple[Claim | None, ...] | None]:
-        with closing(run_parallel((partial(self._claims, key) for key in keys), READERS)) as reading:
-            return list(map(Future.result, reading))
+        return for_each(self._claims, keys, READERS)
 
     def _claims(self, key: SealKey) -> tuple[Claim | None, ...] | None:
         """The claim of a backup, and the one that its volume was created for. None if it is no backup."""

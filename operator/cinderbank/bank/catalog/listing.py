@@ -1,8 +1,8 @@
 """Lists and counts the backups of a bank, at constant memory.
 
-A backup has a seal and no tombstone. Both are listed in parallel in the order of their ids, which is the order of time:
-so memory holds one page of each, whatever the size of the bank. Only a list of the newest N needs memory for N entries,
-because S3 lists from the oldest on.
+A backup has a commit record (its seal) and no tombstone. `list_seals` and `state.tombs` list these in the order of their
+ids, which is the order of time, and `sealed_keys` joins the two: so memory holds one page of each, whatever the size of
+the bank. Only a list of the newest N needs memory for N entries, because S3 lists from the oldest on.
 
 The operator calls `count` every few minutes. The seal of a backup states the stored size and never changes, so each
 seal is read once and its size is cached (`SealSizes`). One call reads at most SEALS_AT_ONCE of them, the newest first.
@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from itertools import groupby, islice
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 
 from cinderbank.bank import layout
 from cinderbank.bank.layout import SealKey
@@ -26,7 +26,7 @@ from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store.interface import Listed, ObjectStore, OutOfTime, run_parallel
 from cinderbank.errors import CinderbankError, DataCorrupt, Permanent, Unsupported
-from cinderbank.facts import BackupCount, BackupId, PointKey, VolumeId
+from cinderbank.facts import BackupCount, BackupId, VolumeId
 
 FUTURE = timedelta(days=1)
 """An id that is further in the future is not believed: the clocks of sites differ by less."""
@@ -68,62 +68,41 @@ def begun_at(backup_id: str) -> datetime:
     return _EPOCH + timedelta(milliseconds=min(milliseconds, _LAST_MILLISECOND))
 
 
-def rank(key: PointKey, limit: datetime) -> tuple[bool, str, str, str]:
-    """Return a sort key: greater is newer. It is unique, so that the same backups are selected each time. An id with a
-    time of `limit` or later sorts before all others, so that it displaces none of them."""
-    believed = begun_at(key.backup_id) < limit
-    return believed, key.backup_id, key.site, key.volume_id
-
-
-def _id_prefix(moment: datetime) -> str:
-    """Return the first ten characters of every ULID of this millisecond."""
-    milliseconds = max(0, int((moment - _EPOCH) / timedelta(milliseconds=1)))
-    return "".join(layout.CROCKFORD[(milliseconds >> shift) & 31] for shift in range(45, -1, -5))
-
-
 def first_id(moment: datetime) -> str:
     """Return the least ULID of this millisecond."""
-    return _id_prefix(moment) + "0" * 16
+    return layout.ulid(max(0, int((moment - _EPOCH) / timedelta(milliseconds=1))) << 80)
 
 
-def sealed_keys(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[layout.SealKey]:
+def sealed_keys(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[SealKey]:
     """Yield the keys of seals without a tombstone, oldest first over all sites. Sends LISTs only.
 
     VOID seals are included: only the body of a seal shows its state (`entry`).
     """
     sites = [wanted.site] if wanted.site is not None else list(state.sites(store))
-    streams = [of_site(store, site, wanted) for site in sites]
+    streams = (map(itemgetter(0), dated_of_site(store, site, wanted)) for site in sites)
     return heapq.merge(*streams, key=_BEGUN)
 
 
-def of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[layout.SealKey]:
-    """As `sealed_keys`, for one site."""
-    return (key for key, _ in dated_of_site(store, site, wanted))
-
-
-def dated_of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[tuple[layout.SealKey, datetime | None]]:
-    """As `of_site`, with the time when the store received each seal."""
-    prefix, start = layout.folder(site, "seals"), ""
-    first = "" if wanted.since is None else _id_prefix(wanted.since)
-    end = None if wanted.until is None else _id_prefix(wanted.until)
-    if first:
-        # This key sorts just before the first id of that millisecond, as "/" sorts before every digit.
-        start = f"{prefix}{first}/"
+def dated_of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[tuple[SealKey, datetime | None]]:
+    """As `sealed_keys` for one site, with the time when the store received each seal."""
+    first = "" if wanted.since is None else first_id(wanted.since)[:10]
+    end = None if wanted.until is None else first_id(wanted.until)
     tombs = Tombstones(store, site, first)
-    last = ""
-    for row in both_copies(store, prefix, start):
-        name = layout.first(row.key)
-        if name == last:
-            continue
-        last, key = name, layout.parse_seal(name)
-        if key is None:
-            continue
-        if end is not None and key.backup_id >= end:
+    for key, sealed_at in list_seals(store, site, first):
+        if key and end and key.backup_id >= end:
             return
-        if wanted.volume_id is not None and key.volume_id != wanted.volume_id:
-            continue
-        if not tombs.has(key.backup_id):
-            yield key, row.last_modified
+        if key and wanted.volume_id in (None, key.volume_id) and not tombs.has(key.backup_id):
+            yield key, sealed_at
+
+
+def list_seals(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[SealKey | None, datetime | None]]:
+    """Yield each seal of a site whose id sorts after `after`, with the time when the store received it. The key is None
+    for a foreign object."""
+    prefix = layout.folder(site, "seals")
+    # "/" sorts after the "." that follows a complete id, and before the next digit of an incomplete one.
+    rows = both_copies(store, prefix, after and f"{prefix}{after}/")
+    for name, copies in groupby(rows, lambda row: layout.first(row.key)):
+        yield layout.parse_seal(name), next(copies).last_modified
 
 
 def both_copies(store: ObjectStore, prefix: str, start: str) -> Iterator[Listed]:
@@ -141,9 +120,7 @@ class Tombstones:
     """Looks up the tombstones of one site, in ascending order of ids."""
 
     def __init__(self, store: ObjectStore, site: str, first: str = "") -> None:
-        prefix = layout.folder(site, "tombs")
-        rows = store.list_keys(prefix, start_after=f"{prefix}{first}/" if first else "")
-        self._ids = (found for row in rows if (found := layout.parse_tomb(row.key)) is not None)
+        self._ids = (backup_id for backup_id, _ in state.tombs(store, site, first and f"{first}/"))
         self._at: str | None = ""
 
     def has(self, backup_id: str) -> bool:
@@ -152,7 +129,7 @@ class Tombstones:
         return self._at == backup_id
 
 
-def entry(store: ObjectStore, key: layout.SealKey) -> CatalogEntry | None:
+def entry(store: ObjectStore, key: SealKey) -> CatalogEntry | None:
     """Read a seal; None when it is VOID or was deleted in the meantime. Sends one GET.
 
     A seal that cannot be read becomes an entry with a `problem`, so that it does not hide the other backups. Raises
@@ -173,10 +150,7 @@ def entry(store: ObjectStore, key: layout.SealKey) -> CatalogEntry | None:
 
 def oldest_first(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[CatalogEntry]:
     """Yield all backups, oldest first, at constant memory. Sends one GET for each."""
-    for key in sealed_keys(store, wanted):
-        found = entry(store, key)
-        if found is not None:
-            yield found
+    yield from filter(None, (entry(store, key) for key in sealed_keys(store, wanted)))
 
 
 def newest_first(store: ObjectStore, limit: int, wanted: Filter = Filter()) -> tuple[list[CatalogEntry], bool]:
@@ -257,10 +231,8 @@ def _listed(store: ObjectStore) -> tuple[list[SealKey], bool]:
     looked_at = 0
     for site in state.sites(store):
         tombs = Tombstones(store, site)
-        names = groupby(layout.first(row.key) for row in both_copies(store, layout.folder(site, "seals"), ""))
-        for name, _ in islice(names, MOST_SEALS - looked_at):
+        for key, _ in islice(list_seals(store, site), MOST_SEALS - looked_at):
             looked_at += 1
-            key = layout.parse_seal(name)
             if key is not None and not tombs.has(key.backup_id):
                 listed.append(key)
         if looked_at >= MOST_SEALS:

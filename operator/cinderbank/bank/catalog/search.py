@@ -19,11 +19,9 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import Future
-from contextlib import closing, contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
-from functools import partial
 from itertools import chain, islice
 from typing import TypeVar
 
@@ -36,7 +34,7 @@ from cinderbank.bank.catalog.volume_listing import SiteListing, TooManyError, Vo
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.store.interface import ObjectStore, OutOfTime, run_parallel
+from cinderbank.bank.store.interface import ObjectStore, OutOfTime, for_each
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupId, BackupSelector, Chosen, ChunksFound, NoneChosen, PointKey, Selection, Warned
 from cinderbank.ports.bank import Unreadable
@@ -200,13 +198,9 @@ class Search:
                 listed[site, volume_id] = (
                     refreshed(self.store, found, volume_id) if listed_at else found.shelf(volume_id)
                 )
-        for _, report in damage_reports.read_reports(self.store, self.here):
-            if not isinstance(report, CinderbankError):  # a BankCheck reports this error
-                self._damaged.update(
-                    (site, backup_id)
-                    for (site, backup_id), of in report.damage.backups.items()
-                    if (shelf := listed.get((site, of))) and (backup_id in shelf.ids or site in self._kept)
-                )
+        for site, backup_id, of in damage_reports.damaged_keys(self.store, self.here):
+            if (shelf := listed.get((site, of))) and (backup_id in shelf.ids or site in self._kept):
+                self._damaged.add((site, backup_id))
         self._volumes = {volume: shelf for volume, shelf in listed.items() if shelf.ids[0] and shelf.ids[0] < self._end}
 
     def _places(self, shelf: VolumeListing) -> Iterator[int]:
@@ -498,10 +492,7 @@ class Search:
 
 
 def _each(call: Callable[[A], B], among: Sequence[A]) -> list[B]:
-    if len(among) <= IN_TURN:
-        return list(map(call, among))
-    with closing(run_parallel((partial(call, each) for each in among), READERS)) as calls:
-        return list(map(Future.result, calls))
+    return list(map(call, among)) if len(among) <= IN_TURN else for_each(call, among, READERS)
 
 
 def _ambiguous(decision: Decision) -> NoneChosen:

@@ -1,6 +1,6 @@
 """Keeps what searches have read of a large bank, so that a thousand of them in a row cost little more than one.
 
-A site with at most `shelves.FEW_BACKUPS` is listed for each search. If it also has at most FEW_VOLUMES, nothing is
+A site with at most `volume_listing.FEW_BACKUPS` is listed for each search. If it also has at most FEW_VOLUMES, nothing is
 kept of it. Else:
 
 | kept | for | what a search reads again |

@@ -1,7 +1,7 @@
 """Lists the backups of a site by volume, in 34 bytes for each.
 
 Seals are in the order of time, and a LIST returns 1000. A listing that turns out to be long is cut into ranges of ids,
-which are listed side by side.
+which are listed in parallel.
 """
 
 from __future__ import annotations
@@ -16,11 +16,12 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
-from itertools import groupby, pairwise, takewhile
+from itertools import pairwise, takewhile
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.layout import SealKey
+from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import ObjectStore, run_parallel
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, VolumeId
@@ -73,7 +74,7 @@ class Ids:
 
 @dataclass(slots=True)
 class VolumeListing:
-    """The backups of one volume. VOID seals are included, as in `catalog.sealed_keys`."""
+    """The backups of one volume. VOID seals are included, as in `listing.sealed_keys`."""
 
     site: str
     volume_id: VolumeId
@@ -92,7 +93,7 @@ class VolumeListing:
         return None if math.isnan(seconds := self.seconds[place]) else datetime.fromtimestamp(seconds, UTC)
 
     def with_backup(self, backup_id: BackupId, sealed_at: datetime | None) -> VolumeListing:
-        """A shelf that also has this backup. This one is not changed, as other threads may read it."""
+        """A listing that also has this backup. This one is not changed, as other threads may read it."""
         if backup_id in self.ids:
             return self
         place, packed, seconds = self.ids.before(backup_id), self.ids.packed[:], self.seconds[:]
@@ -156,13 +157,13 @@ def of_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | 
             done.append(part)
             if (count := count + len(part.seconds)) > MOST_BACKUPS:
                 raise TooManyError(f"site {site} has more than {MOST_BACKUPS} backups")
-    return _shelved(site, done)
+    return _by_volume(site, done)
 
 
 def of_small_site(store: ObjectStore, site: str) -> SiteListing | None:
     """As `of_site`; None if the site has more than FEW_BACKUPS."""
     part = _fill(store, site, None, _Range("", END), FEW_BACKUPS)
-    return None if part.stopped_at else _shelved(site, [part])
+    return None if part.stopped_at else _by_volume(site, [part])
 
 
 def _ranges(
@@ -179,12 +180,9 @@ def _ranges(
 
 
 def _fill(store: ObjectStore, site: str, volume_id: VolumeId | None, part: _Range, most: int) -> _Range:
-    prefix, tombs = layout.folder(site, "seals"), layout.folder(site, "tombs")
-    # "/" sorts after the "." that follows the id in the key of a seal.
-    rows = listing.both_copies(store, prefix, part.after and f"{prefix}{part.after}/")
     count, last = 0, ""
-    for name, copies in groupby(rows, lambda row: layout.first(row.key)):
-        if (key := layout.parse_seal(name)) is None:
+    for key, sealed_at in listing.list_seals(store, site, part.after):
+        if key is None:
             continue
         if key.backup_id > part.last:
             break
@@ -194,10 +192,9 @@ def _fill(store: ObjectStore, site: str, volume_id: VolumeId | None, part: _Rang
         count, last = count + 1, key.backup_id
         if volume_id in (None, key.volume_id):
             part.names += (key.backup_id + key.volume_id).encode()
-            part.seconds.append(_seconds(next(copies).last_modified))
-    listed = store.list_keys(tombs, start_after=part.after and tombs + part.after)
+            part.seconds.append(_seconds(sealed_at))
     end = part.stopped_at or part.last
-    for deleted in takewhile(lambda each: each <= end, filter(None, (layout.parse_tomb(row.key) for row in listed))):
+    for deleted, _ in takewhile(lambda tomb: tomb[0] <= end, state.tombs(store, site, part.after)):
         part.deleted.append(deleted)
     return part
 
@@ -213,7 +210,7 @@ def _rest(part: _Range, now: datetime) -> list[_Range]:
     return [_Range(*ends) for ends in pairwise([part.stopped_at, *inside, part.last])]
 
 
-def _shelved(site: str, parts: list[_Range]) -> SiteListing:
+def _by_volume(site: str, parts: list[_Range]) -> SiteListing:
     """Empties `parts`, to free their memory early."""
     found = SiteListing(site)
     parts.sort(key=lambda each: each.after, reverse=True)
@@ -221,12 +218,12 @@ def _shelved(site: str, parts: list[_Range]) -> SiteListing:
         part = parts.pop()
         found.deleted.packed += part.deleted.packed
         for backup_id, volume_id, seconds in part.backups():
-            if (shelf := found.volumes.get(volume_id)) is None:
+            if (volume := found.volumes.get(volume_id)) is None:
                 if len(found.volumes) >= MOST_VOLUMES:
                     raise TooManyError(f"site {site} has backups of more than {MOST_VOLUMES} volumes")
-                shelf = found.volumes[volume_id] = VolumeListing(site, volume_id)
-            shelf.ids.append(backup_id)
-            shelf.seconds.append(seconds)
+                volume = found.volumes[volume_id] = VolumeListing(site, volume_id)
+            volume.ids.append(backup_id)
+            volume.seconds.append(seconds)
     return found
 
 

@@ -20,7 +20,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from cinderbank.bank import layout
-from cinderbank.bank.catalog.listing import both_copies
+from cinderbank.bank.catalog.listing import list_seals
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey, unwrap_body
 from cinderbank.bank.format.index import StoredObject
@@ -170,8 +170,7 @@ class History:
     def backups(self) -> list[SealKey]:
         """Return all that have a version of a seal, by volume."""
         sites = state.sites(self._originals)
-        rows = (row for site in sites for row in both_copies(self._originals, layout.folder(site, "seals"), ""))
-        keys = set(filter(None, (layout.parse_seal(layout.first(row.key)) for row in rows)))
+        keys = {key for site in sites for key, _ in list_seals(self._originals, site) if key}
         return sorted(keys, key=lambda key: (key.site, key.volume_id, key.backup_id))
 
     def lives(self, backups: Iterable[SealKey]) -> Iterator[Life]:

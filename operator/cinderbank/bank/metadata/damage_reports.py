@@ -225,6 +225,13 @@ def read_reports(store: ObjectStore, here: str | None = None) -> Iterator[tuple[
             yield name, error
 
 
+def damaged_keys(store: ObjectStore, here: str) -> Iterator[layout.SealKey]:
+    """Yield the backups that count as damaged at this site. Skips unreadable reports, which a BankCheck reports."""
+    for _, report in read_reports(store, here):
+        if not isinstance(report, CinderbankError):
+            yield from (layout.SealKey(*session, volume_id) for session, volume_id in report.damage.backups.items())
+
+
 def known_damage(
     store: ObjectStore,
     among: Container[SessionRef] | None = None,

@@ -35,7 +35,7 @@ MAX_SITES = 4096
 MAX_SEAL_KEYS = 1000
 """The maximum number of keys to list for one seal: only one is ours, foreign ones are skipped."""
 MAX_CATALOG_MANIFEST_BYTES = 4 << 20
-"""The maximum size of a manifest that is read for a catalogue: it is parsed within some 60 MiB of memory, and the
+"""The maximum size of a manifest that is read for a catalog: it is parsed within some 60 MiB of memory, and the
 maximum of 65,535 sessions fits."""
 MAX_TOLD = 5
 """The maximum number of sites that a message names."""
@@ -181,7 +181,7 @@ def may_be_sealed(store: ObjectStore, key: SealKey) -> bool:
 
 def exists(store: ObjectStore, key: SealKey) -> bool:
     """Return True when this is a backup, whole or not: a copy of its seal is there and is not VOID, and it has no
-    tombstone. Nothing else decides that, not a roll either. `catalog.sealed_keys` lists by the same rule."""
+    tombstone. Nothing else decides that, not a roll either. `listing.sealed_keys` lists by the same rule."""
     return may_be_sealed(store, key) and not has_tomb(store, *key.session)
 
 
@@ -345,9 +345,11 @@ def _may_have(store: ObjectStore, site: str, backup_id: BackupId) -> bool:
         return True
 
 
-def tombs(store: ObjectStore, site: str) -> Iterator[tuple[BackupId, datetime | None]]:
-    """Yield the deleted and discarded sessions of a site, with the time when the store received each tombstone."""
-    for row in store.list_keys(layout.folder(site, "tombs")):
+def tombs(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[BackupId, datetime | None]]:
+    """Yield the deleted and discarded sessions of a site whose ids sort after `after`, with the time when the store
+    received each tombstone."""
+    prefix = layout.folder(site, "tombs")
+    for row in store.list_keys(prefix, start_after=after and prefix + after):
         if (session := layout.parse_tomb(row.key)) is not None:
             yield session, row.last_modified
 

@@ -11,7 +11,7 @@ from functools import partial
 from itertools import chain, islice
 from operator import attrgetter
 
-from cinderbank.bank.bank import StoredBank, StoredCatalog
+from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.catalog.listing import CatalogEntry, Filter
 from cinderbank.bank.metadata import damage_reports
@@ -23,10 +23,9 @@ from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output import formats
 from cinderbank.cli.time_options import AT
+from cinderbank.client.catalog.from_bank import row_of
 from cinderbank.client.catalog.restored_volumes import restored_text
 from cinderbank.facts import PointKey
-from cinderbank.lineage import claim_of
-from cinderbank.ports.bank import Described
 
 MAX_LISTED = 100
 _ID = attrgetter("backup_id")
@@ -79,12 +78,9 @@ def oldest_first(bank: StoredBank, filters: Iterable[Filter]) -> Iterator[Catalo
 
 
 def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[formats.Row]:
-    described = StoredCatalog(bank)
-
     def row(entry: CatalogEntry) -> formats.Row:
-        seen = None if entry.problem else described.look(PointKey(entry.site, entry.backup_id, entry.volume_id))
-        about = seen.about if isinstance(seen, Described) else None
-        claim = about and claim_of(about.tags, about.volume_metadata)
+        listed = None if entry.problem else row_of(bank, PointKey(entry.site, entry.backup_id, entry.volume_id))
+        point = listed.point if listed and not listed.point.unreadable else None
         return {
             "backupID": entry.backup_id,
             "begun": entry.begun,
@@ -94,10 +90,10 @@ def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> 
             "storedBytes": entry.stored_bytes,
             "state": state_of(entry, damage),
             "problem": entry.problem,
-            "name": about and about.volume_name,
-            "claim": claim and "/".join(claim),
+            "name": point and point.name,
+            "claim": point and point.claim and "/".join(point.claim),
             "lockedUntil": entry.locked_until,
-            "origin": about and restored_text(about.volume_metadata),
+            "origin": point and restored_text(point.metadata),
         }
 
     with closing(run_parallel((partial(row, each) for each in entries), listing.READERS)) as reading:

@@ -3,26 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import closing
 from datetime import datetime
-from functools import partial
+from itertools import compress
 from typing import NamedTuple
 
 from cinderbank.backup.server_metadata import Server
-from cinderbank.bank.bank import StoredBank, StoredCatalog
+from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import volume_listing
 from cinderbank.bank.catalog.listing import READERS, begun_at, entry, first_id
 from cinderbank.bank.catalog.search import around_restores
 from cinderbank.bank.catalog.selector import DAMAGED, Point
 from cinderbank.bank.catalog.volume_listing import VolumeListing
 from cinderbank.bank.metadata import state
-from cinderbank.bank.store.interface import run_parallel
+from cinderbank.bank.store.interface import for_each
+from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import PointKey, VolumeId
 from cinderbank.ports.bank import Choice, Described
 
 
 class Listed(NamedTuple):
+    """One row of a list of backups, whether it comes from a bank or from a cluster."""
+
     point: Point
     server: Server | None = None
     bootable: bool = True
@@ -36,13 +38,12 @@ def in_bank(bank: StoredBank, most: int) -> list[Listed]:
 def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]:
     """Site and id of each volume of one site that has a backup. Raises InvalidSpec if the site is not clear."""
 
-    def has_backup(shelf: VolumeListing) -> bool:
-        return any(entry(bank.store, key) for key in shelf.newest_first())
+    def has_backup(volume: VolumeListing) -> bool:
+        return any(entry(bank.store, key) for key in volume.newest_first())
 
     def volumes(of: str) -> list[tuple[str, str]]:
         listed = volume_listing.of_site(bank.store, of, bank.now()).volumes
-        with closing(run_parallel((partial(has_backup, each) for each in listed.values()), READERS)) as reading:
-            return sorted((of, volume_id) for volume_id, has in zip(listed, reading, strict=True) if has.result())
+        return sorted((of, each) for each in compress(listed, for_each(has_backup, listed.values(), READERS)))
 
     sites = list(state.sites(bank.store))
     if site in sites and (own := volumes(site)):
@@ -60,25 +61,26 @@ def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
     end, keys = volume_listing.END if until is None else first_id(until), list[PointKey]()
     listed: dict[tuple[str, str], VolumeListing] = {}
     for site in state.sites(bank.store):
-        for shelf in volume_listing.of_site(bank.store, site, bank.now()).volumes.values():
-            listed[site, shelf.volume_id] = shelf
-            count = shelf.ids.before(end)
-            keys += (shelf.key(place) for place in sorted({0, count - 2, count - 1}) if 0 <= place < count)
+        for volume in volume_listing.of_site(bank.store, site, bank.now()).volumes.values():
+            listed[site, volume.volume_id] = volume
+            count = volume.ids.before(end)
+            keys += (volume.key(place) for place in sorted({0, count - 2, count - 1}) if 0 <= place < count)
     found = [each.point for each in read(bank, keys)]
     return found + [each.point for each in read(bank, sorted(around_restores(found, listed).difference(keys)))]
 
 
 def read(bank: StoredBank, keys: Sequence[PointKey]) -> list[Listed]:
-    catalog, found = StoredCatalog(bank), []
-    damaged = catalog.damaged(set(keys))
-    with closing(run_parallel((partial(catalog.look, key) for key in keys), READERS)) as reading:
-        for key, seen in zip(keys, (each.result() for each in reading), strict=True):
-            if isinstance(seen, Described):
-                point = Point.of(seen.about, DAMAGED if key in damaged else "", seen.fingerprint)
-                found.append(Listed(point, Server.from_text(seen.about.server), seen.about.bootable))
-            elif seen is not None:
-                found.append(Listed(Point(key, begun_at(key.backup_id), unreadable=seen)))
-    return found
+    damaged = StoredCatalog(bank).damaged(set(keys))
+    return list(filter(None, for_each(lambda key: row_of(bank, key, DAMAGED if key in damaged else ""), keys, READERS)))
+
+
+def row_of(bank: StoredBank, key: PointKey, fault: str = "") -> Listed | None:
+    """None if the backup was never committed, or was deleted in the meantime."""
+    seen = StoredCatalog(bank).look(key)
+    if not isinstance(seen, Described):
+        return seen and Listed(Point(key, begun_at(key.backup_id), unreadable=seen))
+    point = Point.of(seen.about, fault, seen.fingerprint)
+    return Listed(point, Server.from_text(seen.about.server), seen.about.bootable)
 
 
 def volumes_called(bank: StoredBank, name: str, site: str | None) -> list[VolumeId]:

@@ -12,7 +12,7 @@ from cinderbank.api.backup_bank import BackupBankSpec, CopyTo, PlainCopy
 from cinderbank.api.bank_status import COPIED, BackupBankStatus, CopiesStatus
 from cinderbank.bank import layout
 from cinderbank.bank.bank import LOOK_SECONDS, StoredBank
-from cinderbank.bank.catalog.listing import Filter, begun_at, of_site
+from cinderbank.bank.catalog.listing import Filter, begun_at, sealed_keys
 from cinderbank.bank.format.records import SEAL_OK, SEAL_VOID, Cause
 from cinderbank.bank.layout import SealKey
 from cinderbank.bank.metadata import damage_reports, state
@@ -103,7 +103,7 @@ def _backups(store: ObjectStore, site: str, states: Container[str]) -> Iterator[
     """Yields backups whose seal is in one of these states, oldest first. Seals in state VOID have no second copy."""
     second = layout.second(layout.folder(site, "seals"))
     twice = {layout.first(row.key) for row in store.list_keys(second)}
-    for key in of_site(store, site, Filter(site)):
+    for key in sealed_keys(store, Filter(site)):
         name = layout.seal(*key)
         if name in twice or state.seal_state(store, key) in states:
             yield key

@@ -27,7 +27,7 @@ from cinderbank.api.recovery_point import (
     status_of,
 )
 from cinderbank.api.view import time_of
-from cinderbank.bank.bank import StoredCatalog
+from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, PointKey, VolumeId

@@ -26,7 +26,7 @@ SEALED = Seal("OK", DIGEST, 4096, 100)
 def backup_id(number: int) -> BackupId:
     """Begun `number` seconds after NOW."""
     moment = NOW + timedelta(seconds=number)
-    return BackupId(f"{listing._id_prefix(moment)}{number:016d}")
+    return BackupId(f"{listing.first_id(moment)[:10]}{number:016d}")
 
 
 def bank_of(numbers: list[int], site: str = "site-a", **tombs: list[int]) -> MemoryStore:

@@ -39,7 +39,7 @@ def minute(number: int) -> datetime:
 
 def backup_id(number: int) -> BackupId:
     """Begun `number` minutes after NOW."""
-    return BackupId(f"{listing._id_prefix(minute(number))}{number:016d}")
+    return BackupId(f"{listing.first_id(minute(number))[:10]}{number:016d}")
 
 
 def add(store: MemoryStore, number: int, volume: VolumeId = VOLUME, site: str = "site-a", **about: Any) -> BackupId:

@@ -9,13 +9,14 @@ from typing import Any
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.bank import StoredBank, StoredCatalog
+from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing, search, search_cache, volume_listing
 from cinderbank.bank.catalog import selector as catalog_selector
 from cinderbank.bank.format.records import Intent
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata.damage_reports import Damage, Report
 from cinderbank.bank.store import redundancy
+from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.client.catalog import from_cluster
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, PointKey

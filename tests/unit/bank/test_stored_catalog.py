@@ -11,13 +11,14 @@ from typing import Any
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.bank import StoredBank, StoredCatalog
+from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.records import BankHeader, Seal, Tombstone
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.damage_reports import Damage, Report
 from cinderbank.bank.metadata.state import MAX_CATALOG_MANIFEST_BYTES
+from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import PointKey, VolumeId
 from cinderbank.ports.bank import Choice, Described, Unreadable

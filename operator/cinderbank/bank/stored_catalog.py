@@ -1,0 +1,79 @@
+"""Describes backups by their manifests, and finds the newest ones for the catalog of a BackupBank. Writes nothing."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Set
+from datetime import datetime
+from functools import cached_property
+
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog import listing, volume_listing
+from cinderbank.bank.metadata import damage_reports, state
+from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import BackupId, PointKey, VolumeId
+from cinderbank.ports.bank import Choice, Described, Newest, Unreadable
+
+LIST_SECONDS = 30.0
+"""The time limit for listing the bank and reading its damage reports."""
+OF_A_VOLUME = 3
+"""How far a catalog goes back in the backups of a volume to find one that can be read."""
+
+_Ranked = tuple[bool, BackupId, PointKey]
+"""Greater is newer. It begins with False for an id in the future, so that a forged id displaces no other backup."""
+
+
+class StoredCatalog:
+    """Other people write to the bank, so the size of manifests and the time are limited. Listing must end within
+    LIST_SECONDS, else Unavailable (BankTooSlow) is raised."""
+
+    def __init__(self, bank: StoredBank) -> None:
+        self._bank = bank
+
+    @cached_property
+    def _timed(self) -> ObjectStore:
+        return self._bank.within(LIST_SECONDS)
+
+    def newest(self, choice: Choice, passed: Set[PointKey], now: datetime) -> Newest:
+        self._bank.open()
+        heap: list[_Ranked] = []
+        still_there: set[PointKey] = set()
+        of_volumes: dict[tuple[str, VolumeId], list[_Ranked]] = {}
+        count, future = 0, listing.first_id(now + listing.FUTURE)
+        for site in sorted(choice.sites) or state.sites(self._timed):
+            for key in volume_listing.keys(self._timed, site, now, choice.since):
+                if choice.volume_ids and key.volume_id not in choice.volume_ids:
+                    continue
+                if key in passed:
+                    still_there.add(key)
+                    continue
+                count += 1
+                ranked, volume = (key.backup_id < future, key.backup_id, key), (site, key.volume_id)
+                if volume in of_volumes or len(of_volumes) < volume_listing.MOST_VOLUMES:
+                    of_volumes[volume] = sorted([ranked, *of_volumes.get(volume, ())], reverse=True)[:OF_A_VOLUME]
+                heapq.heappush(heap, ranked)
+                if len(heap) > choice.limit:
+                    heapq.heappop(heap)
+        volumes = tuple(tuple(key for *_, key in own) for own in sorted(of_volumes.values(), reverse=True))
+        return Newest(tuple(key for *_, key in sorted(heap, reverse=True)), count, frozenset(still_there), volumes)
+
+    def look(self, key: PointKey, store: ObjectStore | None = None) -> Described | Unreadable | None:
+        """Describe a backup; None when its seal is VOID or it was deleted in the meantime. Reads through `store`, if
+        given, which may limit the time."""
+        self._bank.open()
+        store = self._bank.store if store is None else store
+        try:
+            keys = self._bank.keys
+            if (sealed := state.read_seal(store, *key)) is None or not sealed.is_ok:
+                return None
+            manifest = state.sealed_manifest(store, sealed, keys, state.MAX_CATALOG_MANIFEST_BYTES)
+        except CinderbankError as error:
+            if state.is_of_store(error):
+                raise
+            return Unreadable(error.reason, error.message)
+        is_encrypted = manifest.hash_key is not None
+        return Described(manifest.description, is_encrypted, sealed.seal.locked_until, manifest.fingerprint)
+
+    def damaged(self, among: Set[PointKey]) -> frozenset[PointKey]:
+        return frozenset(key for key in damage_reports.damaged_keys(self._timed, self._bank.site) if key in among)

@@ -1,0 +1,18 @@
+"""Released functions of `bank.catalog` that today's code does not call."""
+
+from collections.abc import Iterator
+from datetime import datetime
+
+from cinderbank.bank.catalog.listing import Filter, begun_at, dated_of_site
+from cinderbank.bank.layout import SealKey
+from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.facts import PointKey
+
+
+def of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[SealKey]:
+    return (key for key, _ in dated_of_site(store, site, wanted))
+
+
+def rank(key: PointKey, limit: datetime) -> tuple[bool, str, str, str]:
+    """Return a unique sort key: greater is newer, but an id with a time of `limit` or later sorts first."""
+    return begun_at(key.backup_id) < limit, key.backup_id, key.site, key.volume_id
