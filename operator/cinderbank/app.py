@@ -22,7 +22,9 @@ from cinderbank.config import Settings, installed_version
 from cinderbank.controllers.bank.check_reconciler import CheckReconciler
 from cinderbank.controllers.bank.copies import CopyReconciler
 from cinderbank.controllers.bank.reconciler import BankReconciler
-from cinderbank.controllers.context.clients import Banks, Clouds, Context, DeviceSettings
+from cinderbank.controllers.context.banks import Banks
+from cinderbank.controllers.context.clients import Context, DeviceSettings
+from cinderbank.controllers.context.clouds import Clouds
 from cinderbank.controllers.context.iam_roles import AllowedRoles
 from cinderbank.controllers.context.orphans import OrphanCleaner
 from cinderbank.controllers.context.restore_index import RestoreIndex

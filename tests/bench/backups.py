@@ -20,7 +20,7 @@ from pathlib import Path
 from prometheus_client.parser import text_string_to_metric_families
 
 from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
-from cinderbank.controllers.context.clients import CLOUDS_YAML
+from cinderbank.controllers.context.clouds import CLOUDS_YAML
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP
 from cinderbank.kube.paths import namespace_path, object_path, secret_path
 from cinderbank.model import API_VERSION

@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
-from cinderbank.controllers.context.clients import CLOUDS_YAML
+from cinderbank.controllers.context.clouds import CLOUDS_YAML
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP
 from cinderbank.kube.paths import collection_path
 from tests.bench.backups import spec, watch

@@ -19,7 +19,8 @@ from cinderbank.app import Operator
 from cinderbank.bank import layout
 from cinderbank.bank.store.interface import Listed
 from cinderbank.config import load_settings
-from cinderbank.controllers.context.clients import Banks, need_secret
+from cinderbank.controllers.context.banks import Banks
+from cinderbank.controllers.context.secrets import need_secret
 from cinderbank.errors import CinderbankError
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE
 from cinderbank.kube.paths import collection_path, crd_path, object_path

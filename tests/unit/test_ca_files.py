@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.controllers.context.clients import AUTHORITIES_BYTES, AUTHORITY_BYTES, authority_file
+from cinderbank.controllers.context.secrets import AUTHORITIES_BYTES, AUTHORITY_BYTES, authority_file
 from cinderbank.errors import InvalidSpec
 
 

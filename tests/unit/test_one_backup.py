@@ -20,7 +20,7 @@ from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
 from cinderbank.app import Operator
 from cinderbank.bank.bank import StoredBank
 from cinderbank.config import Settings
-from cinderbank.controllers.context.clients import CLOUDS_YAML
+from cinderbank.controllers.context.clouds import CLOUDS_YAML
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP
 from cinderbank.kube.paths import object_path, secret_path
 from tests.fakes.kube import FakeKube, Object

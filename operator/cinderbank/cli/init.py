@@ -46,7 +46,8 @@ from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, credentials_tex
 from cinderbank.client.diagnostics.doctor import examine_cloud, examine_objects
 from cinderbank.client.diagnostics.findings import is_out_of_reach
 from cinderbank.client.spec_overrides import merged, with_fields
-from cinderbank.controllers.context.clients import CACERT, CLOUDS_YAML, location_of
+from cinderbank.controllers.context.banks import location_of
+from cinderbank.controllers.context.clouds import CACERT, CLOUDS_YAML
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, secret_path

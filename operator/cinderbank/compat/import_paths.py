@@ -348,6 +348,12 @@ SPLIT: dict[str, tuple[str, ...]] = {
     "controllers.bank": ("controllers.bank.reconciler",),
     "controllers.bank.reconciler": ("controllers.bank.check_reconciler",),
     "controllers.context": ("controllers.context.clients",),
+    "controllers.context.clients": (
+        "controllers.context.clouds",
+        "controllers.context.secrets",
+        "controllers.context.banks",
+        "controllers.context.bandwidth",
+    ),
     "controllers.policy": ("controllers.policy.reconciler",),
     "controllers.policy.objects": ("controllers.policy.backup_presence",),
     "controllers.runs": ("controllers.runs.reconciler",),

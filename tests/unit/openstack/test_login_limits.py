@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from cinderbank.controllers.context import clients
-from cinderbank.controllers.context.clients import Clouds
+from cinderbank.controllers.context import clouds
+from cinderbank.controllers.context.clouds import Clouds
 from cinderbank.errors import AuthRefused
 from cinderbank.kube.client import Secret
 from cinderbank.openstack.rate_limit import RateLimiter
@@ -31,7 +31,7 @@ class House:
         self.versions: dict[str, str] = {}
         self.passwords: dict[str, str] = {}
         usual = LogIns
-        monkeypatch.setattr(clients, "LogIns", lambda size: usual(size, lambda: self.seconds))
+        monkeypatch.setattr(clouds, "LogIns", lambda size: usual(size, lambda: self.seconds))
         self.outcomes: Counter[str] = Counter()
         budget = RateLimiter(10, lambda outcome: self.outcomes.update([outcome]), lambda: self.seconds, self.wait)
         self.clouds = Clouds(self, 64, folder, budget)  # type: ignore[arg-type]
@@ -45,7 +45,7 @@ class House:
         data = {"clouds.yaml": json.dumps(entry).encode()}
         return Secret(namespace, name, f"uid of {namespace}", self.versions.get(namespace, "1"), data)
 
-    def open(self, namespace: str = "team") -> clients.Cloud:
+    def open(self, namespace: str = "team") -> clouds.Cloud:
         return self.clouds.open(namespace, "openstack", "here")
 
     def refused(self, namespace: str = "team") -> AuthRefused:

@@ -26,7 +26,8 @@ from cinderbank.bank.format.records import FORMAT_MAJOR
 from cinderbank.bank.verify.store_check import LONGEST_INTERVAL, OtherWriters
 from cinderbank.controllers.bank.lost_backups import LostBackups
 from cinderbank.controllers.bank.recovery_points import CatalogSync, owner_reference
-from cinderbank.controllers.context.clients import Context, merged, read_cluster_uid, require_enough
+from cinderbank.controllers.context.bandwidth import require_enough
+from cinderbank.controllers.context.clients import Context, merged, read_cluster_uid
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, StoreFull, Unavailable
 from cinderbank.facts import BackupCount, JobAbsent, JobFailed, JobRunning, StoreCapabilities
 from cinderbank.kube.client import KubeApi

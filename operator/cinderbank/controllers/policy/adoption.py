@@ -17,7 +17,8 @@ from cinderbank.backup.server_metadata import Server
 from cinderbank.backup.sets import MOST_MEMBERS, SET_TAG
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.owners import OwnerScan
-from cinderbank.controllers.context.clients import Cloud, Context
+from cinderbank.controllers.context.clients import Context
+from cinderbank.controllers.context.clouds import Cloud
 from cinderbank.controllers.ownership import Ownership
 from cinderbank.controllers.policy.backup_presence import present
 from cinderbank.controllers.policy.objects import PolicyObjects

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeSelector
-from cinderbank.controllers.context.clients import Cloud, Context
+from cinderbank.controllers.context.clients import Context
+from cinderbank.controllers.context.clouds import Cloud
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.status_writer import remove_finalizer

@@ -11,7 +11,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import islice
 
-from cinderbank.controllers.context.clients import Cloud, Context, claims_refusal
+from cinderbank.controllers.context.clients import Context
+from cinderbank.controllers.context.clouds import Cloud, claims_refusal
 from cinderbank.errors import Forbidden, Unsupported
 from cinderbank.facts import DeviceFacts, VolumeFacts, VolumeId
 from cinderbank.kube.jobs import OBJECT

@@ -26,7 +26,10 @@ from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy
 from cinderbank.bank.layout import is_backup_id, is_site, is_uuid
 from cinderbank.controllers.backup_origins import earlier_of, home_of, maker_tags
 from cinderbank.controllers.bank.recovery_points import forget_point
-from cinderbank.controllers.context.clients import Cloud, Context, OpenBank, claims_refusal, sharing_transfers
+from cinderbank.controllers.context.bandwidth import sharing_transfers
+from cinderbank.controllers.context.banks import OpenBank
+from cinderbank.controllers.context.clients import Context
+from cinderbank.controllers.context.clouds import Cloud, claims_refusal
 from cinderbank.controllers.context.orphans import PATIENCE
 from cinderbank.controllers.context.set_index import SetOf
 from cinderbank.controllers.ownership import Ownership, asks_to_adopt

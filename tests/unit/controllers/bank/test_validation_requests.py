@@ -10,7 +10,7 @@ import pytest
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_conditions import BankFound
 from cinderbank.bank.format.chunk import max_object_bytes
-from cinderbank.controllers.context.clients import Banks
+from cinderbank.controllers.context.banks import Banks
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, StoreFull, Unsupported
 from cinderbank.facts import StoreCapabilities
 from cinderbank.kube.client import KubeSecrets

@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.config import SettingsError, load_settings
-from cinderbank.controllers.context.clients import Banks
+from cinderbank.controllers.context.banks import Banks
 from cinderbank.controllers.context.iam_roles import AllowedRoles
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import KubeSecrets

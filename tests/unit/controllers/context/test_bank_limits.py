@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.api.backup_bank import BackupBankSpec, Limits
-from cinderbank.controllers.context.clients import bandwidth_share, require_enough
+from cinderbank.controllers.context.bandwidth import bandwidth_share, require_enough
 from cinderbank.errors import InvalidSpec
 
 MIB = 1 << 20

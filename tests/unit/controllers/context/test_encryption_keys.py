@@ -13,7 +13,7 @@ import pytest
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_status import EncryptionStatus
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.controllers.context.clients import Banks
+from cinderbank.controllers.context.banks import Banks
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import KubeSecrets
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.controllers.context.clients import Cloud, claims_refusal
+from cinderbank.controllers.context.clouds import Cloud, claims_refusal
 from cinderbank.errors import Forbidden
 from cinderbank.facts import VolumeId
 from cinderbank.kube.client import KubeApi, Secret

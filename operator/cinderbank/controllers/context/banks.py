@@ -1,0 +1,285 @@
+"""Opens and validates the bank of a BackupBank with its Secrets, and caches its client."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from cinderbank.api.backup_bank import (
+    ACCESS_KEY_ID,
+    SECRET_ACCESS_KEY,
+    SESSION_TOKEN,
+    BackupBankSpec,
+    PlainBackups,
+    is_read_only,
+)
+from cinderbank.api.bank_conditions import BankFound
+from cinderbank.api.bank_status import EncryptionStatus
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog.listing import SealSizes, count
+from cinderbank.bank.format.crypto import KeyEncryptionKey, parse_kek
+from cinderbank.bank.metadata.keyring import opening
+from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.store.versions import keeps_versions
+from cinderbank.bank.verify.store_check import BankHealth, OtherWriters, naming_missing_rights, read, sign, validate
+from cinderbank.cache import Cache
+from cinderbank.controllers.context.bandwidth import bandwidth_share
+from cinderbank.controllers.context.iam_roles import AllowedRoles
+from cinderbank.controllers.context.secrets import authority_file, need_secret
+from cinderbank.errors import InvalidSpec, StoreFull, naming
+from cinderbank.facts import StoreCapabilities
+from cinderbank.kube.client import KubeSecrets
+from cinderbank.stores.config import BankConfig
+from cinderbank.stores.opening import open_bank
+from cinderbank.stores.s3.put_headers import PutOptions
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
+from cinderbank.stores.s3.store import S3Store
+from cinderbank.stores.s3.web_identity import WebIdentity
+
+MAX_KEYS = 16
+"""Maximum number of entries in the Secret that spec.encryption.keySecretRef names."""
+
+LISTING_SECONDS = 300.0
+SEALS_SECONDS = 20.0
+"""The time limit for reading seals in one check of a bank; the next check continues there."""
+MOST_SEALS = 300_000
+"""The maximum number of seals whose sizes are kept in memory, of all banks together: some 100 MiB."""
+
+
+@dataclass(frozen=True, slots=True)
+class BankAccess:
+    """Location, credentials and keys of a bank. `version` changes when any of its Secrets changes."""
+
+    location: S3Location
+    credentials: S3Credentials | WebIdentity
+    keks: tuple[KeyEncryptionKey, ...]
+    """The keys in the Secret, without those that were removed from the bank."""
+    version: str
+    newest_data_key: str | None = None
+    removed_key_ids: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class OpenBank:
+    bank: StoredBank
+    store: S3Store
+    spec: BackupBankSpec
+    access: BankAccess
+    bank_id: str | None
+    """The bankID in the status. Every later connection must find the same id."""
+
+    def for_job(self, slots: int) -> BankConfig:
+        """What a job needs to connect to this bank. `slots` is the number of transfers that this operator runs at once."""
+        ca_file = self.access.location.ca_file
+        return replace(
+            _config_of(self.spec, self.access, self.bank_id),
+            read_only=self.bank.read_only,
+            authorities=Path(ca_file).read_bytes() if ca_file else None,
+            bandwidth_bytes_per_second=bandwidth_share(self.spec.limits, slots),
+        )
+
+
+class Banks:
+    """Caches one client per BackupBank. A changed spec or Secret gets a new client."""
+
+    def __init__(
+        self,
+        secrets: KubeSecrets,
+        size: int,
+        authorities: Path,
+        open_store: Callable[..., S3Store] | None = None,
+        roles: AllowedRoles | None = None,
+    ) -> None:
+        self._roles = roles or AllowedRoles()
+        self._open_store = open_store or S3Store
+        self._secrets = secrets
+        self._authorities = authorities
+        # Sizes from the seals that were read, so that a validation reads only new ones. Two BackupBanks with the same
+        # key here have the same bank; when they are validated at the same time, some seals are read twice.
+        self._sizes: Cache[tuple[str, str, str], SealSizes] = Cache(size)
+        self._cache: Cache[tuple[str, str, str, str | None], OpenBank] = Cache(size, lambda bank: bank.store.close())
+
+    def open(
+        self, namespace: str, spec: BackupBankSpec, bank_id: str | None, known: EncryptionStatus | None = None
+    ) -> OpenBank:
+        """`bank_id` is the one in the status of the BackupBank; a bucket with another id is refused at the first use.
+        `known` is what that status says about the bank's keys; it overrides what the bucket says.
+
+        Raises InvalidSpec (SecretNotFound, SecretKeyMissing, BankKeyRetired, ...), Unavailable, Forbidden.
+        """
+        access = self._access(namespace, spec, known)
+        key = (namespace, spec.model_dump_json(), access.version, bank_id)
+        return self._cache.get(key, lambda: self._open(spec, access, bank_id))
+
+    def validate(
+        self,
+        namespace: str,
+        spec: BackupBankSpec,
+        bank_id: str | None,
+        writer: str,
+        known: EncryptionStatus | None = None,
+        proven: StoreCapabilities | None = None,
+    ) -> BankFound:
+        """Reads the state of the bank with a new client, so that no cache hides a change.
+
+        `writer` is the id that we sign with. If `proven` is None the store is tested by writing; else
+        it is only read, except for the signature. Raises what `open` and `store_check.validate` raise. A store that is
+        full is no error if the bank already exists.
+        """
+        access = self._access(namespace, spec, known)
+        opened = self._open(spec, access, bank_id)
+        try:
+            health, others, full = self._check_health(opened, writer, proven)
+            bank_id = opened.bank.open().bank_id
+            keys = opening(opened.bank.store, opened.bank.keys, access.newest_data_key)
+            sizes = self._sizes.get((namespace, spec.s3.model_dump_json(), bank_id), SealSizes)
+            seals = opened.bank.within(SEALS_SECONDS)
+            counts = count(opened.bank.store, spec.site, sizes, opened.bank.keys, seals)
+            self._sizes.shrink(lambda each: len(each.known), MOST_SEALS)
+        finally:
+            opened.store.close()
+        return BankFound(
+            bank_id=bank_id,
+            counts=counts.all_sites,
+            site_counts=counts.our_site,
+            capabilities=health.capabilities,
+            problems=(*health.problems, *keys.problems),
+            keys=replace(keys, removed_kek_ids=tuple(sorted({*access.removed_key_ids, *keys.removed_kek_ids}))),
+            others=others,
+            full=full,
+            has_patches=opened.bank.has_patches,
+        )
+
+    def _check_health(
+        self, opened: OpenBank, writer: str, proven: StoreCapabilities | None
+    ) -> tuple[BankHealth, OtherWriters, str | None]:
+        """Returns the health of the bank, who else writes to it, and the store's message if it is full."""
+        bank, spec = opened.bank, opened.spec
+        try:
+            if proven is None:
+                health = validate(bank, spec.chunk_size_mib << 20)
+            else:
+                health = read(bank, proven)
+            if bank.read_only:
+                return health, OtherWriters(), None
+            with naming_missing_rights(bank):
+                spares = proven is not None and (bank.lock is not None or keeps_versions(opened.store))
+                return health, sign(opened.store, spec.site, writer, bank.now() if spares else None), None
+        except StoreFull as error:
+            return read(bank, proven), OtherWriters(), error.message
+
+    def close(self) -> None:
+        self._cache.clear()
+
+    def _open(self, spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> OpenBank:
+        store = self._open_store(access.location, access.credentials, listing_seconds=LISTING_SECONDS)
+        return OpenBank(open_bank(_config_of(spec, access, bank_id), store), store, spec, access, bank_id)
+
+    def _credentials(self, namespace: str, spec: BackupBankSpec) -> tuple[S3Credentials | WebIdentity, str]:
+        if spec.s3.web_identity is not None:
+            return self._roles.identity(namespace, spec.s3.web_identity), ""
+        assert spec.s3.credentials_secret_ref is not None
+        name = spec.s3.credentials_secret_ref.name
+        secret = need_secret(self._secrets, namespace, name)
+        for key in (ACCESS_KEY_ID, SECRET_ACCESS_KEY):
+            if not secret.data.get(key, b"").strip():
+                found = "an empty key" if key in secret.data else "no key"
+                raise InvalidSpec(
+                    f"Secret {namespace}/{name} has {found} {key}; it needs {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}",
+                    reason="SecretKeyMissing",
+                )
+        # a Secret that was edited by hand often ends with a line feed
+        access_key, secret_key, token = (
+            secret.data.get(key, b"").decode(errors="replace").strip()
+            for key in (ACCESS_KEY_ID, SECRET_ACCESS_KEY, SESSION_TOKEN)
+        )
+        source = f"{secret}, {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}"
+        if token:
+            source += f" with {SESSION_TOKEN}, which expire unless something renews the Secret"
+        return S3Credentials(access_key, secret_key, token or None, source), f"{secret.uid} {secret.resource_version}"
+
+    def _access(self, namespace: str, spec: BackupBankSpec, known: EncryptionStatus | None) -> BankAccess:
+        credentials, credentials_version = self._credentials(namespace, spec)
+        ca_file, ca_version = self._authority(namespace, spec)
+        location = location_of(spec, ca_file)
+        keks, keys_version = self._keys(namespace, spec)
+        known = known if spec.at is None else None  # `at` may have been moved back since
+        newest = None if known is None else known.newest_data_key_id
+        removed = () if known is None else tuple(known.removed_key_ids)
+        left = tuple(kek for kek in keks if kek.id not in removed)
+        if spec.encryption is not None and not left:
+            # It must not be opened as a bank without keys: that would accept plain backups.
+            raise InvalidSpec(
+                f"all keys in Secret {namespace}/{spec.encryption.key_secret_ref.name} were removed from the bank"
+                f" ({', '.join(removed[:8])}), and a removed key is never accepted again; add one that opens the"
+                " bank: `cinderbank bank key ls` lists them",
+                reason="BankKeyRetired",
+            )
+        version = f"{credentials_version} {ca_version} {keys_version} {newest} {removed}"
+        return BankAccess(location, credentials, left, version, newest, removed)
+
+    def _keys(self, namespace: str, spec: BackupBankSpec) -> tuple[tuple[KeyEncryptionKey, ...], str]:
+        if spec.encryption is None:
+            return (), ""
+        name = spec.encryption.key_secret_ref.name
+        secret = need_secret(self._secrets, namespace, name)
+        if not 1 <= len(secret.data) <= MAX_KEYS:
+            raise InvalidSpec(
+                f"Secret {namespace}/{name} (spec.encryption.keySecretRef) has {len(secret.data)}"
+                f" entries; it needs 1 to {MAX_KEYS}, each a key from `cinderbank bank key generate`",
+                reason="SecretKeyMissing",
+            )
+        keks = tuple(
+            parse_kek(content, f"entry {entry} of Secret {namespace}/{name}")
+            for entry, content in sorted(secret.data.items())
+        )
+        return keks, f"{secret.uid} {secret.resource_version}"
+
+    def _authority(self, namespace: str, spec: BackupBankSpec) -> tuple[str | None, str]:
+        reference = spec.s3.ca_secret_ref
+        if reference is None:
+            return None, ""
+        secret = need_secret(self._secrets, namespace, reference.name)
+        content = secret.data.get(reference.key)
+        if not content:
+            raise InvalidSpec(
+                f"Secret {namespace}/{reference.name} has no key {reference.key} (spec.s3.caSecretRef)",
+                reason="SecretKeyMissing",
+            )
+        with naming(f"{secret}, {reference.key}"):
+            path = authority_file(self._authorities, content)
+        return str(path), f"{secret.uid} {secret.resource_version}"
+
+
+def location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
+    sse = spec.s3.server_side_encryption
+    return S3Location(
+        endpoint_url=spec.s3.endpoint,
+        bucket=spec.s3.bucket,
+        prefix=spec.s3.prefix or "",
+        region=spec.s3.region or "",
+        addressing=spec.s3.addressing.value.lower(),
+        ca_file=ca_file,
+        insecure_skip_tls_verify=spec.s3.insecure_skip_verify,
+        writing=PutOptions(*((sse.algorithm, sse.key_id or "") if sse else ("", "")), spec.s3.storage_class or ""),
+    )
+
+
+def _config_of(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> BankConfig:
+    return BankConfig(
+        access.location,
+        access.credentials,
+        spec.site,
+        read_only=is_read_only(spec),
+        bank_id=bank_id,
+        chunk_bytes=spec.chunk_size_mib << 20,
+        keks=access.keks,
+        newest_data_key=access.newest_data_key,
+        accepts_plain=spec.encryption is not None and spec.encryption.plain_backups is PlainBackups.READABLE,
+        concurrent_transfers=spec.limits.concurrent_transfers,
+        patches=spec.patches,
+        concurrent_requests=spec.limits.concurrent_requests,
+        lock=Lock(spec.lock.mode, spec.lock.days) if spec.lock else None,
+        at=spec.at,
+    )

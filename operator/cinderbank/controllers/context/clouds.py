@@ -1,0 +1,142 @@
+"""Connects to the OpenStack cloud that a Secret describes, and caches its clients."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from cinderbank.cache import Cache
+from cinderbank.controllers.context.secrets import authority_file, need_secret
+from cinderbank.errors import InvalidSpec, naming
+from cinderbank.jobs.job import JobCloud
+from cinderbank.kube.client import KubeSecrets, Secret
+from cinderbank.openstack.cinder import OpenStackCinder
+from cinderbank.openstack.compat import OpenStackGroups
+from cinderbank.openstack.glance import OpenStackGlance
+from cinderbank.openstack.key_manager import OpenStackKeyManager
+from cinderbank.openstack.nova import OpenStackNova
+from cinderbank.openstack.rate_limit import ProjectLists, RateLimiter
+from cinderbank.openstack.session import TOKEN_TYPES, Connection, LogIns, connect, parse_cloud, whereabouts
+
+log = logging.getLogger(__name__)
+
+CLOUDS_YAML = "clouds.yaml"
+CACERT = "cacert"
+
+
+@dataclass(frozen=True, slots=True)
+class Cloud:
+    """Clients for one project of one OpenStack cloud, and the Secret with its credentials."""
+
+    connection: Connection
+    cinder: OpenStackCinder
+    glance: OpenStackGlance
+    key_manager: OpenStackKeyManager
+    name: str
+    secret: Secret
+    auth_url: str
+    project: str
+    """Id of the project, region, and URL of Keystone."""
+    has_endpoint_overrides: bool
+    """True if clouds.yaml overrides the endpoint of a service, so that the catalogue of Keystone is not used."""
+    origin: str
+    """Everything that decides which project of which cloud answers, and how its certificate is checked. Only Secrets that
+    agree in all of it share lists, so that none can read or forge those of another project."""
+    whereabouts: str = ""
+    """Cloud, project and region, for people."""
+
+    @property
+    def nova(self) -> OpenStackNova:
+        return OpenStackNova(self.connection)
+
+    @property
+    def groups(self) -> OpenStackGroups:
+        return OpenStackGroups(self.connection)
+
+    def for_job(self) -> JobCloud:
+        data = self.secret.data
+        return JobCloud(self.name, data[CLOUDS_YAML], data.get(CACERT), str(self.secret))
+
+
+class Clouds:
+    """Caches one set of clients per cloud. A changed Secret gets new clients."""
+
+    def __init__(self, secrets: KubeSecrets, size: int, authorities: Path, budget: RateLimiter) -> None:
+        self._secrets = secrets
+        self._authorities = authorities
+        self._budget = budget
+        self._lists: Cache[str, ProjectLists] = Cache(size)
+        self._cache: Cache[tuple[str, str, str, str], Cloud] = Cache(size, lambda cloud: cloud.connection.close())
+        self._log_ins = LogIns(size)
+
+    def open(self, namespace: str, secret_name: str, cloud_name: str) -> Cloud:
+        """Raises InvalidSpec (SecretNotFound, SecretKeyMissing, ...), AuthRefused, Unavailable, Forbidden."""
+        secret = need_secret(self._secrets, namespace, secret_name)
+        if CLOUDS_YAML not in secret.data:
+            raise InvalidSpec(
+                f"Secret {namespace}/{secret_name} has no key {CLOUDS_YAML}; put the file there under that key."
+                f" Its keys are: {', '.join(sorted(secret.data)[:20]) or 'none'}",
+                reason="SecretKeyMissing",
+            )
+        key = (namespace, secret.uid, secret.resource_version, cloud_name)
+        cacert: Path | None = None
+        if CACERT in secret.data:
+            with naming(f"{secret}, {CACERT}"):
+                cacert = authority_file(self._authorities, secret.data[CACERT])
+        with naming(str(secret)):
+            return self._cache.get(key, lambda: self._connect(secret, cloud_name, cacert))
+
+    def projects(self) -> dict[str, tuple[OpenStackCinder, OpenStackGlance]]:
+        """Returns the clients of each project that is open."""
+        return {cloud.project: (cloud.cinder, cloud.glance) for cloud in self._cache.values()}
+
+    def close(self) -> None:
+        self._cache.clear()
+
+    def _connect(self, secret: Secret, cloud_name: str, cacert: Path | None) -> Cloud:
+        entry = parse_cloud(secret.data[CLOUDS_YAML], cloud_name)
+        if entry.auth_type in TOKEN_TYPES:
+            log.warning("%s: auth_type token is deprecated, as a token expires; use an application credential", secret)
+        connection = connect(
+            entry,
+            cacert=cacert,
+            watch=lambda plugin: self._log_ins.watch(plugin, entry, str(secret), secret.uid, secret.resource_version),
+            paced=partial(self._budget.send, secret.namespace),
+        )
+        project_id = connection.session.get_project_id()
+        where = entry.model_dump(exclude={"name", "auth", "auth_type"})
+        origin = repr((project_id, connection.session.verify, where))
+        lists = self._lists.get(origin, lambda: ProjectLists(self._budget.count))
+        cinder, glance = OpenStackCinder(connection, lists), OpenStackGlance(connection, lists=lists)
+        return Cloud(
+            connection, cinder, glance, OpenStackKeyManager(connection),
+            cloud_name, secret, entry.auth_url,
+            f"{project_id} {entry.region_name or ''} {entry.auth_url}"[:1024],
+            has_endpoint_overrides=bool(entry.endpoint_overrides), origin=origin, whereabouts=whereabouts(connection),
+        )  # fmt: skip
+
+
+def claims_refusal(cloud: Cloud, trusted_auth_urls: Collection[str]) -> str | None:
+    """Returns why volumes of this cloud must not become PersistentVolumes; None if they may.
+
+    The cluster's Cinder CSI driver uses its own credentials to work on a PersistentVolume's volume. Anyone who can
+    write the Secret could name a cloud of their own that returns ids of other people's volumes. So an administrator
+    lists the Keystone URLs that the driver uses, and the catalogue of that Keystone says where Cinder is.
+    """
+    trusted = {url.rstrip("/") for url in trusted_auth_urls}
+    where = f"{cloud.secret}, cloud {cloud.name!r}"
+    if cloud.auth_url.rstrip("/") not in trusted:
+        return (
+            f"{where}: auth_url {cloud.auth_url} is not in the operator's CINDERBANK_CSI_AUTH_URLS, so "
+            "its volumes must not become PersistentVolumes; if the Cinder CSI driver of this cluster uses "
+            "that cloud, an administrator can add the URL to the chart's value settings.CINDERBANK_CSI_AUTH_URLS"
+        )
+    if cloud.has_endpoint_overrides:
+        return (
+            f"{where}: it overrides an endpoint of the catalogue, so its volumes must not become "
+            "PersistentVolumes; remove the ..._endpoint_override"
+        )
+    return None
