@@ -189,7 +189,7 @@ def _bank_ids(store: ObjectStore) -> Counter[str]:
     if found:
         return found
     prefixes = [layout.backups_prefix(site) for site in state.sites(store)]
-    rows = (row.key for prefix in redundancy.both(*prefixes) for row in store.list_keys(prefix))
+    rows = (row.key for row in redundancy.list_both(store, *prefixes))
     for place in islice((key for key in rows if key.endswith("/manifest")), MAX_READ_MANIFESTS):
         with suppress(DataCorrupt, Unsupported):
             body = store.get(place, MAX_MANIFEST_BYTES)

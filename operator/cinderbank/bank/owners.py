@@ -160,8 +160,7 @@ def made_since(bank: StoredBank, volume_id: VolumeId, since: datetime) -> Iterab
     bank.open()
     store, prefix = bank.within(SLICE_SECONDS), layout.backups_prefix(bank.site, volume_id)
     first = listing.first_id(since - timedelta(minutes=1))
-    ids = (row.key.removeprefix(prefix).rstrip("/") for row in store.list_keys(prefix, "/", prefix + first))
-    for backup_id in islice(map(BackupId, filter(layout.is_backup_id, ids)), MOST_FOLLOWING):
+    for backup_id in islice(state.sessions_below(store, prefix, first), MOST_FOLLOWING):
         made = _read(bank, store, SealKey(bank.site, backup_id, volume_id))
         if made is not None and not state.has_tomb(store, bank.site, backup_id):
             yield made

@@ -96,8 +96,8 @@ def dated_of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[tup
 
 
 def list_seals(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[SealKey | None, datetime | None]]:
-    """Yield each seal of a site whose id sorts after `after`, with the time when the store received it. The key is None
-    for a foreign object."""
+    """Yield each seal of a site that has a copy left and whose id sorts after `after`, with the time when the store
+    received it. The key is None for a foreign object."""
     prefix = layout.folder(site, "seals")
     # "/" sorts after the "." that follows a complete id, and before the next digit of an incomplete one.
     rows = both_copies(store, prefix, after and f"{prefix}{after}/")
@@ -106,8 +106,7 @@ def list_seals(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple
 
 
 def both_copies(store: ObjectStore, prefix: str, start: str) -> Iterator[Listed]:
-    """Yield both copies of the seals in the order of their ids: a backup is listed as long as one copy of its seal
-    exists."""
+    """Yield both copies of the objects below a prefix, in the order of the keys of their first copies."""
     after = layout.second(start) if start else ""
     return heapq.merge(
         store.list_keys(prefix, start_after=start),

@@ -233,5 +233,4 @@ def _seconds(moment: datetime | None) -> float:
 
 def running(store: ObjectStore, site: str) -> frozenset[BackupId]:
     """The sessions that have an intent."""
-    names = (layout.parse_intent(row.key) or "" for row in store.list_keys(layout.folder(site, "intents")))
-    return frozenset(BackupId(name) for name in names if layout.is_backup_id(name))
+    return frozenset(BackupId(name) for name, _ in state.intents(store, site) if layout.is_backup_id(name))

@@ -205,16 +205,10 @@ def choose_base(store: ObjectStore, site: str, volume_id: VolumeId) -> tuple[Bas
     Sends one LIST of the volume's own backups, then three small reads for each backup that is tried.
     """
     prefix = layout.backups_prefix(site, volume_id)
-    rows = store.list_keys(prefix, delimiter="/")
-    names = (row.key.removeprefix(prefix).removesuffix("/") for row in rows if row.is_prefix)
-    for backup_id in sorted(filter(layout.is_backup_id, names), reverse=True)[:CANDIDATES]:
-        key = SealKey(site, BackupId(backup_id), volume_id)
+    for backup_id in sorted(state.sessions_below(store, prefix), reverse=True)[:CANDIDATES]:
+        key = SealKey(site, backup_id, volume_id)
         with suppress(*UNREADABLE):
-            if (
-                state.is_sealed_ok(store, key)
-                and not state.has_tomb(store, *key.session)
-                and state.has_manifest(store, key)
-            ):
+            if state.committed(store, *key) and state.has_manifest(store, key):
                 return (BaseRef(*key),)
     return ()
 

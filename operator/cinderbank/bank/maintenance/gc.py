@@ -273,15 +273,8 @@ class GarbageCollector:
         ended: set[SessionRef] = set()
         stale: list[str] = []
         for site in state.sites(self._store):
-            beats = {
-                session: row
-                for row in self._store.list_keys(layout.folder(site, "beats"))
-                if (session := layout.parse_intent(row.key)) is not None
-            }
-            for row in self._store.list_keys(layout.folder(site, "intents")):
-                session = layout.parse_intent(row.key)
-                if session is None:
-                    continue
+            beats = dict(state.intents(self._store, site, "beats"))
+            for session, row in state.intents(self._store, site):
                 last = beats.pop(session, row).last_modified
                 if not (self._is_dead(row.last_modified) and self._is_dead(last)):
                     continue

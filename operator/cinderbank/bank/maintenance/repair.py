@@ -13,7 +13,6 @@ Idempotent, and safe while backups, restores, deletions and collections run at a
 
 from __future__ import annotations
 
-import heapq
 import logging
 from collections.abc import Callable, Iterator, Mapping, Set
 from contextlib import closing, suppress
@@ -26,6 +25,7 @@ from itertools import groupby
 import numpy as np
 
 from cinderbank.bank import layout
+from cinderbank.bank.catalog.listing import both_copies
 from cinderbank.bank.compat import SingleCopies
 from cinderbank.bank.data.commit import claim_of, seal_of
 from cinderbank.bank.data.reader import BackupReader
@@ -175,9 +175,7 @@ class CopiesCompared:
     def _odd(self, prefix: str) -> Iterator[tuple[str, Sizes]]:
         """Yield the objects below a prefix whose copies must be compared, in order, with the sizes of both. Memory: a
         page of each listing."""
-        listings = (self._store.list_keys(place) for place in redundancy.both(prefix))
-        merged = heapq.merge(*listings, key=lambda row: layout.first(row.key))
-        for name, rows in groupby(merged, key=lambda row: layout.first(row.key)):
+        for name, rows in groupby(both_copies(self._store, prefix, ""), key=lambda row: layout.first(row.key)):
             copies = list(rows)
             found = {row.key == name: row.size_bytes for row in copies}
             sizes = found.get(True), found.get(False)
@@ -463,10 +461,9 @@ class Repair:
     def _alive(self) -> Iterator[tuple[str, str]]:
         """Yield sessions and readers with a recent heartbeat, or with one of unknown age."""
         for site in state.sites(self._store):
-            for prefix in (layout.folder(site, "intents"), layout.folder(site, "beats")):
-                for row in self._store.list_keys(prefix):
-                    session, at = layout.parse_intent(row.key), row.last_modified
-                    if session is not None and (not is_older(at, DEAD_AFTER, self._now)):
+            for kind in ("intents", "beats"):
+                for session, row in state.intents(self._store, site, kind):
+                    if not is_older(row.last_modified, DEAD_AFTER, self._now):
                         yield site, session
 
     def _read_tombs(self, volumes: Mapping[Volume, set[BackupId]]) -> Iterator[Defect]:

@@ -135,8 +135,7 @@ def _intents(store: ObjectStore, site: str) -> Iterator[tuple[str, Intent | None
             return [(session, None)]
         return [] if intent is None else [(session, intent)]
 
-    sessions = (layout.parse_intent(row.key) for row in store.list_keys(layout.folder(site, "intents")))
-    return chain.from_iterable(for_each(read, filter(None, sessions)))
+    return chain.from_iterable(for_each(read, (session for session, _ in state.intents(store, site))))
 
 
 Volume = tuple[str, VolumeId]
@@ -287,12 +286,11 @@ def of_volume(store: ObjectStore, volume: Volume) -> Inventory:
 
 
 def _list_backup_objects(store: ObjectStore, prefix: str, found: Inventory) -> None:
-    for place in redundancy.both(prefix):
-        for row in store.list_keys(place):
-            known = layout.parse_backup_object(layout.first(row.key))
-            if known is None:
-                continue
-            found.sessions.add(known.backup.session)
-            parts = found.parts.setdefault(known.backup, [])
-            if known.part is not None and known.part not in parts:
-                parts.append(known.part)
+    for row in redundancy.list_both(store, prefix):
+        known = layout.parse_backup_object(layout.first(row.key))
+        if known is None:
+            continue
+        found.sessions.add(known.backup.session)
+        parts = found.parts.setdefault(known.backup, [])
+        if known.part is not None and known.part not in parts:
+            parts.append(known.part)

@@ -354,6 +354,13 @@ def tombs(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[Back
             yield session, row.last_modified
 
 
+def intents(store: ObjectStore, site: str, kind: str = "intents") -> Iterator[tuple[str, Listed]]:
+    """Yield the sessions and readers of a site that have an intent, or with "beats" a heartbeat, and that object."""
+    for row in store.list_keys(layout.folder(site, kind)):
+        if (session := layout.parse_intent(row.key)) is not None:
+            yield session, row
+
+
 def attempts(store: ObjectStore, prefix: str) -> set[int]:
     """Return the attempts that have objects below this prefix of a session. Raises Unavailable for an endless
     listing."""
@@ -398,13 +405,16 @@ def session_chunks(
 def sessions_of_volume(store: ObjectStore, site: str, volume_id: VolumeId) -> set[BackupId]:
     """Return the sessions of a volume that have a manifest or an index part, in either copy. Sends two LISTs for 1000
     sessions."""
-    found = set()
-    for place in redundancy.both(layout.backups_prefix(site, volume_id)):
-        for row in store.list_keys(place, delimiter="/"):
-            name = row.key.removeprefix(place).removesuffix("/")
-            if row.is_prefix and layout.is_backup_id(name):
-                found.add(BackupId(name))
-    return found
+    places = redundancy.both(layout.backups_prefix(site, volume_id))
+    return {session for place in places for session in sessions_below(store, place)}
+
+
+def sessions_below(store: ObjectStore, prefix: str, after: str = "") -> Iterator[BackupId]:
+    """Yield the sessions below one copy of a volume's prefix, from the id `after` on."""
+    for row in store.list_keys(prefix, delimiter="/", start_after=after and prefix + after):
+        name = row.key.removeprefix(prefix).removesuffix("/")
+        if row.is_prefix and layout.is_backup_id(name):
+            yield BackupId(name)
 
 
 def find_volume(store: ObjectStore, site: str, backup_id: str) -> VolumeId | None:

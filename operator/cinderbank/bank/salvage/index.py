@@ -48,10 +48,8 @@ class IndexSalvage:
         prefix = layout.index_prefix(left.site, left.backup_id, left.volume_id)
         found = {
             (attempt_and_number, name)
-            for place in redundancy.both(prefix)
-            for row in store.list_keys(place)
-            if (name := layout.first(row.key))
-            and (attempt_and_number := layout.parse_session_object(prefix, name)) is not None
+            for name in (layout.first(row.key) for row in redundancy.list_both(store, prefix))
+            if (attempt_and_number := layout.parse_session_object(prefix, name)) is not None
         }
         for (_, number), name in sorted(found, reverse=True):
             self._parts.setdefault(number, []).append(name)

@@ -45,10 +45,9 @@ def find_traces(store: ObjectStore, site: str, backup_id: BackupId) -> FoundSess
 
 
 def _told(store: ObjectStore, site: str, backup_id: BackupId) -> Iterator[tuple[str, VolumeId | None]]:
-    for place in redundancy.both(layout.seal_prefix(site, backup_id)):
-        for row in store.list_keys(place):
-            if (key := layout.parse_seal(layout.first(row.key))) is not None:
-                yield "a seal", key.volume_id
+    for row in redundancy.list_both(store, layout.seal_prefix(site, backup_id)):
+        if (key := layout.parse_seal(layout.first(row.key))) is not None:
+            yield "a seal", key.volume_id
     for name, volume_id in state.backup_objects(store, site, backup_id):
         yield "a manifest" if name.endswith("/manifest") else "an index", volume_id
     for word, read in (("tomb", state.read_tomb), ("intent", state.read_intent)):
@@ -114,24 +113,23 @@ def volume_by_borrowers(store: ObjectStore, left: FoundSession, keys: Keyring | 
     wanted = SessionRef(left.site, left.backup_id)
     seen: set[SealKey] = set()
     unsure: tuple[BackupId, str] | None = None
-    for place in redundancy.both(layout.backups_prefix(left.site)):
-        for row in store.list_keys(place):
-            known = layout.parse_backup_object(layout.first(row.key))
-            if known is None or known.backup in seen:
-                continue
-            key = known.backup
-            seen.add(key)
-            if key.backup_id == left.backup_id:
-                continue
-            why = "its manifest is lost"
-            try:
-                read = state.read_manifest(store, *key, keys)
-                if read is not None and wanted in read[0].sessions:
-                    return key.volume_id
-            except (DataCorrupt, InvalidSpec, Unsupported) as error:
-                read, why = None, error.message
-            if read is None:
-                unsure = unsure or (key.backup_id, why)
+    for row in redundancy.list_both(store, layout.backups_prefix(left.site)):
+        known = layout.parse_backup_object(layout.first(row.key))
+        if known is None or known.backup in seen:
+            continue
+        key = known.backup
+        seen.add(key)
+        if key.backup_id == left.backup_id:
+            continue
+        why = "its manifest is lost"
+        try:
+            read = state.read_manifest(store, *key, keys)
+            if read is not None and wanted in read[0].sessions:
+                return key.volume_id
+        except (DataCorrupt, InvalidSpec, Unsupported) as error:
+            read, why = None, error.message
+        if read is None:
+            unsure = unsure or (key.backup_id, why)
     for row in store.list_keys(layout.folder(left.site, "seals")) if unsure is None else ():
         seal = layout.parse_seal(row.key)
         if (

@@ -11,7 +11,7 @@ from itertools import islice
 from typing import TypeVar
 
 from cinderbank.bank import layout
-from cinderbank.bank.store.interface import BATCH_KEYS, ObjectStore
+from cinderbank.bank.store.interface import BATCH_KEYS, Listed, ObjectStore
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Unsupported
 
 T = TypeVar("T")
@@ -89,9 +89,14 @@ def both(*keys: str) -> Iterator[str]:
         yield layout.second(key)
 
 
+def list_both(store: ObjectStore, *prefixes: str) -> Iterator[Listed]:
+    """List the first copies below each prefix, and then the second ones."""
+    return (row for place in both(*prefixes) for row in store.list_keys(place))
+
+
 def names(store: ObjectStore, prefix: str) -> set[str]:
     """Return the key (of the first copy) of each object below a prefix of which at least one copy exists."""
-    return {layout.first(row.key) for place in both(prefix) for row in store.list_keys(place)}
+    return {layout.first(row.key) for row in list_both(store, prefix)}
 
 
 def delete(store: ObjectStore, keys: Iterable[str]) -> list[str]:

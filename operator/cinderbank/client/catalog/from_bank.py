@@ -78,7 +78,7 @@ def row_of(bank: StoredBank, key: PointKey, fault: str = "") -> Listed | None:
     """None if the backup was never committed, or was deleted in the meantime."""
     seen = StoredCatalog(bank).look(key)
     if not isinstance(seen, Described):
-        return seen and Listed(Point(key, begun_at(key.backup_id), unreadable=seen))
+        return None if seen is None else Listed(Point(key, begun_at(key.backup_id), unreadable=seen))
     point = Point.of(seen.about, fault, seen.fingerprint)
     return Listed(point, Server.from_text(seen.about.server), seen.about.bootable)
 
