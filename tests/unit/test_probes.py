@@ -7,8 +7,8 @@ import urllib.request
 
 import pytest
 
-from cinderbank.app import ProbeServer
 from cinderbank.config import Settings
+from cinderbank.probes import ProbeServer
 
 V4, V6 = "127.0.0.1", "[::1]"
 

@@ -313,6 +313,7 @@ the modules that a script can use: errors, resources, clients and the bank's for
 
 SPLIT: dict[str, tuple[str, ...]] = {
     "api.backup_bank": ("api.bank_status", "api.bank_conditions"),
+    "app": ("probes",),
     "backup.encryption": ("backup.size",),
     "backup.rules": ("compat.transport_choice",),
     "backup.set_rules": ("backup.freeze_hooks",),
