@@ -12,6 +12,7 @@ from cinderbank.backup.rules import next_step, with_updated_memory
 from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
 from cinderbank.backup.source import of_claim, of_volume
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, EncryptedVolumes
+from cinderbank.backup.transport.registry import TRANSPORTS
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import (
     BackupId,
@@ -34,8 +35,8 @@ from cinderbank.runs.retry import messages_about
 from cinderbank.runs.rules import USELESS_SNAPSHOT, first_usable, still_there
 from cinderbank.runs.state import Memory, Phase, Temporary, known
 from cinderbank.runs.steps import TickContext
-from cinderbank.runs.transport.device import device_temporaries, may_have_image, with_check, with_device
-from cinderbank.runs.transport.glance import failed_uploads
+from cinderbank.runs.transport.device import device_temporaries, with_check, with_device
+from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
 
 def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
@@ -105,8 +106,9 @@ def _with_resources(
     seen = _with_bank(seen, context, backup_id, tolerant=cleaning)
     if cleaning:
         return seen
-    if memory.transport is None:
-        seen = _with_transports(seen, context)
+    if memory.transport is None and memory.source is not None and seen.bank is not None and seen.bank.intent:
+        for transport in TRANSPORTS:
+            seen = transport.observe(seen, context)
     no_snapshot = first_usable(seen.snapshots, USELESS_SNAPSHOT) is None
     if memory.source is None or (memory.snapshot_taken_at is None and no_snapshot):
         seen = _with_source(seen, context)
@@ -183,19 +185,6 @@ def _with_claim(seen: BackupObserved, context: TickContext, name: str) -> Backup
     if volume is None or source_problem(name, found, volume) is not None:
         return seen
     return replace(seen, source=context.cinder.find_volume(VolumeId(volume.volume_handle)))
-
-
-def _with_transports(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    """Adds what the transport depends on, once the session exists: a device, or else the volume's last backup."""
-    source = seen.memory.source
-    if source is None or seen.bank is None or not seen.bank.intent:
-        return seen
-    if source.encrypted and seen.request.encrypted_volumes is EncryptedVolumes.ESCROW_KEY:
-        return seen
-    seen = with_check(seen, context, source.availability_zone, is_needed=source.encrypted)
-    if seen.can_attach or source.encrypted or not seen.request.transport.allows_any_format:
-        return seen
-    return replace(seen, previous=context.bank.previous(known(seen.memory.site), source.id))
 
 
 def _with_bank(seen: BackupObserved, context: TickContext, backup_id: BackupId, *, tolerant: bool) -> BackupObserved:

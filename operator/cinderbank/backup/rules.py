@@ -18,14 +18,14 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
 | source | no source volume is pinned yet | BackOff, Conclude(Failed), AddFinalizer, Wait (hooks and a busy volume), PinSource |
 | guarded | someone removed our finalizer | AddFinalizer |
-| queued | nothing is created yet, and other backups come first (`Turns` in kube/work_queue.py) | BackOff |
-| quota | the quota has no room for the backup, or for its temporary volume | see room.py |
+| queued | nothing is created yet, and other backups come first (`RunQueue` in kube/work_queue.py) | BackOff |
+| quota | the quota has no room for the backup, or for its temporary volume | see quota.py |
 | session | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | transport | no transport is chosen yet | ChooseTransport |
 | sealing | the manifest exists and no transfer runs | Seal, or Conclude(Failed) if the manifest is not ours |
-| leaving_glance | version 0.3.0 chose Glance although a device was possible | see former_shortcut.py |
+| leaving_glance | version 0.3.0 chose Glance although a device was possible | see compat.py |
 | transfer | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, GiveUpDevice, Conclude(Failed) |
-| image_stage | otherwise | the stages image or device, volume and snapshot, from the last one back |
+| prepare | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/ and snapshot.py |
 
 Clean-up deletes the transfer, the device, and the images, volumes and snapshots with our tag. Then it waits until no unanswered request can
 take effect any more. If nothing was committed, it also deletes the session in the bank.
@@ -37,50 +37,33 @@ from dataclasses import replace
 
 from cinderbank.backup.adoption import adopting
 from cinderbank.backup.compat import leaving_glance
-from cinderbank.backup.encryption import key_first, own_image_ids, refuse_source, refuse_upload, require_device
+from cinderbank.backup.encryption import key_first, own_image_ids, refuse_source
 from cinderbank.backup.quota import quota_step
-from cinderbank.backup.set_rules import busy_reason, set_step
+from cinderbank.backup.set_rules import set_step
 from cinderbank.backup.size import with_disk_size
+from cinderbank.backup.snapshot import READY_VOLUME, clone_snapshot, is_busy, source_not_found, wait_while_busy
 from cinderbank.backup.steps import (
     BackupMemory,
     BackupObserved,
-    CreateSnapshot,
-    CreateVolume,
     DeleteFromBank,
     DeletionPolicy,
     DiscardSession,
-    EncryptedVolumes,
     Incremental,
     OpenSession,
     PinSource,
     Seal,
-    StartTransfer,
 )
-from cinderbank.errors import (
-    CinderbankError,
-    DataCorrupt,
-    Forbidden,
-    InvalidSpec,
-    ResourceFailed,
-    Retryable,
-    SourceGone,
-)
-from cinderbank.facts import BANK_GONE, GIB, Device, ImageFacts, JobRunning, TransferSucceeded, VolumeFacts
+from cinderbank.backup.transport.registry import TRANSPORTS, choose_transport
+from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, Retryable, SourceGone
+from cinderbank.facts import BANK_GONE, GIB, JobRunning, TransferSucceeded, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of, is_hopeless
-from cinderbank.runs.image_format import ENCRYPTED_AS_RAW, for_backup
 from cinderbank.runs.properties import not_backed_up
 from cinderbank.runs.pvc.interface import source_problem
-from cinderbank.runs.retry import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
+from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import (
     HELD,
     HELD_BEAT_SECONDS,
-    USELESS_SNAPSHOT,
-    USELESS_VOLUME,
-    age_seconds,
-    before_fresh_try,
-    counted,
-    delete_images,
     delete_volumes,
     deleting_seconds,
     end_transfer,
@@ -92,38 +75,14 @@ from cinderbank.runs.rules import (
     paced,
     queued,
     released,
-    remove_failed,
-    settling,
     transfer_step,
     untouched,
     wait_until_settled,
 )
-from cinderbank.runs.state import Outcome, Phase, Transport, TransportChoice, known
-from cinderbank.runs.steps import (
-    AddFinalizer,
-    BackOff,
-    ChooseTransport,
-    Conclude,
-    DeleteSnapshot,
-    DeleteVolume,
-    FallBack,
-    Finish,
-    Step,
-    Wait,
-)
-from cinderbank.runs.transport.device import clean_device, device_choice, device_kept, device_of, not_attached
-from cinderbank.runs.transport.glance import (
-    Upload,
-    UploadToImage,
-    finished_image,
-    not_readable,
-    not_the_volume,
-    timed_out,
-    upload_stage,
-)
-
-READY_VOLUME = frozenset({"available", "in-use"})
-"""Cinder takes snapshots of volumes with these statuses."""
+from cinderbank.runs.state import Outcome, Phase
+from cinderbank.runs.steps import AddFinalizer, BackOff, ChooseTransport, Conclude, DeleteSnapshot, Finish, Step, Wait
+from cinderbank.runs.transport.device import device_kept
+from cinderbank.runs.transport.interface import chosen, clean_up_abandoned
 
 DELETABLE_SNAPSHOT = frozenset({"available", "error", "error_deleting"})
 NAMED_AT_MOST = 5
@@ -234,7 +193,7 @@ def read_only(o: BackupObserved) -> Step | None:
 
 
 def in_set(o: BackupObserved) -> Step | None:
-    return None if o.set is None else set_step(o, _snapshot_to_copy)
+    return None if o.set is None else set_step(o, clone_snapshot)
 
 
 def committed(o: BackupObserved) -> Step | None:
@@ -279,8 +238,8 @@ def source(o: BackupObserved) -> Step | None:
         return BackOff(error)
     if not o.identity.has_finalizer:
         return AddFinalizer()
-    if o.request.set is not None and o.request.set.hooks and _is_busy(found):
-        return _busy(o, found)  # the set waits for this member before it freezes the application
+    if o.request.set is not None and o.request.set.hooks and is_busy(found):
+        return wait_while_busy(o, found)  # the set waits for this member before it freezes the application
     return PinSource(found, o.subject.claim)
 
 
@@ -303,14 +262,7 @@ def session(o: BackupObserved) -> Step | None:
 
 
 def transport(o: BackupObserved) -> Step | None:
-    if o.memory.transport is not None:
-        return None
-    volume = known(o.memory.source)
-    if volume.encrypted and o.request.encrypted_volumes is EncryptedVolumes.ESCROW_KEY:
-        return ChooseTransport(ENCRYPTED_AS_RAW)
-    if volume.encrypted:
-        require_device(o, volume)
-    return ChooseTransport(device_choice(o) or for_backup(o.request.transport, o.previous))
+    return None if o.memory.transport else ChooseTransport(choose_transport(o))
 
 
 def sealing(o: BackupObserved) -> Step | None:
@@ -326,11 +278,11 @@ def sealing(o: BackupObserved) -> Step | None:
 
 
 def transfer(o: BackupObserved) -> Step | None:
-    if o.memory.transport is Transport.DEVICE:
-        step = not_attached(o, intents.TRANSFER, is_needed=known(o.memory.source).encrypted)
-    else:
-        step = clean_device(o, o.volumes) or not_readable(o, _upload(o))
-    return step or transfer_step(o)
+    return clean_up_abandoned(TRANSPORTS, o) or chosen(TRANSPORTS, o.memory).check_job(o) or transfer_step(o)
+
+
+def prepare(o: BackupObserved) -> Step:
+    return chosen(TRANSPORTS, o.memory).prepare(o)
 
 
 # Clean-up.
@@ -342,8 +294,7 @@ def _clean_cloud(o: BackupObserved) -> Step | None:
     return each_of(
         o,
         end_transfer(o),
-        clean_device(o, o.volumes),
-        delete_images(o, o.images),
+        *(each.clean_up(o) for each in TRANSPORTS),
         delete_volumes(o, o.volumes),
         None if snapshots_wait else _delete_snapshots(o),
         wait_until_settled(o, intents.SESSION, intents.SNAPSHOT, intents.VOLUME, intents.IMAGE),
@@ -409,169 +360,10 @@ def _checked_source(o: BackupObserved) -> VolumeFacts:
             reason="VolumeNameAmbiguous",
         )
     if o.source is None:
-        raise _not_found(o)
+        raise source_not_found(o)
     if o.source.encrypted:
         refuse_source(o, o.source)
     return o.source
-
-
-def _not_found(o: BackupObserved) -> SourceGone:
-    if (was := o.memory.source) is not None:
-        return SourceGone(
-            f'volume {was.id} ("{was.name}") existed when this backup began, and was deleted or moved to another '
-            "project before its snapshot was taken. Its earlier backups can still be restored",
-            reason="VolumeNotFound",
-        )
-    field, value = ("volumeName", o.request.volume_name)
-    if o.request.volume_id is not None:
-        field, value = ("volumeID", o.request.volume_id)
-    if o.given is not None:
-        field, value = "snapshotID", f"{o.given.id} (of volume {o.given.volume_id})"
-    if o.request.claim_name is not None and o.claim_volume is not None:
-        return SourceGone(
-            f'PersistentVolumeClaim "{o.request.claim_name}" has the volume '
-            f"{o.claim_volume.volume_handle}, and the project of the cloud credentials has no such "
-            "volume; check that the credentials are those of the Cinder CSI driver's project",
-            reason="VolumeNotFound",
-        )
-    return SourceGone(
-        f'the project of the cloud credentials has no volume with spec.source.{field} "{value}"; '
-        "check the value, and that the credentials are those of the volume's project",
-        reason="VolumeNotFound",
-    )
-
-
-# The stages that create resources in the cloud, from the last one back. Is there an image? If not, is there a
-# volume to copy into one? If not, a snapshot to create a volume from? If not, take a snapshot of the source.
-#
-# A resource that failed or disappeared is created again, up to `retry_limit` times. Three exceptions: a snapshot
-# that was once `available` is taken again only if room.py gave it back unused; if Auto chose a VDI
-# image, the next one is raw; and a snapshot of spec.source.snapshotID does not belong to cinderbank, so it is never
-# created again and never deleted. If it fails or disappears, so does the backup.
-
-
-def image_stage(o: BackupObserved) -> Step:
-    if o.memory.transport is Transport.QCOW2:  # chosen by an earlier release
-        message = "transport Qcow2 is deprecated for backups; continuing with a raw image"
-        return FallBack(TransportChoice(Transport.RAW, "Deprecated", message))
-    image = finished_image(o, _upload(o), o.images)
-    if isinstance(image, ImageFacts):
-        return _image_to_transfer(o, image)
-    return image or _volume_to_upload(o)
-
-
-def _upload(o: BackupObserved) -> Upload:
-    return Upload(intents.IMAGE, intents.TRANSFER, o.request.transport, known(o.memory.transport))
-
-
-def _no_manifest(o: BackupObserved) -> Step | None:
-    """There is no manifest here, or the rule `sealing` would have applied."""
-    if not isinstance(o.transfer, TransferSucceeded):
-        return None
-    return counted(o, Retryable("the transfer succeeded, but its manifest does not exist", reason="ManifestMissing"))
-
-
-def _image_to_transfer(o: BackupObserved, image: ImageFacts) -> Step:
-    if step := _no_manifest(o) or not_the_volume(o, _upload(o), image, known(o.memory.size_bytes)):
-        return step
-    if known(o.memory.source).encryption is not None and image.encryption_key_id is None:
-        lost = f"image {image.id} of the encrypted volume names no key, so the backup could not be decrypted"
-        raise SourceGone(lost, reason="EncryptionKeyNotFound")
-    return StartTransfer(image)
-
-
-def _volume_to_upload(o: BackupObserved) -> Step:
-    volume = first_usable(o.volumes, USELESS_VOLUME)
-    if volume is None:
-        return _snapshot_to_copy(o)
-    age, limit = age_seconds(o, intents.VOLUME), o.request.timeouts.clone
-    if volume.status in ("error", "error_deleting"):
-        error = cinder_failure(
-            o, f"the temporary volume {volume.id} went into status {volume.status}", "VolumeFailed", volume.id, SCHEDULE
-        )
-        return remove_failed(o, intents.VOLUME, DeleteVolume(volume.id, because=error), error)
-    if volume.status not in ("creating", "deleting"):
-        refuse_upload(o, volume)
-        if o.memory.transport is Transport.DEVICE:
-            device = device_of(o, volume)
-            return _no_manifest(o) or (StartTransfer(device) if isinstance(device, Device) else device)
-        return upload_stage(o, UploadToImage(volume, intents.image_name(known(o.memory.backup_id)), _upload(o)))
-    if volume.status == "creating" and age > limit.total_seconds():
-        raise timed_out("VolumeTimeout", f"volume {volume.id} is still creating", limit)
-    what = f"volume {volume.id} is {volume.status}"
-    return Wait(poll_seconds(age), "Cloning", what, lacks_timeout=volume.status == "deleting")
-
-
-def _snapshot_to_copy(o: BackupObserved) -> Step:
-    if wait := settling(o, intents.VOLUME):
-        return wait
-    is_given = o.request.snapshot_id is not None
-    snapshot = o.given if is_given else first_usable(o.snapshots, USELESS_SNAPSHOT)
-    if snapshot is None:
-        return _source_to_snapshot(o)
-    if snapshot.status == "available":
-        error = ResourceFailed("the temporary volume failed or disappeared", reason="VolumeFailed")
-        return before_fresh_try(o, intents.VOLUME, error) or CreateVolume(snapshot)
-    what, limit = f"snapshot {snapshot.id} is {snapshot.status}", o.request.timeouts.snapshot
-    age = age_seconds(o, intents.SESSION if is_given else intents.SNAPSHOT)  # the session begins after the queue
-    if snapshot.status in USELESS_SNAPSHOT and is_given:
-        message = f"{what}, so its data is not reliable; use a snapshot that is available"
-        raise ResourceFailed(message, reason="SnapshotInError")
-    if snapshot.status in ("error", "error_deleting"):
-        if o.memory.snapshot_taken_at is not None:
-            raise _snapshot_lost(o)
-        failed = cinder_failure(o, what, "SnapshotFailed", snapshot.id, SNAPSHOT_CREATE)
-        return remove_failed(o, intents.SNAPSHOT, DeleteSnapshot(snapshot.id, because=failed), failed)
-    if snapshot.status != "deleting" and age > limit.total_seconds():
-        raise timed_out("SnapshotTimeout", what, limit)
-    return Wait(poll_seconds(age), "Snapshotting", what, lacks_timeout=snapshot.status == "deleting")
-
-
-def _source_to_snapshot(o: BackupObserved) -> Step:
-    if o.memory.snapshot_taken_at is not None or o.request.snapshot_id is not None:
-        raise _snapshot_lost(o)
-    # An application may be frozen while a member waits, so after a refusal it waits only for its back-off.
-    if (o.set is None or intents.has_lost(o.memory)) and (wait := settling(o, intents.SNAPSHOT)):
-        return wait
-    error = ResourceFailed("the snapshot failed or disappeared before it was available", reason="SnapshotFailed")
-    if first := before_fresh_try(o, intents.SNAPSHOT, error):
-        return first
-    if o.source is None or o.source.status == "deleting":
-        raise _not_found(o)
-    if o.source.status in READY_VOLUME:
-        return CreateSnapshot(o.source.id)
-    if "error" in o.source.status:
-        # Someone has to repair the volume. A backup that silently waited for that would look like a good one.
-        raise ResourceFailed(
-            f"volume {o.source.id} is in status {o.source.status}; Cinder takes no snapshot of "
-            "it, and its data may be incomplete. Repair the volume, then create a new VolumeBackup",
-            reason="VolumeInError",
-        )
-    return _busy(o, o.source)
-
-
-def _is_busy(volume: VolumeFacts) -> bool:
-    return volume.status not in (*READY_VOLUME, "deleting") and "error" not in volume.status
-
-
-def _busy(o: BackupObserved, volume: VolumeFacts) -> Step:
-    age = age_seconds(o, intents.BUSY)
-    limit = o.request.timeouts.snapshot
-    message = f"volume {volume.id} is {volume.status}; Cinder takes a snapshot only of an available or in-use volume"
-    if age > limit.total_seconds():
-        # The wait is limited: a backup requested at two must not contain the data of seven.
-        late = f"{message}. It was busy for longer than spec.timeouts.snapshot ({limit})"
-        raise ResourceFailed(late, reason=busy_reason(o.request))
-    return Wait(poll_seconds(age), "VolumeBusy", message)
-
-
-def _snapshot_lost(o: BackupObserved) -> SourceGone:
-    taken_at, given = o.memory.snapshot_taken_at, o.request.snapshot_id
-    which = f"snapshot {given} of spec.source.snapshotID" if given else f"the snapshot of {taken_at:%Y-%m-%dT%H:%M:%SZ}"
-    return SourceGone(
-        f"{which} was deleted while it was still needed. A later one would have other data; create a new VolumeBackup",
-        reason="SnapshotLost",
-    )
 
 
 RULES = (
@@ -592,6 +384,6 @@ RULES = (
     sealing,
     leaving_glance,
     transfer,
-    image_stage,
+    prepare,
 )
 """The last rule always returns a step."""

@@ -1,8 +1,7 @@
-"""The stages of a restore drill: copies the restored volume into an image and compares it with the backup.
+"""What a restore drill does with every transport: its scratch volume, the comparison, and the report of a difference.
 
-The scratch volume is created like that of any restore. Then Cinder creates an image of it (runs.upload), a transfer
-compares the image with the backup byte by byte, and everything is deleted (restore.rules.ending). With transport Device
-there is no image: restore.device compares the volume itself.
+The scratch volume is created like that of any restore. Then a job reads it through the transport and compares it with the
+backup byte by byte, and everything is deleted (restore.rules.ending).
 
 Cinder may unpack data that looks like a disk image when it converts the volume. So a difference in a converted image
 counts only if a raw image shows it, too.
@@ -13,47 +12,19 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, DataCorrupt, Retryable
-from cinderbank.facts import (
-    GIB,
-    Device,
-    ImageFacts,
-    ImageId,
-    JobAbsent,
-    LostRanges,
-    TransferSucceeded,
-    VolumeFacts,
-    size_gib,
-)
+from cinderbank.facts import GIB, Device, ImageId, LostRanges, TransferSucceeded, size_gib
 from cinderbank.ports.jobs import CompareTransfer
-from cinderbank.restore.encryption import not_read_back
 from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, id_of
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import if_readable
 from cinderbank.runs.image_format import fallback
 from cinderbank.runs.intents import DRILL_TAG, RESTORE_TAG, drill_volume_name
-from cinderbank.runs.rules import transfer_step
 from cinderbank.runs.state import Outcome, Phase, Transport, known
-from cinderbank.runs.steps import CancelTransfer, Conclude, Effect, FallBack, Step, TickContext
-from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES, disk_in, is_disk_of
-from cinderbank.runs.transport.glance import (
-    Upload,
-    UploadToImage,
-    finished_image,
-    not_readable,
-    not_the_volume,
-    upload_stage,
-)
+from cinderbank.runs.steps import Conclude, Effect, FallBack, Step, TickContext
 
 NOT_REPORTED = "DifferenceNotReported"
 MOST_TRIES = 100
 """Tries to report a difference. They take some hours, in which a role can be granted or a bank corrected."""
-MOST_ROUNDED_BYTES = 8 * GIB
-"""Dell PowerFlex rounds to this, and does not tell Cinder if the volume is created from an image."""
-
-
-@dataclass(frozen=True, slots=True)
-class UploadScratch(UploadToImage):
-    intent = intents.DRILL_IMAGE
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,14 +91,6 @@ def scratch_bytes(memory: RestoreMemory) -> int:
     return size_gib(known(memory.size_bytes)) * GIB
 
 
-def _disk_bytes(memory: RestoreMemory, image: ImageFacts) -> int:
-    """Size of the scratch volume's disk, which an array may have rounded up. If the content is not a disk image, nothing
-    else can explain a larger one."""
-    asked, found = scratch_bytes(memory), disk_in(image) or 0
-    most_extra_bytes = MOST_EXTRA_BYTES if memory.content_format else MOST_ROUNDED_BYTES
-    return found if is_disk_of(asked, found, most_extra_bytes) else asked
-
-
 # What a tick observes.
 
 
@@ -159,44 +122,10 @@ def scratch(o: RestoreObserved, volume: CreateVolume) -> CreateVolume:
     )
 
 
-def drill_stage(o: RestoreObserved) -> Step | None:
-    """None while there is no image to compare, because the volume is needed first."""
-    if not o.request.drill:
-        return None
-    upload = _upload(o.memory)
-    image = finished_image(o, upload, o.drill_images)
-    if not isinstance(image, ImageFacts):
-        return image
-    disk_bytes = _disk_bytes(o.memory, image)
-    if step := not_the_volume(o, upload, image, disk_bytes):
-        return step
-    begun, transfer = intents.find(o.memory, intents.COMPARE), o.transfer
-    if isinstance(transfer, JobAbsent):
-        return StartComparison(image.id, disk_bytes)
-    if begun is None or begun.resource_id != image.id:
-        return CancelTransfer()  # the transfer that filled the volume, or that compared an earlier image
-    if isinstance(transfer, TransferSucceeded):
-        return believed(o, transfer) if transfer.compared else CancelTransfer()
-    return not_readable(o, upload) or transfer_step(o) or StartComparison(image.id, disk_bytes)
-
-
 def read_back_as(memory: RestoreMemory) -> Transport:
     """The scratch volume is read back as VDI, which contains only used data. But it is read back as it was restored if
     that was raw, and raw if its content looks like a disk image, which Cinder would unpack."""
     return Transport.RAW if memory.transport is Transport.RAW or memory.content_format else Transport.VDI
-
-
-def _upload(memory: RestoreMemory) -> Upload:
-    return Upload(intents.DRILL_IMAGE, intents.COMPARE, Transport.AUTO, read_back_as(memory))
-
-
-def read_back(o: RestoreObserved, volume: VolumeFacts) -> Step:
-    """The next step if the scratch volume exists, but no image of it."""
-    if volume.encrypted:
-        raise not_read_back(volume)
-    if not isinstance(o.transfer, JobAbsent):
-        return CancelTransfer()  # the transfer that filled the volume, or compared an earlier image
-    return upload_stage(o, UploadScratch(volume, intents.drill_image_name(o.identity.uid), _upload(o.memory)))
 
 
 def report(o: RestoreObserved) -> ReportDifference | None:
@@ -214,10 +143,10 @@ def believed(o: RestoreObserved, ended: TransferSucceeded) -> Step:
             f"({ended.content_hash} instead of {o.memory.content_hash}). Check the bank"
         )
         raise DataCorrupt(message, reason="ContentHashMismatch")
-    if ended.different is not None and o.memory.transport is not Transport.DEVICE:
-        upload = _upload(o.memory)
-        what = f"a {upload.transport} image of the volume differs; checking with a raw one"
-        if choice := fallback(upload.asked, upload.transport, "DifferenceSeen", what):
+    if ended.different is not None and not o.memory.is_direct:
+        image_format = read_back_as(o.memory)
+        what = f"a {image_format} image of the volume differs; checking with a raw one"
+        if choice := fallback(Transport.AUTO, image_format, "DifferenceSeen", what):
             return FallBack(choice)
     return Compared(_outcome(o, ended.different), ended.different)
 

@@ -114,7 +114,7 @@ def secret_cleanup(o: RestoreObserved) -> Step | None:
 
 def refuse_volume(o: RestoreObserved, volume: VolumeFacts) -> None:
     """Raises if the new volume is encrypted in another way than the backed-up one, or may have lost its end."""
-    if volume.encrypted and not (is_encrypted(o) or o.request.drill or o.memory.transport is Transport.DEVICE):
+    if volume.encrypted and not (is_encrypted(o) or o.request.drill or o.memory.is_direct):
         require_room_for_header(volume.size_gib, known(o.memory.size_bytes))
     had, has = known(o.memory.source).encryption or o.memory.required_encryption, o.encryptions.get(volume.id)
     if had is None:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cinderbank.restore.device import unfinished
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, UnpinReader
+from cinderbank.restore.unfinished import unfinished
 from cinderbank.runs import intents
 from cinderbank.runs.properties import NOT_BACKED_UP, NOT_RESTORED
 from cinderbank.runs.rules import USELESS_VOLUME, delete_images, end_transfer

@@ -9,7 +9,6 @@ from dataclasses import replace
 from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.facts import Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
 from cinderbank.restore.compat.flattening import with_snapshots
-from cinderbank.restore.device import with_own_volumes
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import mark_of, with_secrets
 from cinderbank.restore.handover import has_left_bank, may_be_in_use
@@ -33,19 +32,21 @@ from cinderbank.restore.pvc_state import ClaimMode, SwapStage
 from cinderbank.restore.quota import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.restore.transport.registry import TRANSPORTS
+from cinderbank.restore.unfinished import with_own_volumes
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import if_readable
 from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
-from cinderbank.runs.image_format import REFUSED_AS_RAW, is_shortcut
+from cinderbank.runs.image_format import is_shortcut
 from cinderbank.runs.pvc.interface import REPLACE_FORBIDDEN, SwapChecks
 from cinderbank.runs.quota_steps import with_turn
 from cinderbank.runs.reconcile import Kind
 from cinderbank.runs.retry import PERMANENT_FAILURES, messages_about
 from cinderbank.runs.rules import still_there
-from cinderbank.runs.state import Phase, Temporary, Transport, known
+from cinderbank.runs.state import Phase, Temporary, known
 from cinderbank.runs.steps import TickContext
-from cinderbank.runs.transport.device import device_temporaries, may_have_image, with_check, with_device
-from cinderbank.runs.transport.glance import failed_uploads
+from cinderbank.runs.transport.device import device_temporaries, with_device
+from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
 
 def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
@@ -103,7 +104,7 @@ def _observe_swap(seen: RestoreObserved, context: TickContext, stage: SwapStage)
     memory = seen.memory
     if stage is SwapStage.RESERVED and intents.find(memory, intents.PIN) and not intents.is_done(memory, intents.UNPIN):
         seen = replace(seen, transfer=context.transfers.observe())
-        if memory.transport is not Transport.DEVICE:
+        if not memory.is_direct:
             seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(seen.identity.uid)))
     if seen.request.mode is ClaimMode.RESERVE:
         seen = with_claim(seen, context)
@@ -153,11 +154,11 @@ def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool
     request, memory, uid = seen.request, seen.memory, seen.identity.uid
     seen = if_readable(seen, lambda o: replace(o, transfer=context.transfers.observe()))
     # Nothing exists before its intent; see the tick of a backup.
-    if cleaning or intents.find(memory, intents.VOLUME) or memory.transport is Transport.DEVICE:
+    if cleaning or intents.find(memory, intents.VOLUME) or memory.is_direct:
         tag = (intents.RESTORE_TAG, uid)
         seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
         seen = with_own_volumes(if_readable(seen, lambda o: with_device(o, context, *tag), "volume"))
-    needs_glance = memory.transport is not Transport.DEVICE and not is_shortcut(memory)
+    needs_glance = not memory.is_direct and not is_shortcut(memory)
     if needs_glance or intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.restore_image_name(uid)
         seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
@@ -196,10 +197,8 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
     if description is None:
         return seen
     seen = replace(seen, found=description)
-    if description.encryption is None:
-        is_encrypted, zone = intents.ENCRYPTION_TAG in description.tags, request.wanted.availability_zone
-        is_needed = is_encrypted or description.content_format in REFUSED_AS_RAW
-        seen = with_check(seen, context, zone, is_needed=is_needed, is_encrypted=is_encrypted)
+    for transport in TRANSPORTS:
+        seen = transport.observe(seen, context)
     if not (seen.identity.has_finalizer or request.dry_run):
         return seen  # the finalizer comes first
     cinder = context.cinder

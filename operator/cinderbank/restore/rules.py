@@ -11,13 +11,13 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | ended | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
 | untouched | the object was deleted before it got our finalizer | Idle |
 | unseen_undo | an undo has begun, and its cloud cannot be opened | BackOff |
-| flattening | version 0.1.0 has begun to flatten the volume | see restore.flattening |
+| flattening | version 0.1.0 has begun to flatten the volume | see restore.compat.flattening |
 | restored | the volume is ready and its claim bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
 | ending | the restore has failed or was canceled | clean-up: transfer, device, claim, volume, image, secret; UnpinReader, Finish |
-| swapping | the volume is reserved for a claim, and may not be canceled now | see restore.swap |
+| swapping | the volume is reserved for a claim, and may not be canceled now | see restore.pvc.swap |
 | canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
 | set_failed | another restore of its set has failed | Conclude(Failed) |
-| undo, empty | no backup is read | see restore.without_backup |
+| undo, empty | no backup is read | see restore.pvc.without_backup |
 | resolving | a selector names the backup and was not evaluated yet | Conclude(Failed), Resolve |
 | backup | no backup is pinned yet | Conclude(Failed), BackOff, AddFinalizer, PinBackup |
 | dry | spec.dryRun is set | Conclude(Completed) |
@@ -25,14 +25,14 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | guarded | someone removed our finalizer | AddFinalizer |
 | pinned | the backup is not protected in the bank yet | PinReader |
 | queued | nothing is created yet, and other restores come first | BackOff |
-| leaving_glance | version 0.3.0 chose Glance although a device was possible | see restore.former_shortcut |
-| without_quota | the quota has no room for the new volume | Wait, BackOff; see runs.room |
-| transport | a device was given up | ChooseTransport, Conclude(Failed) |
-| given_up | something of that device is left | see restore.device |
-| drill_stage | spec.drill is set, and the scratch volume is read back or compared | see restore.drill |
-| volume_stage | otherwise | the stages volume, transfer and image, from the last one back; see also restore.device, restore.fidelity, restore.claim |
+| leaving_glance | version 0.3.0 chose Glance although a device was possible | see restore.compat.glance_shortcut |
+| without_quota | the quota has no room for the new volume | Wait, BackOff; see runs.quota_steps |
+| transport | a transport was given up | ChooseTransport, Conclude(Failed) |
+| given_up | something of that transport is left | its clean-up, DeleteVolume |
+| drill_stage | a drill has an image of its scratch volume | see restore.transport.glance |
+| volume_stage | otherwise | the steps of the chosen transport; then see restore.image_properties, restore.pvc.binding |
 
-The transport, and type and zone of the new volume, are chosen when the backup is pinned: see runs.transport and
+The transport, and type and zone of the new volume, are chosen when the backup is pinned: see restore.transport and
 restore.placement. A dry run ends there.
 
 Once the outcome is Completed the new volume belongs to the user. Before that the clean-up deletes it.
@@ -43,47 +43,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from cinderbank.errors import (
-    CinderbankError,
-    DataCorrupt,
-    InvalidSpec,
-    ResourceFailed,
-    Retryable,
-    SourceGone,
-    Unavailable,
-)
-from cinderbank.facts import (
-    GIB,
-    Chosen,
-    ImageFacts,
-    ImageId,
-    JobAbsent,
-    JobFailed,
-    NoneChosen,
-    TransferSucceeded,
-    VolumeFacts,
-    Warned,
-    size_gib,
-)
+from cinderbank.errors import DataCorrupt, InvalidSpec, ResourceFailed, SourceGone, Unavailable
+from cinderbank.facts import GIB, Chosen, JobAbsent, NoneChosen, VolumeFacts, Warned, size_gib
 from cinderbank.lineage import IMPORTER_TAG, run_of
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.compat.flattening import flattening
 from cinderbank.restore.compat.glance_shortcut import leaving_glance
-from cinderbank.restore.device import as_unfinished, given_up, unfinished, write_stage
-from cinderbank.restore.drill import drill_stage, read_back, report, scratch
-from cinderbank.restore.encryption import (
-    encrypted_transport,
-    encryption_lost,
-    is_encrypted,
-    placed,
-    plain_text_transport,
-    refuse_volume,
-    secret_cleanup,
-    secret_stage,
-    wrong_image,
-)
+from cinderbank.restore.drill import report
+from cinderbank.restore.encryption import encryption_lost, is_encrypted, placed, refuse_volume, secret_cleanup
 from cinderbank.restore.handover import give_image_back, restored_outcome
 from cinderbank.restore.image_properties import put_back
+from cinderbank.restore.new_volume import wanted_volume
 from cinderbank.restore.placement import Offered, damage_of, make_plan, place, size_warnings, summary
 from cinderbank.restore.pvc.binding import (
     claim_cleanup,
@@ -92,8 +62,6 @@ from cinderbank.restore.pvc.binding import (
     claim_stage,
     claim_warnings,
     planned_claim,
-    source_metadata,
-    volume_name,
 )
 from cinderbank.restore.pvc.checks import for_claim
 from cinderbank.restore.pvc.reservation import refuse_changed, refuse_taken, reserve_stage, swap_warnings
@@ -104,35 +72,34 @@ from cinderbank.restore.pvc.without_backup import empty, if_none, undo, unseen_u
 from cinderbank.restore.pvc_state import ClaimMode
 from cinderbank.restore.steps import (
     BEING_MADE,
-    CreateImage,
-    CreateVolume,
     OnDelete,
     PinBackup,
     PinReader,
-    ProveImage,
     Resolve,
     RestoreObserved,
-    StartTransfer,
     UnpinReader,
-    require_backup,
     source_of,
     target_gib,
 )
+from cinderbank.restore.transport.glance import (
+    RECEIVING,
+    delete_uploaded_images,
+    drill_stage,
+    failed_conversion,
+    with_refusal_message,
+)
+from cinderbank.restore.transport.registry import TRANSPORTS, choose_transport
+from cinderbank.restore.unfinished import unfinished
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import each_of
-from cinderbank.runs.image_format import fallback, for_restore, with_way_out
-from cinderbank.runs.intents import RESTORE_TAG, without_tags
+from cinderbank.runs.image_format import with_way_out
 from cinderbank.runs.properties import NOT_BACKED_UP, not_backed_up
 from cinderbank.runs.quota_steps import without_quota
 from cinderbank.runs.retry import COPY_FROM_IMAGE, SCHEDULE, cinder_failure, has_message_about, poll_seconds
 from cinderbank.runs.rules import (
     DELETABLE_VOLUME,
-    OUTAGES,
-    USELESS_IMAGE,
     USELESS_VOLUME,
     age_seconds,
-    before_fresh_try,
-    counted,
     delete_images,
     delete_volumes,
     end_transfer,
@@ -144,36 +111,27 @@ from cinderbank.runs.rules import (
     queued,
     released,
     remove_failed,
-    settling,
     still_there,
-    transfer_step,
+    timed_out,
     untouched,
-    unwanted_image,
     wait_until_settled,
 )
-from cinderbank.runs.state import Outcome, Phase, Transport, TransportChoice, known
+from cinderbank.runs.state import Outcome, Phase, Transport, known
 from cinderbank.runs.steps import (
     IMAGE_IN_USE,
     AddFinalizer,
     BackOff,
-    CancelTransfer,
     ChooseTransport,
     Conclude,
     DeleteImage,
     DeleteVolume,
-    FallBack,
     Finish,
     RemoveFinalizer,
     Step,
     Wait,
 )
-from cinderbank.runs.transport.device import clean_device, device_choice, device_kept
-from cinderbank.runs.transport.glance import timed_out
-
-NO_QCOW2 = frozenset({"ImageContentRefused", "SizeNotInSectors", "TooManyChunks"})
-"""Reasons of a transfer: Glance answered 415, or the backup cannot be converted to qcow2."""
-
-RECEIVING = frozenset({"saving", "uploading", "importing"})
+from cinderbank.runs.transport.device import device_kept
+from cinderbank.runs.transport.interface import chosen, clean_up_abandoned
 
 
 def next_step(o: RestoreObserved) -> Step:
@@ -275,7 +233,7 @@ def _delete_image(o: RestoreObserved) -> Step | None:
     is deleted in the meantime, onDelete Delete deletes the volume first. With onDelete Detach, Glance is asked once
     more, and then the image stays; the Event of that refusal says how to delete it later.
     """
-    step = _delete_images(o)
+    step = delete_uploaded_images(o)
     refusal = o.memory.last_error
     if step is None or refusal is None or refusal.reason != IMAGE_IN_USE:
         return step
@@ -285,27 +243,7 @@ def _delete_image(o: RestoreObserved) -> Step | None:
         return first
     if o.memory.failures and _restored_volume(o):
         return RemoveFinalizer()  # refused in the last tick; the status still names the image
-    return _with_refusal_message(o, DeleteImage(still_there(o.images)[0].id))
-
-
-def _delete_images(o: RestoreObserved) -> Step | None:
-    step = delete_images(o, o.images)
-    return _with_refusal_message(o, step) if isinstance(step, DeleteImage) else step
-
-
-def _with_refusal_message(o: RestoreObserved, step: DeleteImage) -> DeleteImage:
-    """The step, with a message in case Glance refuses it. Cinder clones only raw images, and never into an encrypted
-    volume."""
-    memory, image_id = o.memory, step.resource_id
-    if memory.transport is not Transport.RAW or is_encrypted(o):
-        return step
-    message = (
-        f"Glance keeps the temporary image {image_id} while volume {memory.created_volume_id} is a clone of "
-        "it in Ceph. cinderbank deletes the image once the volume is deleted, or once an administrator of "
-        "Ceph has flattened it (rbd flatten). If you delete this VolumeRestore earlier, delete the image "
-        f"afterwards: openstack image delete {image_id}"
-    )
-    return replace(step, in_use=message)
+    return with_refusal_message(o, DeleteImage(still_there(o.images)[0].id))
 
 
 def ending(o: RestoreObserved) -> Step | None:
@@ -321,11 +259,10 @@ def ending(o: RestoreObserved) -> Step | None:
     volumes = () if claim or leaves_volume(o) else o.volumes
     in_cloud = (
         end_transfer(o),
-        clean_device(o, unfinished(o)),
+        *(each.clean_up(o) for each in TRANSPORTS),
         claim,
-        delete_images(o, o.drill_images),
         delete_volumes(o, [each for each in volumes if each.status in DELETABLE_VOLUME]),
-        _delete_images(o),
+        delete_uploaded_images(o),
         delete_volumes(o, [each for each in volumes if each.status not in DELETABLE_VOLUME]),
     )
     return (
@@ -363,8 +300,8 @@ def resolving(o: RestoreObserved) -> Step | None:
     if o.request.selector is None or o.memory.resolved is not None or o.memory.source is not None:
         return None
     match o.selected:
-        case Chosen() as chosen:
-            return Resolve(chosen)
+        case Chosen() as selected:
+            return Resolve(selected)
         case NoneChosen() as none:
             return if_none(o, none)
         case None:
@@ -391,7 +328,7 @@ def backup(o: RestoreObserved) -> Step | None:
     grows = request.mode is not ClaimMode.CREATE and not request.size_gib and o.claim is not None
     larger = size_gib(o.claim.requested_bytes) if grows and o.claim and o.claim.requested_bytes > asked * GIB else None
     asked = larger or asked
-    choice = _choice(o, found, asked)
+    choice = choose_transport(o, found, asked)
     claim = planned_claim(o, asked)
     if isinstance(claim, BackOff):
         return claim
@@ -435,24 +372,7 @@ def _warnings_of(found: BackupDescription, gib: int) -> Iterator[Warned]:
 def transport(o: RestoreObserved) -> Step | None:
     if o.memory.transport or not o.memory.no_device:
         return None
-    return ChooseTransport(_choice(o, _found(o), target_gib(o.request, o.memory)))
-
-
-def _choice(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice:
-    if found.encryption is not None:
-        return encrypted_transport(o.request)
-    return device_choice(o) or _through_glance(o, found, gib)
-
-
-def _through_glance(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice:
-    through_glance = for_restore(
-        o.request.transport,
-        size_bytes=found.size_bytes,
-        data_bytes=found.data_bytes,
-        content_format=found.content_format,
-        target_gib=gib,
-    )
-    return plain_text_transport(o, gib, found.size_bytes) if intents.ENCRYPTION_TAG in found.tags else through_glance
+    return ChooseTransport(choose_transport(o, _found(o), target_gib(o.request, o.memory)))
 
 
 def _found(o: RestoreObserved) -> BackupDescription:
@@ -483,22 +403,20 @@ def pinned(o: RestoreObserved) -> Step | None:
     return None if intents.is_done(o.memory, intents.PIN) else PinReader()
 
 
-# The stages that create resources in the cloud, from the last one back. Is there a new volume? If not, an image
-# that was verified to contain the backup's data? If not, transfer the data into one.
+def given_up(o: RestoreObserved) -> Step | None:
+    """Delete what an abandoned transport has left. Only a direct transport can use an empty volume."""
+    return clean_up_abandoned(TRANSPORTS, o) or (None if o.memory.is_direct else delete_volumes(o, unfinished(o)))
 
 
 def volume_stage(o: RestoreObserved) -> Step:
     volume = first_usable(o.volumes, USELESS_VOLUME)
-    if volume is None and o.memory.transport is Transport.DEVICE:
-        blank = as_unfinished(o, _wanted(o, None))
-        return clean_device(o, []) or settling(o, intents.VOLUME) or _create_volume(o, blank)
     if volume is None:
-        return settling(o, intents.VOLUME) or _transfer_stage(o)
+        return chosen(TRANSPORTS, o.memory).prepare(o)
     if volume.status == "deleting":
         seconds = poll_seconds(age_seconds(o, DeleteVolume.intent) or age_seconds(o, intents.VOLUME))
         return Wait(seconds, "CreatingVolume", f"volume {volume.id} is being deleted", lacks_timeout=True)
     if volume.status in USELESS_VOLUME:
-        if step := _no_conversion(o, volume):
+        if step := failed_conversion(o, volume):
             return step
         error = _volume_failed(o, volume)
         return remove_failed(o, intents.VOLUME, DeleteVolume(volume.id, because=error), error)
@@ -513,136 +431,15 @@ def volume_stage(o: RestoreObserved) -> Step:
 
 
 def _hand_over(o: RestoreObserved, volume: VolumeFacts) -> Step:
-    """Write the new volume if it is a device, correct its properties, and bind its claim. That completes the restore."""
+    """Let the transport finish the volume, correct its properties, and bind its PVC. That completes the restore."""
     refuse_volume(o, volume)
-    wanted = _wanted(o, None)
-    if o.memory.transport is Transport.DEVICE and (step := write_stage(o, volume, wanted)):
+    wanted = wanted_volume(o, None)
+    if step := chosen(TRANSPORTS, o.memory).open_volume(o, volume, wanted):
         return step
-    if o.request.drill:
-        return read_back(o, volume)
     to_claim = claim_stage if o.request.mode is ClaimMode.CREATE else reserve_stage
     if step := put_back(o, volume, wanted.metadata) or to_claim(o, volume):
         return give_image_back(o) or step
     return Conclude(restored_outcome(o, "Restored", f"volume {volume.id} ({volume.name}) is restored"))
-
-
-def _no_conversion(o: RestoreObserved, volume: VolumeFacts) -> FallBack | None:
-    """Use a raw image next if Cinder reports that it could not create the volume from a qcow2 image."""
-    if not has_message_about(o, volume.id, COPY_FROM_IMAGE):
-        return None
-    what = "Cinder could not create the volume from a qcow2 image"
-    choice = fallback(o.request.transport, o.memory.transport, "ConversionFailed", what)
-    return None if choice is None else FallBack(choice)
-
-
-def _transfer_stage(o: RestoreObserved) -> Step:
-    if o.memory.transport is Transport.RAW and (
-        step := unwanted_image(o, still_there(o.images), intents.IMAGE, "ImageFailed")
-    ):
-        return step
-    if step := wrong_image(o):
-        return step
-    image = _first_image(o)
-    if isinstance(o.transfer, JobFailed) and o.transfer.reason in NO_QCOW2:
-        return _content_refused(o, o.transfer)
-    if image is not None and image.status == "active" and image.id == o.memory.image_proven:
-        return _active(o, image)  # whatever a later transfer reports
-    if (
-        isinstance(o.transfer, JobFailed)
-        and o.transfer.retryable
-        and o.transfer.reason not in OUTAGES
-        and image is not None
-        and image.status == "active"
-    ):
-        # For Glance the image is complete, for the transfer it is not. No more data can be sent to it.
-        error = ResourceFailed(o.transfer.message, reason=o.transfer.reason)
-        return _remake_image(o, image, error)
-    return transfer_step(o) or _image_stage(o, image)
-
-
-def _content_refused(o: RestoreObserved, failed: JobFailed) -> Step:
-    """The backup cannot be converted to qcow2, or Glance refuses its content: use a raw image next, or fail."""
-    what = "Glance refuses the qcow2 image, or this backup cannot be converted to one"
-    if choice := fallback(o.request.transport, o.memory.transport, "ImageFormatRefused", what):
-        return FallBack(choice)
-    message = with_way_out(failed.message, o.request.transport)
-    raise ResourceFailed(message, reason=failed.reason)
-
-
-def _image_stage(o: RestoreObserved, image: ImageFacts | None) -> Step:
-    if image is None:
-        return _create_image(o)
-    if image.status == "active":
-        return _active(o, image)
-    if isinstance(o.transfer, TransferSucceeded):
-        error = Retryable(f"image {image.id} is {image.status}", reason="ImageNotActive")
-        return counted(o, error)
-    if image.status == "queued":
-        return StartTransfer(image.id, o.request.salvage)
-    if image.status in RECEIVING:
-        age = age_seconds(o, intents.BUSY)
-        if age <= o.request.timeouts.no_progress.total_seconds():
-            message = f"waiting for Glance to end the interrupted upload to image {image.id}"
-            return Wait(poll_seconds(age), "Transferring", message)
-    error_ = ResourceFailed(f"image {image.id} is {image.status}", reason="ImageFailed")
-    return _remake_image(o, image, error_)
-
-
-def _active(o: RestoreObserved, image: ImageFacts) -> Step:
-    memory = o.memory
-    found = image.size_bytes
-    if image.disk_format != "raw" and found:
-        # The transfer checks the size of the image itself. The size of the disk in it is known if Glance determined it.
-        found = image.virtual_size_bytes or memory.size_bytes
-    if found != memory.size_bytes:
-        # This happened with a request body that could not be sent twice: the image was active with 0 bytes.
-        error = ResourceFailed(
-            f"image {image.id} is active with {found} of {memory.size_bytes} bytes", reason="ImageSizeMismatch"
-        )
-        return _remake_image(o, image, error)
-    if memory.image_proven == image.id:
-        return _create_volume(o, _wanted(o, image.id))
-    if not isinstance(o.transfer, TransferSucceeded):
-        return StartTransfer(image.id, o.request.salvage)
-    started = intents.find(memory, intents.TRANSFER)
-    if started is None or started.resource_id != image.id:
-        return CancelTransfer()  # it belongs to another image
-    require_backup(o, o.transfer)
-    return ProveImage(image.id, o.transfer.lost)
-
-
-def _create_image(o: RestoreObserved) -> Step:
-    error = ResourceFailed("the temporary image failed or disappeared", reason="ImageFailed")
-    return (
-        settling(o, intents.IMAGE)
-        or secret_stage(o)
-        or before_fresh_try(o, intents.IMAGE, error)
-        or CreateImage(known(o.memory.transport).disk_format, o.secrets[0] if is_encrypted(o) else None)
-    )
-
-
-def _create_volume(o: RestoreObserved, create: CreateVolume) -> Step:
-    error = ResourceFailed("the new volume failed or disappeared", reason="VolumeFailed")
-    return before_fresh_try(o, intents.VOLUME, error) or create
-
-
-def _wanted(o: RestoreObserved, image_id: ImageId | None) -> CreateVolume:
-    source, placement = known(o.memory.source), known(o.memory.placement)
-    asked = o.request.description
-    made = CreateVolume(
-        image_id=image_id,
-        name=volume_name(o, source),
-        description=source.description if asked is None else asked,
-        size_gib=o.memory.target_gib or o.request.size_gib or size_gib(known(o.memory.size_bytes)),
-        volume_type=placement.volume_type,
-        availability_zone=placement.availability_zone,
-        metadata={**source_metadata(o, source), **without_tags(o.request.metadata), RESTORE_TAG: o.identity.uid},
-    )
-    return scratch(o, made) if o.request.drill else made
-
-
-def _remake_image(o: RestoreObserved, image: ImageFacts, error: CinderbankError) -> Step:
-    return remove_failed(o, intents.IMAGE, DeleteImage(image.id, because=error), error)
 
 
 def _volume_failed(o: RestoreObserved, volume: VolumeFacts) -> ResourceFailed:
@@ -656,12 +453,6 @@ def _volume_failed(o: RestoreObserved, volume: VolumeFacts) -> ResourceFailed:
             "back end with block devices. Set it in spec.target.volumeType of a new VolumeRestore"
         )
     return error
-
-
-def _first_image(o: RestoreObserved) -> ImageFacts | None:
-    images = still_there(o.images)
-    proven = [image for image in images if image.id == o.memory.image_proven]
-    return first_usable(proven or images, USELESS_IMAGE)
 
 
 RULES = (

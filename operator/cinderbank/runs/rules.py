@@ -47,13 +47,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import TypeVar
 
 from cinderbank.errors import CinderbankError, Forbidden, ResourceFailed, Retryable, Unavailable
-from cinderbank.facts import ImageFacts, JobAbsent, JobFailed, JobRunning, SnapshotFacts, TransferProgress, VolumeFacts
+from cinderbank.facts import (
+    ImageFacts,
+    JobAbsent,
+    JobFailed,
+    JobRunning,
+    SnapshotFacts,
+    TransferProgress,
+    TransferSucceeded,
+    VolumeFacts,
+)
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import CONVERTED
 from cinderbank.runs.retry import NO_TRANSFER_SLOT, again_seconds, poll_seconds
 from cinderbank.runs.state import Memory, Observed, Outcome, Phase
 from cinderbank.runs.steps import (
@@ -156,13 +164,11 @@ def before_fresh_try(o: Observed, step: str, error: CinderbankError) -> Wait | N
     return Wait(seconds, error.reason, f"trying again in {seconds:.0f} s: {error.message}")
 
 
-def unwanted_image(o: Observed, images: Sequence[ImageFacts], step: str, reason: str) -> Step | None:
-    """Delete a converted image if the transport is raw now. It is left from before a fallback."""
-    left = next((image for image in images if image.disk_format in CONVERTED), None)
-    if left is None:
-        return None
-    message = f"image {left.id} is {left.disk_format}, which is not needed any more"
-    return remove_failed(o, step, DeleteImage(left.id), ResourceFailed(message, reason=reason))
+def timed_out(reason: str, what: str, limit: timedelta, volume: VolumeFacts | None = None) -> ResourceFailed:
+    message = f"{what} after {limit}"
+    if volume is not None and volume.status == "uploading":
+        message += f"; {undeletable_volume(volume)}"
+    return ResourceFailed(message, reason=reason)
 
 
 # The transfer.
@@ -253,6 +259,13 @@ def as_shown(progress: TransferProgress, o: Observed) -> TransferProgress:
 
 def is_silent(moved_at: datetime, now: datetime) -> bool:
     return (now - moved_at).total_seconds() > SILENT_SECONDS
+
+
+def missing_manifest(o: Observed) -> Step | None:
+    """Discards the transfer of a backup that has succeeded without a manifest: else the rule `sealing` would apply."""
+    if not isinstance(o.transfer, TransferSucceeded):
+        return None
+    return counted(o, Retryable("the transfer succeeded, but its manifest does not exist", reason="ManifestMissing"))
 
 
 def counted(o: Observed, error: CinderbankError) -> ForgetTransfer:

@@ -87,6 +87,9 @@ class Transport(StrEnum):
         return self in (Transport.QCOW2, Transport.VDI)
 
 
+_THROUGH_GLANCE = (Transport.AUTO, Transport.GLANCE, Transport.RAW, Transport.QCOW2, Transport.VDI)
+
+
 @dataclass(frozen=True, slots=True)
 class TransportChoice:
     """The chosen transport, and why it was chosen."""
@@ -234,6 +237,11 @@ class Memory:
     delay: Delay | None = field(default=None, kw_only=True)
     furthest_bytes: int | None = field(default=None, kw_only=True)
     """The most that any attempt of the present transfer has processed."""
+
+    @property
+    def is_direct(self) -> bool:
+        """True if a transport is chosen whose job accesses the data itself, without a Glance image."""
+        return self.transport is not None and self.transport not in _THROUGH_GLANCE
 
 
 T = TypeVar("T")

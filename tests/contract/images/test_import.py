@@ -16,7 +16,7 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.errors import DataCorrupt
-from cinderbank.transfer.backup import content_format
+from cinderbank.transfer.content_format import content_format
 from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, format_of_content
 from cinderbank.transfer.disk_import.local_disk import open_disk
 from tests.contract.images.test_qemu_img import qemu_img

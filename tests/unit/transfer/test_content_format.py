@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.transfer.backup import LOOKED_AT_BYTES, content_format, keep_first
+from cinderbank.transfer.content_format import LOOKED_AT_BYTES, content_format, keep_first
 from cinderbank.transfer.image_reader import Extent
 
 

@@ -21,9 +21,9 @@ from cinderbank.runs.intents import ENCRYPTION_TAG
 from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
-from cinderbank.transfer.device import open_device
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_compare, run_restore
+from cinderbank.transfer.transport.device import open_device
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer, bank_on, content_hash_of
 from tests.fakes.cloud import LUKS
 from tests.fakes.object_store import MemoryStore

@@ -24,9 +24,9 @@ from cinderbank.bank.store.interface import Body
 from cinderbank.facts import MIB, Device
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.device import device_limits
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
+from cinderbank.transfer.transport.device import device_limits
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.unit.transfer.virtual_backup import peak_rss_mib

@@ -36,10 +36,10 @@ from cinderbank.jobs import heap
 from cinderbank.ports.jobs import CopyTransfer, RestoreTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
-from cinderbank.transfer.device import device_limits
 from cinderbank.transfer.image_writer import RawBody
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
+from cinderbank.transfer.transport.device import device_limits
 from tests.fakes.backups import SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS

@@ -132,7 +132,7 @@ class Reconciler(ABC):
         error = recorded if raised is None or isinstance(raised, Conflict) else raised
         stays = error is None or error.reason == NO_TRANSFER_SLOT
         if not isinstance(memory, BackupMemory):
-            last = intents.WRITTEN if memory.transport is Transport.DEVICE else intents.VOLUME
+            last = intents.WRITTEN if memory.is_direct else intents.VOLUME
             reads_nothing = memory.source is None and memory.claim is not None
             stays = stays and outcome is None and not (reads_nothing or intents.made_something(memory, last))
         elif outcome is not None:

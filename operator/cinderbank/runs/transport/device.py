@@ -19,7 +19,7 @@ from cinderbank.runs import intents
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import POLL_SECONDS, L, age_seconds, counted, delete_volumes, end_transfer, settling
 from cinderbank.runs.stall import worked_seconds
-from cinderbank.runs.state import M, Memory, Observed, Temporary, Transport, TransportChoice, known
+from cinderbank.runs.state import M, Observed, Temporary, Transport, TransportChoice, known
 from cinderbank.runs.steps import Effect, Step, TickContext, Wait, owner_of
 
 ATTACHED = frozenset({"reserved", "attaching", "in-use", "detaching"})
@@ -71,11 +71,6 @@ def with_device(seen: L, context: TickContext, key: str, value: str) -> L:
     own = seen.volumes if seen.volumes or moved else context.cinder.volumes_tagged(key, value)
     volumes = [*moved.values(), *(each for each in own if each.id not in moved)]
     return replace(seen, volumes=volumes, moved=frozenset(moved))
-
-
-def may_have_image(memory: Memory) -> bool:
-    """False if the run has no business with Glance: it uses a device, and no earlier request may create an image late."""
-    return memory.transport is not Transport.DEVICE or intents.find(memory, intents.LOST + intents.IMAGE) is not None
 
 
 def device_temporaries(o: Observed) -> tuple[Temporary, ...]:

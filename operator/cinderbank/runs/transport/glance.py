@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import timedelta
 
 from cinderbank.errors import (
     CinderbankError,
@@ -36,10 +35,9 @@ from cinderbank.runs.rules import (
     remove_failed,
     settling,
     still_there,
-    undeletable_volume,
-    unwanted_image,
+    timed_out,
 )
-from cinderbank.runs.state import M, Observed, Transport
+from cinderbank.runs.state import M, Memory, Observed, Transport
 from cinderbank.runs.steps import DeleteImage, Effect, FallBack, Step, TickContext, Wait, refused_format
 
 NOT_THE_VOLUME = frozenset({"ImageSizeMismatch", "ImageUnsupported"})
@@ -153,6 +151,15 @@ def upload_stage(o: Observed, create: UploadToImage) -> Step:
     return before_fresh_try(o, step, error) or create
 
 
+def unwanted_image(o: Observed, images: Sequence[ImageFacts], step: str, reason: str) -> Step | None:
+    """Delete a converted image if the transport is raw now. It is left from before a fallback."""
+    left = next((image for image in images if image.disk_format in CONVERTED), None)
+    if left is None:
+        return None
+    message = f"image {left.id} is {left.disk_format}, which is not needed any more"
+    return remove_failed(o, step, DeleteImage(left.id), ResourceFailed(message, reason=reason))
+
+
 def not_the_volume(o: Observed, upload: Upload, image: ImageFacts, size_bytes: int) -> FallBack | None:
     """What follows if the image does not contain the volume, judged by its size. For a converted image that is the disk
     size that Glance determined; if Glance did not, the transfer checks it."""
@@ -215,15 +222,13 @@ def _upload_failed(o: Observed, upload: Upload, what: str) -> CinderbankError:
     return error
 
 
-def timed_out(reason: str, what: str, limit: timedelta, volume: VolumeFacts | None = None) -> ResourceFailed:
-    message = f"{what} after {limit}"
-    if volume is not None and volume.status == "uploading":
-        message += f"; {undeletable_volume(volume)}"
-    return ResourceFailed(message, reason=reason)
-
-
 def failed_uploads(o: Observed, step: str, images: Sequence[ImageFacts]) -> list[tuple[VolumeFacts, str]]:
     """Volumes whose upload has produced no usable image, so that Cinder may have a message about them."""
     if not intents.made_something(o.memory, step) or any(image.status == "active" for image in images):
         return []
     return [(v, step) for v in o.volumes if v.status not in USELESS_VOLUME and v.status != "uploading"]
+
+
+def may_have_image(memory: Memory) -> bool:
+    """False if Glance need not be asked: the transport is direct, and no earlier request may create an image late."""
+    return not memory.is_direct or intents.find(memory, intents.LOST + intents.IMAGE) is not None

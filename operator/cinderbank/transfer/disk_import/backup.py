@@ -20,13 +20,13 @@ from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.lineage import IMPORTER_TAG
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.transfer.backup import keep_first
-from cinderbank.transfer.device import device_limits
+from cinderbank.transfer.content_format import keep_first
 from cinderbank.transfer.disk_import.image_formats import format_of_content
 from cinderbank.transfer.disk_import.local_disk import LocalDisk
 from cinderbank.transfer.image_reader import cut
 from cinderbank.transfer.pipeline import Attempt
 from cinderbank.transfer.progress import ProgressMeter
+from cinderbank.transfer.transport.device import device_limits
 
 log = logging.getLogger(__name__)
 

@@ -18,24 +18,85 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
+from dataclasses import dataclass, replace
 from functools import partial
 
 import numpy as np
 
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import ALLOCATION_BITS, Entry, Geometry, allocation_map
+from cinderbank.bank.format.manifest import Manifest, SourceHash
+from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Buffer
-from cinderbank.bank.store.parallel import MOST_WAITING
-from cinderbank.errors import DataCorrupt, Retryable, Unsupported
+from cinderbank.bank.store.parallel import MOST_WAITING, meanwhile
+from cinderbank.errors import DataCorrupt, InvalidSpec, Retryable, Unsupported
 from cinderbank.facts import MIB, Device, LostRanges
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
+from cinderbank.runs.intents import ENCRYPTION_TAG
+from cinderbank.runs.transport.disk_size import is_disk_of
+from cinderbank.transfer.content_format import LOOKED_AT_BYTES, content_format
 from cinderbank.transfer.image_writer import RangeCollector
 from cinderbank.transfer.pipeline import Limits, Unread, limits_for
 from cinderbank.transfer.progress import ProgressMeter
+from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
 
 MOST_HEADER_BYTES = 64 * MIB
 """Some back ends keep the LUKS header inside of the volume's size, so the device is shorter. LUKS2 takes 16 MiB."""
 ALL_ALLOCATED = (1 << ALLOCATION_BITS) - 1
+
+
+@dataclass(frozen=True, slots=True)
+class DeviceTransport(JobTransport):
+    escrows_key = False
+    device: Device
+
+    def is_rounded_size(self, disk_bytes: int) -> bool:
+        return is_disk_of(self.device.size_bytes, disk_bytes)
+
+    def back_up(
+        self, about: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
+    ) -> Manifest:
+        about, limits = _as_plain_text(about, self.device, keys), device_limits(geometry.chunk_bytes)
+        with (
+            open_device(self.device, geometry.chunk_bytes) as opened,
+            meanwhile(lambda: content_format(bytes(opened.read(0, LOOKED_AT_BYTES)))) as looking,
+        ):
+            if self.is_rounded_size(opened.size_bytes):
+                geometry = replace(geometry, size_bytes=opened.size_bytes)
+            about = replace(about, size_bytes=geometry.size_bytes)
+            attempt = begin(about, (self.device.volume_id, None, None), geometry, limits)
+            attempt.store(opened.unread(geometry))
+        return attempt.finish(SourceHash(), None, None, looking.result())
+
+    def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
+        _require_its_encryption(self.device, reader)
+        return write_backup(reader, self.device, meter, salvage=transfer.salvage, resumes=transfer.attempt > 1)
+
+    def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
+        return compare_backup(reader, self.device, meter)
+
+
+def _as_plain_text(about: BackupDescription, device: Device, keys: BackupKeys | None) -> BackupDescription:
+    """Return the description of what a device shows. Raises InvalidSpec if that must not be stored in this bank."""
+    if not device.encrypted:
+        return replace(about, encryption=None)
+    if keys is None:
+        message = "the plain text of an encrypted volume is not stored in a bank without encryption"
+        raise InvalidSpec(message, reason="EncryptedVolume")
+    return replace(about, encryption=None, tags={**about.tags, ENCRYPTION_TAG: str(about.encryption)})
+
+
+def _require_its_encryption(device: Device, reader: BackupReader) -> None:
+    """Raise DataCorrupt for ciphertext, and for the plain text of an encrypted volume if the new one is not encrypted."""
+    manifest = reader.manifest
+    if manifest.escrow is not None or (ENCRYPTION_TAG in manifest.description.tags and not device.encrypted):
+        raise DataCorrupt(
+            f"this backup of an encrypted volume must not be written to volume {device.volume_id}: the status of the"
+            " VolumeRestore was changed. Apply the CRDs of this operator's version and make a new VolumeRestore",
+            reason="StatusLost",
+        )
 
 
 def device_limits(chunk_bytes: int, cores: int | None = None) -> Limits:

@@ -2,8 +2,6 @@
 
     empty volume, marked as unfinished ─► attach ─► write, flush ─► detach ─► (back into its project) ─► name it
 
-Cinder calls the volume `available` from the start. So until all of it is written and it is detached, it has a name of
-its own and the tag UNFINISHED. A volume with either is never handed over, whatever the status of the restore says.
 A drill attaches its volume a second time and compares it, so that no cache of the first attachment answers.
 """
 
@@ -14,8 +12,10 @@ from dataclasses import dataclass, field, replace
 
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import Device, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, VolumeId
+from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.drill import StartComparison, believed
 from cinderbank.restore.image_properties import CINDERS_OWN
+from cinderbank.restore.new_volume import create_volume, wanted_volume
 from cinderbank.restore.steps import (
     CreateVolume,
     RestoreMemory,
@@ -24,13 +24,24 @@ from cinderbank.restore.steps import (
     is_about_metadata,
     require_backup,
 )
+from cinderbank.restore.unfinished import as_unfinished, unfinished
 from cinderbank.runs import intents
 from cinderbank.runs.image_format import REFUSED_AS_RAW
 from cinderbank.runs.intents import UNFINISHED
-from cinderbank.runs.rules import delete_volumes, transfer_step
-from cinderbank.runs.state import Transport
+from cinderbank.runs.rules import settling, transfer_step
+from cinderbank.runs.state import Transport, TransportChoice, known
 from cinderbank.runs.steps import CancelTransfer, Effect, Step, TickContext
-from cinderbank.runs.transport.device import MoveVolume, clean_device, detach, device_of, not_attached
+from cinderbank.runs.transport.device import (
+    MoveVolume,
+    clean_device,
+    detach,
+    device_choice,
+    device_of,
+    not_attached,
+    with_check,
+)
+
+NAME = Transport.DEVICE
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,39 +86,25 @@ class FinishVolume(Effect):
         return memory
 
 
-def as_unfinished(o: RestoreObserved, wanted: CreateVolume) -> CreateVolume:
-    """The empty volume to create. It has only our tags, so that nobody selects it by the metadata of its source."""
-    name = wanted.name if o.request.drill else _unfinished_name(o)
-    return replace(wanted, name=name, metadata={**intents.only_tags(wanted.metadata), UNFINISHED: "true"})
+def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    found = known(seen.found)
+    if found.encryption is not None:
+        return seen
+    is_encrypted, zone = intents.ENCRYPTION_TAG in found.tags, seen.request.wanted.availability_zone
+    is_needed = is_encrypted or found.content_format in REFUSED_AS_RAW
+    return with_check(seen, context, zone, is_needed=is_needed, is_encrypted=is_encrypted)
 
 
-def _unfinished_name(o: RestoreObserved) -> str:
-    return f"cinderbank-restore-{o.identity.uid}-unfinished"
+def choose(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice | None:
+    return device_choice(o) if found.encryption is None else None  # a device takes no ciphertext
 
 
-def unfinished(o: RestoreObserved) -> list[VolumeFacts]:
-    """Either mark is enough, because others may change names and metadata."""
-    return [each for each in o.volumes if UNFINISHED in each.metadata or each.name == _unfinished_name(o)]
+def prepare(o: RestoreObserved) -> Step:
+    blank = as_unfinished(o, wanted_volume(o, None))
+    return clean_device(o, []) or settling(o, intents.VOLUME) or create_volume(o, blank)
 
 
-def with_own_volumes(o: RestoreObserved) -> RestoreObserved:
-    """Excludes finished volumes that this run has not written: a copy, or the result from before its status was emptied.
-    They may be in use, so they must be neither overwritten nor deleted."""
-    if o.memory.transport is not Transport.DEVICE or o.request.drill:
-        return o
-    written = intents.find(o.memory, intents.WRITTEN)
-    own = {*(each.id for each in unfinished(o)), None if written is None else written.resource_id}
-    return replace(o, volumes=[each for each in o.volumes if each.id in own])
-
-
-def given_up(o: RestoreObserved) -> Step | None:
-    """Delete what a device has left, before the restore continues through Glance."""
-    if o.memory.transport is Transport.DEVICE:
-        return None
-    return clean_device(o, unfinished(o)) or delete_volumes(o, unfinished(o))
-
-
-def write_stage(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
+def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
     """The next step for a volume that exists. None once it is finished."""
     written = intents.find(o.memory, intents.WRITTEN)
     if written is None or written.resource_id != volume.id:
@@ -119,6 +116,10 @@ def write_stage(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -
     if volume not in unfinished(o) and volume.id not in o.moved:
         return None
     return detach(o, [volume]) or (MoveVolume(volume) if volume.id in o.moved else _finish(volume, wanted))
+
+
+def clean_up(o: RestoreObserved) -> Step | None:
+    return clean_device(o, unfinished(o))
 
 
 def _finish(volume: VolumeFacts, wanted: CreateVolume) -> FinishVolume:

@@ -1,0 +1,159 @@
+"""Takes the snapshot of a backup, and clones it into a temporary volume for the transports that need one.
+
+The stages are evaluated from the last one back. Is there a volume? If not, a snapshot to create one from? If not, take a
+snapshot of the source.
+
+A resource that failed or disappeared is created again, up to `retry_limit` times. Two exceptions: a snapshot that was
+once `available` is taken again only if quota.py gave it back unused; and a snapshot of spec.source.snapshotID does not
+belong to cinderbank, so it is never created again and never deleted. If it fails or disappears, so does the backup.
+"""
+
+from __future__ import annotations
+
+from cinderbank.backup.encryption import refuse_upload
+from cinderbank.backup.set_rules import busy_reason
+from cinderbank.backup.steps import BackupObserved, CreateSnapshot, CreateVolume
+from cinderbank.errors import ResourceFailed, SourceGone
+from cinderbank.facts import SnapshotFacts, VolumeFacts
+from cinderbank.runs import intents
+from cinderbank.runs.retry import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
+from cinderbank.runs.rules import (
+    USELESS_SNAPSHOT,
+    USELESS_VOLUME,
+    age_seconds,
+    before_fresh_try,
+    first_usable,
+    remove_failed,
+    settling,
+    timed_out,
+)
+from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume, Step, Wait
+
+READY_VOLUME = frozenset({"available", "in-use"})
+"""Cinder takes snapshots of volumes with these statuses."""
+
+
+def temporary_volume(o: BackupObserved) -> VolumeFacts | Step:
+    """The clone of the snapshot once it exists, or the step that it needs before."""
+    volume = first_usable(o.volumes, USELESS_VOLUME)
+    if volume is None:
+        return clone_snapshot(o)
+    age, limit = age_seconds(o, intents.VOLUME), o.request.timeouts.clone
+    if volume.status in ("error", "error_deleting"):
+        error = cinder_failure(
+            o, f"the temporary volume {volume.id} went into status {volume.status}", "VolumeFailed", volume.id, SCHEDULE
+        )
+        return remove_failed(o, intents.VOLUME, DeleteVolume(volume.id, because=error), error)
+    if volume.status not in ("creating", "deleting"):
+        refuse_upload(o, volume)
+        return volume
+    if volume.status == "creating" and age > limit.total_seconds():
+        raise timed_out("VolumeTimeout", f"volume {volume.id} is still creating", limit)
+    what = f"volume {volume.id} is {volume.status}"
+    return Wait(poll_seconds(age), "Cloning", what, lacks_timeout=volume.status == "deleting")
+
+
+def clone_snapshot(o: BackupObserved) -> Step:
+    if wait := settling(o, intents.VOLUME):
+        return wait
+    snapshot = available_snapshot(o)
+    if isinstance(snapshot, Step):
+        return snapshot
+    error = ResourceFailed("the temporary volume failed or disappeared", reason="VolumeFailed")
+    return before_fresh_try(o, intents.VOLUME, error) or CreateVolume(snapshot)
+
+
+def available_snapshot(o: BackupObserved) -> SnapshotFacts | Step:
+    """The snapshot once it is `available`, or the step that it needs before."""
+    is_given = o.request.snapshot_id is not None
+    snapshot = o.given if is_given else first_usable(o.snapshots, USELESS_SNAPSHOT)
+    if snapshot is None:
+        return _source_to_snapshot(o)
+    if snapshot.status == "available":
+        return snapshot
+    what, limit = f"snapshot {snapshot.id} is {snapshot.status}", o.request.timeouts.snapshot
+    age = age_seconds(o, intents.SESSION if is_given else intents.SNAPSHOT)  # the session begins after the queue
+    if snapshot.status in USELESS_SNAPSHOT and is_given:
+        message = f"{what}, so its data is not reliable; use a snapshot that is available"
+        raise ResourceFailed(message, reason="SnapshotInError")
+    if snapshot.status in ("error", "error_deleting"):
+        if o.memory.snapshot_taken_at is not None:
+            raise _snapshot_lost(o)
+        failed = cinder_failure(o, what, "SnapshotFailed", snapshot.id, SNAPSHOT_CREATE)
+        return remove_failed(o, intents.SNAPSHOT, DeleteSnapshot(snapshot.id, because=failed), failed)
+    if snapshot.status != "deleting" and age > limit.total_seconds():
+        raise timed_out("SnapshotTimeout", what, limit)
+    return Wait(poll_seconds(age), "Snapshotting", what, lacks_timeout=snapshot.status == "deleting")
+
+
+def _source_to_snapshot(o: BackupObserved) -> Step:
+    if o.memory.snapshot_taken_at is not None or o.request.snapshot_id is not None:
+        raise _snapshot_lost(o)
+    # An application may be frozen while a member waits, so after a refusal it waits only for its back-off.
+    if (o.set is None or intents.has_lost(o.memory)) and (wait := settling(o, intents.SNAPSHOT)):
+        return wait
+    error = ResourceFailed("the snapshot failed or disappeared before it was available", reason="SnapshotFailed")
+    if first := before_fresh_try(o, intents.SNAPSHOT, error):
+        return first
+    if o.source is None or o.source.status == "deleting":
+        raise source_not_found(o)
+    if o.source.status in READY_VOLUME:
+        return CreateSnapshot(o.source.id)
+    if "error" in o.source.status:
+        # Someone has to repair the volume. A backup that silently waited for that would look like a good one.
+        raise ResourceFailed(
+            f"volume {o.source.id} is in status {o.source.status}; Cinder takes no snapshot of "
+            "it, and its data may be incomplete. Repair the volume, then create a new VolumeBackup",
+            reason="VolumeInError",
+        )
+    return wait_while_busy(o, o.source)
+
+
+def is_busy(volume: VolumeFacts) -> bool:
+    return volume.status not in (*READY_VOLUME, "deleting") and "error" not in volume.status
+
+
+def wait_while_busy(o: BackupObserved, volume: VolumeFacts) -> Step:
+    age = age_seconds(o, intents.BUSY)
+    limit = o.request.timeouts.snapshot
+    message = f"volume {volume.id} is {volume.status}; Cinder takes a snapshot only of an available or in-use volume"
+    if age > limit.total_seconds():
+        # The wait is limited: a backup requested at two must not contain the data of seven.
+        late = f"{message}. It was busy for longer than spec.timeouts.snapshot ({limit})"
+        raise ResourceFailed(late, reason=busy_reason(o.request))
+    return Wait(poll_seconds(age), "VolumeBusy", message)
+
+
+def source_not_found(o: BackupObserved) -> SourceGone:
+    if (was := o.memory.source) is not None:
+        return SourceGone(
+            f'volume {was.id} ("{was.name}") existed when this backup began, and was deleted or moved to another '
+            "project before its snapshot was taken. Its earlier backups can still be restored",
+            reason="VolumeNotFound",
+        )
+    field, value = ("volumeName", o.request.volume_name)
+    if o.request.volume_id is not None:
+        field, value = ("volumeID", o.request.volume_id)
+    if o.given is not None:
+        field, value = "snapshotID", f"{o.given.id} (of volume {o.given.volume_id})"
+    if o.request.claim_name is not None and o.claim_volume is not None:
+        return SourceGone(
+            f'PersistentVolumeClaim "{o.request.claim_name}" has the volume '
+            f"{o.claim_volume.volume_handle}, and the project of the cloud credentials has no such "
+            "volume; check that the credentials are those of the Cinder CSI driver's project",
+            reason="VolumeNotFound",
+        )
+    return SourceGone(
+        f'the project of the cloud credentials has no volume with spec.source.{field} "{value}"; '
+        "check the value, and that the credentials are those of the volume's project",
+        reason="VolumeNotFound",
+    )
+
+
+def _snapshot_lost(o: BackupObserved) -> SourceGone:
+    taken_at, given = o.memory.snapshot_taken_at, o.request.snapshot_id
+    which = f"snapshot {given} of spec.source.snapshotID" if given else f"the snapshot of {taken_at:%Y-%m-%dT%H:%M:%SZ}"
+    return SourceGone(
+        f"{which} was deleted while it was still needed. A later one would have other data; create a new VolumeBackup",
+        reason="SnapshotLost",
+    )

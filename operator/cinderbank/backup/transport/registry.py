@@ -1,0 +1,26 @@
+"""The transports of a backup, in the order in which Auto prefers them."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from cinderbank.backup.steps import BackupObserved
+from cinderbank.backup.transport import device, glance
+from cinderbank.runs.state import TransportChoice
+from cinderbank.runs.steps import Step
+from cinderbank.runs.transport.interface import RunTransport
+
+
+class BackupTransport(RunTransport[BackupObserved], Protocol):
+    def choose(self, o: BackupObserved) -> TransportChoice | None:
+        """None leaves the backup to the next transport. Raises if this one is required and cannot be used."""
+
+    def check_job(self, o: BackupObserved) -> Step | None:
+        """What follows if the job cannot open the data. None leaves the job to `transfer_step`."""
+
+
+TRANSPORTS: tuple[BackupTransport, ...] = (device, glance)
+
+
+def choose_transport(o: BackupObserved) -> TransportChoice:
+    return next(choice for each in TRANSPORTS if (choice := each.choose(o)))

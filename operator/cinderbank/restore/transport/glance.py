@@ -1,0 +1,276 @@
+"""A restore through Glance: the job uploads the backup into an image, and Cinder creates the volume from it.
+
+The stages are evaluated from the last one back. Is there an image that was verified to contain the backup's data? If not,
+transfer the data into one. For a drill, Cinder then copies the scratch volume into a second image, which a job compares.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from cinderbank.errors import CinderbankError, ResourceFailed, Retryable
+from cinderbank.facts import GIB, ImageFacts, JobAbsent, JobFailed, TransferSucceeded, VolumeFacts
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.restore.drill import StartComparison, believed, read_back_as, scratch_bytes
+from cinderbank.restore.encryption import (
+    encrypted_transport,
+    is_encrypted,
+    not_read_back,
+    plain_text_transport,
+    secret_stage,
+    wrong_image,
+)
+from cinderbank.restore.new_volume import create_volume, wanted_volume
+from cinderbank.restore.steps import (
+    CreateImage,
+    CreateVolume,
+    ProveImage,
+    RestoreMemory,
+    RestoreObserved,
+    StartTransfer,
+    require_backup,
+)
+from cinderbank.runs import intents
+from cinderbank.runs.image_format import fallback, for_restore, with_way_out
+from cinderbank.runs.retry import COPY_FROM_IMAGE, has_message_about, poll_seconds
+from cinderbank.runs.rules import (
+    OUTAGES,
+    USELESS_IMAGE,
+    age_seconds,
+    before_fresh_try,
+    counted,
+    delete_images,
+    first_usable,
+    remove_failed,
+    settling,
+    still_there,
+    transfer_step,
+)
+from cinderbank.runs.state import Transport, TransportChoice, known
+from cinderbank.runs.steps import CancelTransfer, DeleteImage, FallBack, Step, TickContext, Wait
+from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES, disk_in, is_disk_of
+from cinderbank.runs.transport.glance import (
+    Upload,
+    UploadToImage,
+    finished_image,
+    not_readable,
+    not_the_volume,
+    unwanted_image,
+    upload_stage,
+)
+
+NAME = Transport.GLANCE
+
+NO_QCOW2 = frozenset({"ImageContentRefused", "SizeNotInSectors", "TooManyChunks"})
+"""Reasons of a transfer: Glance answered 415, or the backup cannot be converted to qcow2."""
+RECEIVING = frozenset({"saving", "uploading", "importing"})
+MOST_ROUNDED_BYTES = 8 * GIB
+"""Dell PowerFlex rounds to this, and does not tell Cinder if the volume is created from an image."""
+
+
+@dataclass(frozen=True, slots=True)
+class UploadScratch(UploadToImage):
+    intent = intents.DRILL_IMAGE
+
+
+def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+    return seen  # the description of the backup decides the image format
+
+
+def choose(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice:
+    if found.encryption is not None:
+        return encrypted_transport(o.request)
+    through_glance = for_restore(
+        o.request.transport,
+        size_bytes=found.size_bytes,
+        data_bytes=found.data_bytes,
+        content_format=found.content_format,
+        target_gib=gib,
+    )
+    return plain_text_transport(o, gib, found.size_bytes) if intents.ENCRYPTION_TAG in found.tags else through_glance
+
+
+def prepare(o: RestoreObserved) -> Step:
+    return settling(o, intents.VOLUME) or _transfer_stage(o)
+
+
+def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
+    return read_back(o, volume) if o.request.drill else None
+
+
+def clean_up(o: RestoreObserved) -> Step | None:
+    """The uploaded image is deleted later, by `delete_uploaded_images`: the volume may be a clone of it."""
+    return delete_images(o, o.drill_images)
+
+
+# The image that the job uploads.
+
+
+def _transfer_stage(o: RestoreObserved) -> Step:
+    if o.memory.transport is Transport.RAW and (
+        step := unwanted_image(o, still_there(o.images), intents.IMAGE, "ImageFailed")
+    ):
+        return step
+    if step := wrong_image(o):
+        return step
+    image = _first_image(o)
+    if isinstance(o.transfer, JobFailed) and o.transfer.reason in NO_QCOW2:
+        return _content_refused(o, o.transfer)
+    if image is not None and image.status == "active" and image.id == o.memory.image_proven:
+        return _active(o, image)  # whatever a later transfer reports
+    if (
+        isinstance(o.transfer, JobFailed)
+        and o.transfer.retryable
+        and o.transfer.reason not in OUTAGES
+        and image is not None
+        and image.status == "active"
+    ):
+        # For Glance the image is complete, for the transfer it is not. No more data can be sent to it.
+        error = ResourceFailed(o.transfer.message, reason=o.transfer.reason)
+        return _remake_image(o, image, error)
+    return transfer_step(o) or _image_stage(o, image)
+
+
+def _content_refused(o: RestoreObserved, failed: JobFailed) -> Step:
+    """The backup cannot be converted to qcow2, or Glance refuses its content: use a raw image next, or fail."""
+    what = "Glance refuses the qcow2 image, or this backup cannot be converted to one"
+    if choice := fallback(o.request.transport, o.memory.transport, "ImageFormatRefused", what):
+        return FallBack(choice)
+    message = with_way_out(failed.message, o.request.transport)
+    raise ResourceFailed(message, reason=failed.reason)
+
+
+def _image_stage(o: RestoreObserved, image: ImageFacts | None) -> Step:
+    if image is None:
+        return _create_image(o)
+    if image.status == "active":
+        return _active(o, image)
+    if isinstance(o.transfer, TransferSucceeded):
+        error = Retryable(f"image {image.id} is {image.status}", reason="ImageNotActive")
+        return counted(o, error)
+    if image.status == "queued":
+        return StartTransfer(image.id, o.request.salvage)
+    if image.status in RECEIVING:
+        age = age_seconds(o, intents.BUSY)
+        if age <= o.request.timeouts.no_progress.total_seconds():
+            message = f"waiting for Glance to end the interrupted upload to image {image.id}"
+            return Wait(poll_seconds(age), "Transferring", message)
+    error_ = ResourceFailed(f"image {image.id} is {image.status}", reason="ImageFailed")
+    return _remake_image(o, image, error_)
+
+
+def _active(o: RestoreObserved, image: ImageFacts) -> Step:
+    memory = o.memory
+    found = image.size_bytes
+    if image.disk_format != "raw" and found:
+        # The transfer checks the size of the image itself. The size of the disk in it is known if Glance determined it.
+        found = image.virtual_size_bytes or memory.size_bytes
+    if found != memory.size_bytes:
+        # This happened with a request body that could not be sent twice: the image was active with 0 bytes.
+        error = ResourceFailed(
+            f"image {image.id} is active with {found} of {memory.size_bytes} bytes", reason="ImageSizeMismatch"
+        )
+        return _remake_image(o, image, error)
+    if memory.image_proven == image.id:
+        return create_volume(o, wanted_volume(o, image.id))
+    if not isinstance(o.transfer, TransferSucceeded):
+        return StartTransfer(image.id, o.request.salvage)
+    started = intents.find(memory, intents.TRANSFER)
+    if started is None or started.resource_id != image.id:
+        return CancelTransfer()  # it belongs to another image
+    require_backup(o, o.transfer)
+    return ProveImage(image.id, o.transfer.lost)
+
+
+def _create_image(o: RestoreObserved) -> Step:
+    error = ResourceFailed("the temporary image failed or disappeared", reason="ImageFailed")
+    return (
+        settling(o, intents.IMAGE)
+        or secret_stage(o)
+        or before_fresh_try(o, intents.IMAGE, error)
+        or CreateImage(known(o.memory.transport).disk_format, o.secrets[0] if is_encrypted(o) else None)
+    )
+
+
+def _remake_image(o: RestoreObserved, image: ImageFacts, error: CinderbankError) -> Step:
+    return remove_failed(o, intents.IMAGE, DeleteImage(image.id, because=error), error)
+
+
+def _first_image(o: RestoreObserved) -> ImageFacts | None:
+    images = still_there(o.images)
+    proven = [image for image in images if image.id == o.memory.image_proven]
+    return first_usable(proven or images, USELESS_IMAGE)
+
+
+def failed_conversion(o: RestoreObserved, volume: VolumeFacts) -> FallBack | None:
+    """Use a raw image next if Cinder reports that it could not create the volume from a qcow2 image."""
+    if not has_message_about(o, volume.id, COPY_FROM_IMAGE):
+        return None
+    what = "Cinder could not create the volume from a qcow2 image"
+    choice = fallback(o.request.transport, o.memory.transport, "ConversionFailed", what)
+    return None if choice is None else FallBack(choice)
+
+
+def delete_uploaded_images(o: RestoreObserved) -> Step | None:
+    step = delete_images(o, o.images)
+    return with_refusal_message(o, step) if isinstance(step, DeleteImage) else step
+
+
+def with_refusal_message(o: RestoreObserved, step: DeleteImage) -> DeleteImage:
+    """The step, with a message in case Glance refuses it. Cinder clones only raw images, and never into an encrypted
+    volume."""
+    memory, image_id = o.memory, step.resource_id
+    if memory.transport is not Transport.RAW or is_encrypted(o):
+        return step
+    message = (
+        f"Glance keeps the temporary image {image_id} while volume {memory.created_volume_id} is a clone of "
+        "it in Ceph. cinderbank deletes the image once the volume is deleted, or once an administrator of "
+        "Ceph has flattened it (rbd flatten). If you delete this VolumeRestore earlier, delete the image "
+        f"afterwards: openstack image delete {image_id}"
+    )
+    return replace(step, in_use=message)
+
+
+# The image through which a drill reads its volume back.
+
+
+def drill_stage(o: RestoreObserved) -> Step | None:
+    """None while there is no image to compare, because the volume is needed first."""
+    if not o.request.drill:
+        return None
+    upload = _upload(o.memory)
+    image = finished_image(o, upload, o.drill_images)
+    if not isinstance(image, ImageFacts):
+        return image
+    disk_bytes = _disk_bytes(o.memory, image)
+    if step := not_the_volume(o, upload, image, disk_bytes):
+        return step
+    begun, transfer = intents.find(o.memory, intents.COMPARE), o.transfer
+    if isinstance(transfer, JobAbsent):
+        return StartComparison(image.id, disk_bytes)
+    if begun is None or begun.resource_id != image.id:
+        return CancelTransfer()  # the transfer that filled the volume, or that compared an earlier image
+    if isinstance(transfer, TransferSucceeded):
+        return believed(o, transfer) if transfer.compared else CancelTransfer()
+    return not_readable(o, upload) or transfer_step(o) or StartComparison(image.id, disk_bytes)
+
+
+def read_back(o: RestoreObserved, volume: VolumeFacts) -> Step:
+    """The next step if the scratch volume exists, but no image of it."""
+    if volume.encrypted:
+        raise not_read_back(volume)
+    if not isinstance(o.transfer, JobAbsent):
+        return CancelTransfer()  # the transfer that filled the volume, or compared an earlier image
+    return upload_stage(o, UploadScratch(volume, intents.drill_image_name(o.identity.uid), _upload(o.memory)))
+
+
+def _upload(memory: RestoreMemory) -> Upload:
+    return Upload(intents.DRILL_IMAGE, intents.COMPARE, Transport.AUTO, read_back_as(memory))
+
+
+def _disk_bytes(memory: RestoreMemory, image: ImageFacts) -> int:
+    """Size of the scratch volume's disk, which an array may have rounded up. If the content is not a disk image, nothing
+    else can explain a larger one."""
+    asked, found = scratch_bytes(memory), disk_in(image) or 0
+    most_extra_bytes = MOST_EXTRA_BYTES if memory.content_format else MOST_ROUNDED_BYTES
+    return found if is_disk_of(asked, found, most_extra_bytes) else asked

@@ -1,0 +1,39 @@
+"""Marks the empty volume into which a direct transport writes.
+
+Cinder calls the volume `available` from the start. So until all of it is written and it is detached, it has a name of
+its own and the tag UNFINISHED. A volume with either is never handed over, whatever the status of the restore says.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from cinderbank.facts import VolumeFacts
+from cinderbank.restore.steps import CreateVolume, RestoreObserved
+from cinderbank.runs import intents
+from cinderbank.runs.intents import UNFINISHED
+
+
+def as_unfinished(o: RestoreObserved, wanted: CreateVolume) -> CreateVolume:
+    """The empty volume to create. It has only our tags, so that nobody selects it by the metadata of its source."""
+    name = wanted.name if o.request.drill else _unfinished_name(o)
+    return replace(wanted, name=name, metadata={**intents.only_tags(wanted.metadata), UNFINISHED: "true"})
+
+
+def _unfinished_name(o: RestoreObserved) -> str:
+    return f"cinderbank-restore-{o.identity.uid}-unfinished"
+
+
+def unfinished(o: RestoreObserved) -> list[VolumeFacts]:
+    """Either mark is enough, because others may change names and metadata."""
+    return [each for each in o.volumes if UNFINISHED in each.metadata or each.name == _unfinished_name(o)]
+
+
+def with_own_volumes(o: RestoreObserved) -> RestoreObserved:
+    """Excludes finished volumes that this run has not written: a copy, or the result from before its status was emptied.
+    They may be in use, so they must be neither overwritten nor deleted."""
+    if not o.memory.is_direct or o.request.drill:
+        return o
+    written = intents.find(o.memory, intents.WRITTEN)
+    own = {*(each.id for each in unfinished(o)), None if written is None else written.resource_id}
+    return replace(o, volumes=[each for each in o.volumes if each.id in own])

@@ -1,0 +1,53 @@
+"""The interface between the rules and a transport.
+
+A transport is one module of the same name in each of these packages. The last three list theirs in registry.py.
+
+| package | contains |
+|---|---|
+| runs/transport/ | the steps and rules that backups and restores share, if any |
+| backup/transport/ | a `BackupTransport` |
+| restore/transport/ | a `RestoreTransport`, also for drills |
+| transfer/transport/ | a `JobTransport`, which moves the data |
+
+The first transport of a registry that accepts a backup or restore is chosen. One that gives up records why and resets
+`Memory.transport`, so that the next one is chosen. Glance comes last, and never declines.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Protocol, TypeVar
+
+from cinderbank.runs.rules import L
+from cinderbank.runs.state import Memory, Transport
+from cinderbank.runs.steps import Step, TickContext
+
+
+class RunTransport(Protocol[L]):
+    """What the module of a transport defines. All functions but `observe` are pure rules (runs/rules.py)."""
+
+    NAME: Transport
+
+    def observe(self, seen: L, context: TickContext) -> L:
+        """Adds what the choice of this transport depends on."""
+
+    def prepare(self, o: L) -> Step:
+        """The next step towards a running job (backup) or towards the new volume (restore)."""
+
+    def clean_up(self, o: L) -> Step | None:
+        """Deletes what keeps the volumes busy. None if nothing is left, or if this transport was never used."""
+
+
+_T = TypeVar("_T", bound=RunTransport[Any])
+
+
+def chosen(transports: Sequence[_T], memory: Memory) -> _T:
+    """The transport in use. For Glance the status has the image format instead of its name."""
+    name = memory.transport if memory.is_direct else Transport.GLANCE
+    return next(each for each in transports if name is each.NAME)
+
+
+def clean_up_abandoned(transports: Sequence[RunTransport[L]], o: L) -> Step | None:
+    """Cleans up after the transports that may have been tried before the chosen one."""
+    earlier = transports[: transports.index(chosen(transports, o.memory))]
+    return next((step for each in earlier if (step := each.clean_up(o))), None)

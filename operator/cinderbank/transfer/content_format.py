@@ -1,0 +1,49 @@
+"""Detects volumes whose own content looks like a disk image to programs that guess formats.
+
+Cinder calls qemu-img, which guesses: a volume that contains a qcow2 file is unpacked while it is uploaded as VDI, and
+one that looks like LUKS cannot be uploaded that way at all. docs/transport.md has the measurements. The inspectors
+of oslo.utils, which Cinder and Glance use, detect the format.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+
+from cinderbank.transfer.image_reader import Extent
+
+LOOKED_AT_BYTES = 64 << 10
+"""Enough to detect every format: the last signature is that of ISO 9660, at 32 KiB."""
+
+HARMLESS = frozenset({"raw", "gpt", "iso"})
+"""Formats that Cinder and Glance treat as raw: nearly every volume has a partition table."""
+
+
+def keep_first(extents: Iterable[Extent], first: bytearray) -> Iterator[Extent]:
+    """Yield the same extents of a volume, and copy its first 64 KiB into `first`."""
+    for extent in extents:
+        if extent.offset < LOOKED_AT_BYTES:
+            first += bytes(extent.offset - len(first))
+            first += memoryview(extent.data)[: LOOKED_AT_BYTES - extent.offset]
+        yield extent
+
+
+def content_format(first: bytes | bytearray) -> str | None:
+    """Return the name in oslo.utils of the image format that a volume which starts with these bytes seems to have; None
+    for none. Never raises."""
+    # Imported here because a restore does not need it.
+    from oslo_utils.imageutils import format_inspector
+
+    padded = bytes(first).ljust(LOOKED_AT_BYTES, b"\0")
+    for name, inspector_of in format_inspector.ALL_FORMATS.items():
+        if name in HARMLESS:
+            continue
+        inspector = inspector_of()
+        # The header decides, even when the rest is invalid, as for qemu-img. Hostile bytes may make a third-party
+        # parser raise anything.
+        with suppress(Exception):
+            inspector.eat_chunk(padded)
+        with suppress(Exception):
+            if inspector.format_match:
+                return str(name)
+    return None

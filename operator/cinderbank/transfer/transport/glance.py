@@ -1,0 +1,258 @@
+"""Reads, writes and compares a volume as a Glance image."""
+
+from __future__ import annotations
+
+import hashlib
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from itertools import repeat
+
+import numpy as np
+
+from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.manifest import EscrowedKey, Manifest
+from cinderbank.bank.metadata.keyring import BackupKeys
+from cinderbank.bank.store.interface import Buffer
+from cinderbank.errors import BrokenInvariant, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
+from cinderbank.facts import ImageFacts, ImageId, LostRanges, VolumeEncryption
+from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.cloud import ImageData, KeyManager
+from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
+from cinderbank.transfer.content_format import content_format, keep_first
+from cinderbank.transfer.image_reader import Chunk, Extent, ImageSource, cut
+from cinderbank.transfer.image_writer import Qcow2Body, RangeCollector, RawBody
+from cinderbank.transfer.progress import ProgressMeter
+from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
+
+QUEUED_WAIT_SECONDS = 180.0
+POLL_SECONDS = 3.0
+
+
+@dataclass(frozen=True, slots=True)
+class GlanceTransport(JobTransport):
+    escrows_key = True
+    image_id: ImageId
+    client: ImageData | None
+    """A backup whose manifest exists already needs none."""
+    key_manager: KeyManager | None
+    sleep: Callable[[float], None]
+
+    @property
+    def _glance(self) -> ImageData:
+        assert self.client is not None
+        return self.client
+
+    def is_rounded_size(self, disk_bytes: int) -> bool:
+        return False  # the operator has seen the size of the image
+
+    def back_up(
+        self, about: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
+    ) -> Manifest:
+        image = self._glance.show(self.image_id)
+        escrow = read_key(about.encryption, image, keys, self.key_manager)
+        opened = ImageSource(self._glance, image, about.size_bytes)
+        attempt = begin(about, (image.id, image.hash_algo, image.hash_value), geometry, None)
+        first = bytearray()
+        with opened.extents(geometry.chunk_bytes) as extents:
+            attempt.store(cut(keep_first(extents, first), geometry))
+        source_hash = opened.hash.compare()
+        looks_like = content_format(first)
+        if escrow is not None:
+            require_luks(looks_like, image)
+        return attempt.finish(source_hash, escrow, opened.transport, looks_like)
+
+    def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
+        image = _settled(self._glance, self.image_id, self.sleep)
+        return _upload(reader, self._glance, image, meter, transfer.salvage)
+
+    def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
+        image = self._glance.show(self.image_id)
+        if image.encryption_key_id is not None:
+            # Ciphertext differs in every byte, which says nothing about the backup.
+            raise Unsupported(
+                f"image {image.id} is the ciphertext of an encrypted volume and cannot be compared; drill"
+                " into a volume type that is not encrypted",
+                reason="EncryptedVolume",
+            )
+        source = ImageSource(self._glance, image, transfer.volume_bytes)
+        with source.extents(reader.geometry.chunk_bytes) as extents:
+            different = _different(reader, _clipped(extents, reader.geometry.size_bytes), meter)
+        source.hash.compare()
+        return different
+
+
+# Copies the key of an encrypted volume from the key manager into the manifest.
+#
+# The transfer reads the key itself, so the key is in no file, no pipe and no other process.
+
+LUKS = "luks"
+
+
+def read_key(
+    encryption: VolumeEncryption | None, image: ImageFacts, keys: BackupKeys | None, key_manager: KeyManager | None
+) -> EscrowedKey | None:
+    """Read the key that decrypts this image; None for the image of an unencrypted volume. Raises InvalidSpec
+    (EscrowNeedsEncryptedBank), SourceGone (EncryptionKeyNotFound), Unsupported (EncryptedVolume) for an encrypted image
+    whose key was not requested, and what the key manager raises."""
+    if encryption is None:
+        if image.encryption_key_id is None:
+            return None
+        # The volume was retyped after it was observed, or somebody has edited the status.
+        raise Unsupported(
+            f"image {image.id} is the ciphertext of an encrypted volume, but the volume was not encrypted when this "
+            "backup started: make a new VolumeBackup, with spec.encryptedVolumes: EscrowKey",
+            reason="EncryptedVolume",
+        )
+    if keys is None:
+        raise InvalidSpec(
+            "the key of an encrypted volume is not stored in a bank without encryption",
+            reason="EscrowNeedsEncryptedBank",
+        )
+    if image.encryption_key_id is None:
+        raise SourceGone(f"image {image.id} of an encrypted volume names no key", reason="EncryptionKeyNotFound")
+    if key_manager is None:
+        raise BrokenInvariant("a transfer of an encrypted volume has no key manager")
+    return EscrowedKey(encryption, key_manager.read_secret(image.encryption_key_id))
+
+
+def require_luks(content_format: str | None, image: ImageFacts) -> None:
+    """Raise DataCorrupt unless the content is a LUKS container: a backup that no key decrypts is useless. The NFS
+    driver of Cinder, for example, stores a qcow2 file."""
+    if content_format != LUKS:
+        raise DataCorrupt(
+            f"image {image.id} of an encrypted volume is not a LUKS container (it looks like "
+            f"{content_format or 'no known format'}): its key could not decrypt it. Back the volume up from "
+            "inside a server",
+            reason="NotLUKS",
+        )
+
+
+# Uploads a backup into an image.
+
+
+def _upload(
+    reader: BackupReader, glance: ImageData, image: ImageFacts, meter: ProgressMeter, salvage: bool
+) -> LostRanges | None:
+    _require_its_key(image, is_encrypted=reader.manifest.escrow is not None)
+    body_of = {"raw": RawBody, "qcow2": Qcow2Body}.get(image.disk_format)
+    if body_of is None:
+        raise Unsupported(f"image {image.id} is {image.disk_format or 'of no format'}, neither raw nor qcow2")
+    body = body_of(reader, meter, salvage)
+    if image.status == "queued":
+        try:
+            glance.upload(image.id, body)
+        except Exception:
+            # The HTTP client may have wrapped the error; the original one says what is wrong.
+            if body.failure is not None:
+                raise body.failure from None
+            raise
+        image = glance.show(image.id)
+    else:
+        # An earlier attempt has uploaded it; the expected hash is computed by building the image again.
+        deque(body, maxlen=0)
+    prove(glance, image, len(body), body.sha512)
+    return None if body.salvaged is None else body.salvaged.lost()
+
+
+def _require_its_key(image: ImageFacts, *, is_encrypted: bool) -> None:
+    """Raise DataCorrupt unless encrypted content has a key and plain content has none. Cinder would create a volume of
+    ciphertext without its key that nobody can read, with status available."""
+    if (image.encryption_key_id is not None) == is_encrypted:
+        return
+    kind, has = ("an encrypted", "names no key") if is_encrypted else ("a plain", "names a volume's key")
+    raise DataCorrupt(
+        f"this is the backup of {kind} volume, but image {image.id} {has}: the image, or status.source of the"
+        " VolumeRestore, was changed while it was restored. Apply the CRDs of this operator's version (an"
+        " older one drops status.source.encryption) and make a new VolumeRestore",
+        reason="StatusLost",
+    )
+
+
+def _settled(glance: ImageData, image_id: ImageId, sleep: Callable[[float], None]) -> ImageFacts:
+    """Return the image once it is queued or active: Glance needs some time to notice that an upload was interrupted."""
+    image = glance.show(image_id)
+    waited = 0.0
+    while image.status not in ("queued", "active"):
+        if image.status in ("deleted", "pending_delete", "killed", "deactivated"):
+            raise SourceGone(f"image {image.id} is {image.status}; a new one is needed")
+        if waited >= QUEUED_WAIT_SECONDS:
+            raise Conflict(
+                f"image {image.id} is still {image.status} after {int(waited)} s: an earlier upload "
+                "occupies it; the restore is retried, and the image can be deleted if this does not end",
+                reason="ImageBusy",
+            )
+        sleep(POLL_SECONDS)
+        waited += POLL_SECONDS
+        image = glance.show(image_id)
+    return image
+
+
+def prove(glance: ImageData, image: ImageFacts, size_bytes: int, sha512: str) -> None:
+    """Raise unless the image is active and contains exactly the bytes that were sent.
+
+    Compares the SHA-512 that Glance states; without one, the image is downloaded and hashed.
+    """
+    if image.status != "active":
+        raise Conflict(f"image {image.id} is {image.status} after the upload", reason="ImageBusy")
+    if image.size_bytes != size_bytes:
+        raise DataCorrupt(f"image {image.id} has {image.size_bytes} bytes, expected {size_bytes}")
+    found = image.hash_value
+    if found is None or (image.hash_algo or "").lower() != "sha512":
+        found = _read_back(glance, image, size_bytes)
+    if found.lower() != sha512:
+        raise DataCorrupt(
+            f"image {image.id}: SHA-512 is {found[:16]}..., expected {sha512[:16]}...; no volume is created from it"
+        )
+
+
+def _read_back(glance: ImageData, image: ImageFacts, size_bytes: int) -> str:
+    digest, total = hashlib.sha512(), 0
+    with glance.download(image.id, size_bytes) as blocks:
+        for block in blocks:
+            digest.update(block)
+            total += len(block)
+    if total != size_bytes:
+        raise DataCorrupt(f"image {image.id} ended after {total} of {size_bytes} bytes")
+    return digest.hexdigest()
+
+
+# Compares the image of a drill's volume with the backup.
+#
+# Each chunk of the image is hashed, and the hash compared with the one in the backup's index. The manifest
+# authenticates the index, so no chunk is read from the bank.
+
+
+def _clipped(extents: Iterable[Extent], size_bytes: int) -> Iterator[Extent]:
+    """Cut extents at the end of the backup. All extents are consumed, so that the whole image is hashed."""
+    for offset, data in extents:
+        if offset + len(data) <= size_bytes:
+            yield Extent(offset, data)
+        elif offset < size_bytes:
+            yield Extent(offset, memoryview(data)[: size_bytes - offset])
+
+
+def _different(reader: BackupReader, extents: Iterable[Extent], meter: ProgressMeter) -> LostRanges | None:
+    """Return the chunks that differ. Reads extents and index to their ends, where both are checked."""
+    geometry, envelope, found = reader.geometry, reader.envelope(), RangeCollector()
+    for entry, plain in zip(reader.entries(), _chunks(extents, geometry), strict=True):
+        length = geometry.chunk_length(entry.index)
+        if plain is None:
+            same = entry.is_hole
+        elif entry.is_hole:
+            same = not np.frombuffer(plain, np.uint8).any()
+        else:
+            same = envelope.digest(plain) == entry.hash
+        meter.add(length, 0, length if plain is None else 0)
+        found.add(length, not same)
+    return found.lost()
+
+
+def _chunks(extents: Iterable[Extent], geometry: Geometry) -> Iterator[Buffer | None]:
+    """Yield the bytes of each chunk of the volume; None for a hole."""
+    for piece in cut(extents, geometry):
+        if isinstance(piece, Chunk):
+            yield piece.plain
+        else:
+            yield from repeat(None, piece.count)

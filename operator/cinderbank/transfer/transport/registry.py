@@ -1,0 +1,23 @@
+"""The transports of a job. The type of the source or target in its job file selects one."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+from cinderbank.facts import Device, ImageFacts, ImageId
+from cinderbank.ports.cloud import ImageData, KeyManager
+from cinderbank.transfer.transport.device import DeviceTransport
+from cinderbank.transfer.transport.glance import GlanceTransport
+from cinderbank.transfer.transport.interface import JobTransport
+
+
+def open_transport(
+    data: Device | ImageFacts | ImageId,
+    glance: ImageData | None,
+    key_manager: KeyManager | None = None,
+    sleep: Callable[[float], None] = time.sleep,
+) -> JobTransport:
+    if isinstance(data, Device):
+        return DeviceTransport(data)
+    return GlanceTransport(data.id if isinstance(data, ImageFacts) else data, glance, key_manager, sleep)
