@@ -9,16 +9,17 @@ from contextlib import suppress
 from dataclasses import asdict
 
 from cinderbank.cli.backends.interface import Backend, Order, Project
-from cinderbank.cli.backends.select import SHARED, backend_of
+from cinderbank.cli.backends.select import SHARED, backend_of, request_of
 from cinderbank.cli.cluster import say
 from cinderbank.cli.command import AGREEMENT, Option, names, options, pairs
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import Row, print_json
-from cinderbank.cli.restore.confirm import PlanTable, show_sheet
+from cinderbank.cli.restore.confirm import show_sheet
 from cinderbank.cli.volume_lookup import Named, project_if_reachable, resolved
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import new
-from cinderbank.client.run_specs import backup_spec, backup_specs
+from cinderbank.client.restore.plan import PlanTable
+from cinderbank.client.run_specs import BackupRequest, backup_spec, backup_specs
 from cinderbank.client.spec_overrides import merged
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import GIB, VolumeFacts
@@ -59,20 +60,20 @@ def backup(arguments: argparse.Namespace) -> int:
     if arguments.exclude and not arguments.all:
         raise InvalidSpec("--exclude needs --all")
     with backend_of(arguments) as backend:
-        bank, credentials = backend.bank_name, backend.credentials
-        specs = backup_specs(arguments, bank, credentials)
+        request, bank, credentials = request_of(BackupRequest, arguments), backend.bank_name, backend.credentials
+        specs = backup_specs(request, bank, credentials)
         if not (has_names or arguments.all):
             raise InvalidSpec("name what to back up, or give --all; `cinderbank backup --help` has examples")
-        backend.require_writable(backup_spec(arguments, {}, bank, credentials))
+        backend.require_writable(backup_spec(request, {}, bank, credentials))
         if len(set(arguments.claim)) > 1 and len(arguments.tag) < MOST_TAGS:  # so that `restore --replace` sees one run
             batch = {"tags": {BATCH_TAG: secrets.token_hex(8)}}
             specs = {label: merged(batch, spec) for label, spec in specs.items()}
         if arguments.server:
             for label, own in backend.server_backups(arguments.server).items():
-                specs[label] = own | backup_spec(arguments, own["source"], bank, credentials)
+                specs[label] = own | backup_spec(request, own["source"], bank, credentials)
         named = _named(backend, arguments)
         if arguments.all:
-            specs = {key: backup_spec(arguments, {"volumeID": key}, bank, credentials) for key in named.volumes}
+            specs = {key: backup_spec(request, {"volumeID": key}, bank, credentials) for key in named.volumes}
         problems = {label: it for label, it in named.problems.items() if not _has_begun(backend, specs[label])}
         if arguments.dry_run or problems:
             return _show(specs, named, problems, arguments)

@@ -2,27 +2,26 @@
 
 from __future__ import annotations
 
-import argparse
 import secrets
 import sys
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.backup.sets import MOST_MEMBERS
-from cinderbank.bank.catalog.selector import LOCKED, PASSED_OVER, Point
+from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli.cluster import print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.client.advice import is_ready
 from cinderbank.client.clouds import connected
 from cinderbank.client.cluster import POLL_SECONDS, title
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.client.restore.servers import Member, ServerSet, choose
+from cinderbank.client.restore.plan_volumes import ServerPlanner
+from cinderbank.client.restore.requests import ServerRequest
+from cinderbank.client.restore.servers import Member, ServerSet
 from cinderbank.errors import CinderbankError, InvalidSpec, OutcomeUnknown, SourceGone, Unavailable
-from cinderbank.facts import BackupSelector, ServerFacts, Warned
+from cinderbank.facts import ServerFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
 from cinderbank.openstack.nova import OpenStackNova
@@ -66,62 +65,23 @@ def _named(servers: Sequence[ServerFacts], name: str) -> ServerFacts:
     return found[0]
 
 
-class ServerRestore:
-    """The servers of one `restore` command. Only --create-server calls `cloud`."""
+class ServerRestore(ServerPlanner):
+    """Shows and creates the servers of one `restore` command. Only --create-server calls `cloud`."""
 
     def __init__(
         self,
-        arguments: argparse.Namespace,
+        arguments: ServerRequest,
         members: Sequence[Member],
         cloud: Callable[[], JobCloud],
         among: Sequence[Point] = (),
     ) -> None:
         """Chooses and shows the sets. Raises SourceGone, InvalidSpec, also if a server could not be created."""
-        self._arguments, self._cloud = arguments, cloud
-        self._known = {each.key.backup_id for each in among if not each.unreadable}
-        wanted = BackupSelector(site=arguments.site, tags=dict(arguments.tag), as_of=arguments.as_of)
-        self._sets: list[ServerSet] = []
-        for name in arguments.server:
-            found, _ = choose(members, name, wanted, incomplete=arguments.allow_incomplete, among=among)
-            if all((each.server, each.members) != (found.server, found.members) for each in self._sets):
-                self._sets.append(found)
-                _show(found, list(found.warnings()))
+        super().__init__(arguments, members, among, _show)
+        self._cloud = cloud
         if arguments.create_server:
             with connected(cloud()) as connection:
                 for found in self._sets:
                     ServerCreator(connection).resolve(self._new(found))
-
-    def sources(self, bank: str) -> dict[str, Raw]:
-        """Returns the spec.source of each VolumeRestore."""
-        return {
-            each.backup_id: {"bank": {"bankRef": {"name": bank}, "backupID": each.backup_id, "site": each.site}}
-            for found in self._sets
-            for each in found.members
-        }
-
-    def compare_with_bank(self, plan_newest: Callable[[Member], Planned]) -> None:
-        """A catalogue is some minutes behind its bank. So this asks for the newest backup of one volume of each set, and
-        notes one that is not known. Raises InvalidSpec if it needs a key."""
-        for number, found in enumerate(self._sets):
-            newest = plan_newest(found.members[0])
-            if newest.problem and newest.problem.reason in LOCKED:
-                raise InvalidSpec(newest.problem.message, reason=newest.problem.reason)
-            if (resolved := VolumeRestore(newest.dry_run).status.resolved) is None:
-                continue
-            taken, more = resolved.snapshot_at, [Warned(each.reason, each.message) for each in resolved.warnings]
-            if taken > found.snapshot_at and resolved.backup_id not in self._known:
-                message = (
-                    f"the newer backup {resolved.backup_id} of volume {found.members[0].volume_id}, of"
-                    f" {taken.isoformat()}, is passed over: the catalogue does not have it. Wait for its next sync, or"
-                    " use a bank file"
-                )
-                more.append(Warned(PASSED_OVER, message))
-            self._sets[number] = replace(found, of_choice=(*more, *found.of_choice))
-
-    def noted(self, planned: Planned) -> Planned:
-        """Adds what was passed over when the set of this restore was chosen."""
-        own = (found for found in self._sets if any(each.backup_id == planned.label for each in found.members))
-        return planned.noting(each for found in own for each in found.of_choice)
 
     def finish(self, restores: Sequence[Raw]) -> int:
         """Creates each server whose volumes are restored, or prints the command for it. Returns the exit code."""
@@ -133,7 +93,7 @@ class ServerRestore:
             if not all(map(is_ready, own)):
                 say(f"Once all its volumes are restored, this creates server {server.name}:")
                 code = FAILED
-            elif not self._arguments.create_server:
+            elif not self._request.create_server:
                 say(f"This creates server {server.name}:")
             elif self._create(server, volume_ids):
                 continue
@@ -147,7 +107,7 @@ class ServerRestore:
 
     def _new(self, found: ServerSet) -> NewServer:
         """FLAVOR and IMAGE stand for what is not known."""
-        given, old = self._arguments, found.server
+        given, old = self._request, found.server
         networks = [name for name in given.network or [each.network for each in old.ports] if name]
         return NewServer(
             name=old.name,
@@ -183,7 +143,7 @@ def _volume_id(restore: Raw) -> str:
     return created if created and is_ready(restore) else f"VOLUME-OF-{title(restore)}"
 
 
-def _show(found: ServerSet, warnings: Sequence[str]) -> None:
+def _show(found: ServerSet) -> None:
     server = found.server
     say(f"Server {server.name} ({server.id}) as it was at {found.site}, {found.snapshot_at:%Y-%m-%d %H:%M:%S}Z:")
     flavor = server.flavor and f"{server.flavor.name} ({server.flavor.vcpus} vCPUs, {server.flavor.ram_mib} MiB)"
@@ -194,6 +154,6 @@ def _show(found: ServerSet, warnings: Sequence[str]) -> None:
         ("Groups:", ", ".join(server.security_groups)),
         *(("Port:", " ".join((each.network, each.mac_address, *each.addresses))) for each in server.ports),
         *(("Boot volume:" if each.boot else "Volume:", f"{each.volume_id} {each.device}") for each in server.volumes),
-        *(("Warning:", text) for text in warnings),
+        *(("Warning:", text) for text in found.warnings()),
     ]
     print_labeled(lines, sys.stderr)

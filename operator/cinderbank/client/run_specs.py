@@ -1,10 +1,10 @@
-"""Builds the specs of VolumeBackups and VolumeRestores from what a user has chosen. Pure functions."""
+"""Builds the specs of VolumeBackups and VolumeRestores from a user's request. Pure functions."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import datetime
-from typing import Protocol
 
 from cinderbank.bank.layout import is_backup_id, is_uuid
 from cinderbank.client.cluster import kind_and_name
@@ -14,38 +14,52 @@ from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTOR
 from cinderbank.runs.pvc import interface as pvc_interface
 
 
-class RunArguments(Protocol):
-    """The arguments that `cinderbank backup` and `restore` share, by the names of their options."""
+@dataclass(kw_only=True)
+class RunRequest:
+    """What backups and restores share. The fields of a request have the names and meanings of the CLI's options."""
 
-    volumes: Sequence[str]
-    claim: Sequence[str]
-    tag: Sequence[tuple[str, str]]
-    set: Sequence[tuple[str, str]]
-
-
-class BackupArguments(RunArguments, Protocol):
-    description: str | None
-    full: bool
-
-
-class RestoreArguments(RunArguments, Protocol):
-    as_of: datetime | None
-    site: str | None
-    name: str | None
-    to_claim: str | None
-    type: str | None
-    zone: str | None
-    size_gib: int | None
+    volumes: Sequence[str] = ()
+    claim: Sequence[str] = ()
+    tag: Sequence[tuple[str, str]] = ()
+    set: Sequence[tuple[str, str]] = ()
+    bank: str | None = None
+    credentials: Raw | None = None
+    dry_run: bool = False
 
 
-def backup_specs(arguments: BackupArguments, bank: str, credentials: Raw) -> dict[str, Raw]:
-    """Returns the spec of a VolumeBackup for each volume and claim of the command line. Raises InvalidSpec."""
+@dataclass(kw_only=True)
+class BackupRequest(RunRequest):
+    description: str | None = None
+    full: bool = False
+
+
+@dataclass(kw_only=True)
+class RestoreRequest(RunRequest):
+    """Restores the named volumes, backups and PVCs. restore/requests.py has the other modes."""
+
+    as_of: datetime | None = None
+    as_of_text: str | None = None
+    """`as_of` as the user typed it."""
+    site: str | None = None
+    name: str | None = None
+    to_claim: str | None = None
+    type: str | None = None
+    zone: str | None = None
+    size_gib: int | None = None
+    map_namespace: Sequence[tuple[str, str]] = ()
+    map_class: Sequence[tuple[str, str]] = ()
+    map_type: Sequence[tuple[str, str]] = ()
+    map_zone: Sequence[tuple[str, str]] = ()
+
+
+def backup_specs(arguments: BackupRequest, bank: str, credentials: Raw) -> dict[str, Raw]:
+    """Returns the spec of a VolumeBackup for each volume and PVC of the request. Raises InvalidSpec."""
     sources = {name: _volume(name) for name in arguments.volumes}
     sources |= {f"claim/{name}": {"persistentVolumeClaim": {"name": name}} for name in arguments.claim}
     return {label: backup_spec(arguments, source, bank, credentials) for label, source in sources.items()}
 
 
-def backup_spec(arguments: BackupArguments, source: Raw, bank: str, credentials: Raw) -> Raw:
+def backup_spec(arguments: BackupRequest, source: Raw, bank: str, credentials: Raw) -> Raw:
     spec = {"source": source, "bankRef": {"name": bank}, "cloudCredentialsRef": credentials}
     chosen = {
         "tags": dict(arguments.tag) or None,
@@ -59,8 +73,8 @@ def _volume(name: str) -> Raw:
     return {"volumeID": name.lower()} if is_uuid(name.lower()) else {"volumeName": name}
 
 
-def restore_specs(arguments: RestoreArguments, bank: str, credentials: Raw, namespace: str = "") -> dict[str, Raw]:
-    """Returns the spec of a VolumeRestore for each volume and claim of the command line. Raises InvalidSpec."""
+def restore_specs(arguments: RestoreRequest, bank: str, credentials: Raw, namespace: str = "") -> dict[str, Raw]:
+    """Returns the spec of a VolumeRestore for each volume and PVC of the request. Raises InvalidSpec."""
     specs = {name: restore_spec(arguments, _source(arguments, bank, name), credentials) for name in arguments.volumes}
     for given, source in _claims_given(arguments, namespace).items():
         spec = claim_spec(arguments, bank, credentials, source)
@@ -68,7 +82,7 @@ def restore_specs(arguments: RestoreArguments, bank: str, credentials: Raw, name
     return specs
 
 
-def claims_named(arguments: RestoreArguments, namespace: str) -> dict[str, tuple[str, str]]:
+def claims_named(arguments: RestoreRequest, namespace: str) -> dict[str, tuple[str, str]]:
     """Returns, by the name that each --claim gets here, its old namespace and name. Raises InvalidSpec."""
     found = _claims_given(arguments, namespace).values()
     if arguments.to_claim and len(found) > 1:
@@ -76,7 +90,7 @@ def claims_named(arguments: RestoreArguments, namespace: str) -> dict[str, tuple
     return {arguments.to_claim or source[1]: source for source in found}
 
 
-def _claims_given(arguments: RestoreArguments, namespace: str) -> dict[str, tuple[str, str]]:
+def _claims_given(arguments: RestoreRequest, namespace: str) -> dict[str, tuple[str, str]]:
     found, taken = {}, dict[str, str]()
     for given in arguments.claim:
         old, _, name = given.rpartition("/")
@@ -91,7 +105,7 @@ def _claims_given(arguments: RestoreArguments, namespace: str) -> dict[str, tupl
     return found
 
 
-def old_namespace(arguments: RestoreArguments, namespace: str) -> str:
+def old_namespace(arguments: RestoreRequest, namespace: str) -> str:
     """Returns the namespace whose claims --map-namespace brings into this one. Raises InvalidSpec."""
     mapping = _mapped(arguments, "namespace")
     found = [old for old, new in mapping.items() if new == namespace]
@@ -100,13 +114,13 @@ def old_namespace(arguments: RestoreArguments, namespace: str) -> str:
     return found[0] if found else namespace
 
 
-def _mapped(arguments: RestoreArguments, what: str) -> dict[str, str]:
+def _mapped(arguments: RestoreRequest, what: str) -> dict[str, str]:
     """The pairs of --map-WHAT. Callers from before these options have none."""
     return dict(getattr(arguments, f"map_{what}", ()))
 
 
 def claim_spec(
-    arguments: RestoreArguments, bank: str, credentials: Raw, source: tuple[str, str], until: datetime | None = None
+    arguments: RestoreRequest, bank: str, credentials: Raw, source: tuple[str, str], until: datetime | None = None
 ) -> Raw:
     """Returns the spec that restores the newest backup of this namespace and claim, up to `until` and to --as-of."""
     selector: Raw = {"tags": {f"{pvc_interface.TAG}namespace": source[0], f"{pvc_interface.TAG}name": source[1]}}
@@ -115,7 +129,7 @@ def claim_spec(
     return restore_spec(arguments, selected(arguments, bank, selector), credentials)
 
 
-def restore_spec(arguments: RestoreArguments, source: Raw, credentials: Raw) -> Raw:
+def restore_spec(arguments: RestoreRequest, source: Raw, credentials: Raw) -> Raw:
     target = {
         "name": arguments.name,
         "volumeType": arguments.type,
@@ -133,7 +147,7 @@ def restore_spec(arguments: RestoreArguments, source: Raw, credentials: Raw) -> 
     return spec
 
 
-def _source(arguments: RestoreArguments, bank: str, given: str) -> Raw:
+def _source(arguments: RestoreRequest, bank: str, given: str) -> Raw:
     kind, name = kind_and_name(given)
     reference = {VOLUME_BACKUP: "backupRef", RECOVERY_POINT: "recoveryPointRef"}.get(kind or "")
     if not reference and not is_backup_id(given):
@@ -145,7 +159,7 @@ def _source(arguments: RestoreArguments, bank: str, given: str) -> Raw:
     return {"bank": {"bankRef": {"name": bank}, "backupID": given, "site": arguments.site}}
 
 
-def selected(arguments: RestoreArguments, bank: str, selector: Raw) -> Raw:
+def selected(arguments: RestoreRequest, bank: str, selector: Raw) -> Raw:
     """Returns the spec.source for this selector, with --site, --as-of and --tag."""
     as_of = arguments.as_of and arguments.as_of.isoformat()
     wanted = {"site": arguments.site, "asOf": as_of, "tags": dict(arguments.tag) or None}

@@ -1,4 +1,4 @@
-"""What the page can ask for: lists, a restore, and the deeds of `deeds.py`. Nothing else reaches the API server."""
+"""What the web UI can ask for: lists, a restore, and the changes of `mutations.py`. Nothing else reaches the API server."""
 
 from __future__ import annotations
 
@@ -13,8 +13,11 @@ from pydantic import Field
 
 from cinderbank.client.catalog.sync import request_sync, synced
 from cinderbank.client.cluster import Cluster, credentials_named
-from cinderbank.client.creation import create_once, with_name
+from cinderbank.client.creation import with_name
 from cinderbank.client.restore.dry_run import plan
+from cinderbank.client.restore.plan import start_plan
+from cinderbank.client.restore.plan_volumes import from_dry_runs
+from cinderbank.client.run_specs import RestoreRequest, restore_spec
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.model import ApiModel, ObjectName
@@ -66,21 +69,14 @@ class Form(ApiModel):
 
     def to_spec(self) -> Raw:
         backup = self.backup
-        target = {
-            "name": self.name,
-            "volumeType": self.volume_type,
-            "availabilityZone": self.zone,
-            "persistentVolumeClaim": self.claim and {"name": self.claim},
-        }
+        request = RestoreRequest(
+            name=self.name or None, type=self.volume_type or None, zone=self.zone or None, to_claim=self.claim or None
+        )
         which: Raw = {"backupID": backup.backup_id, "site": backup.site}
         if self.newest_of:
             which = {"selector": {"volumeID": self.newest_of, "site": backup.site}}
-        return {
-            "source": {"bank": {"bankRef": {"name": backup.bank}, **which}},
-            "cloudCredentialsRef": credentials_named(self.credentials),
-            "target": {field: value for field, value in target.items() if value},
-            "salvage": self.salvage,
-        }
+        source = {"bank": {"bankRef": {"name": backup.bank}, **which}}
+        return restore_spec(request, source, credentials_named(self.credentials)) | {"salvage": self.salvage}
 
 
 class Start(ApiModel):
@@ -164,7 +160,8 @@ class Actions:
         planned = planned.noting(self._lists().warnings.get((backup.namespace, backup.bank, backup.site, chosen), ()))
         body = with_name(planned.body)
         name = body["metadata"]["name"]
-        self._restores.keep(lambda: {"restore": create_once(cluster, body)["metadata"]["name"]}, name)
+        named = replace(from_dry_runs([planned]), objects={planned.label: body})
+        self._restores.keep(lambda: {"restore": next(start_plan(cluster, named))["metadata"]["name"]}, name)
         if chosen != backup.backup_id:
             outdated.append("The list showed another backup. This is the newest usable one that the bank has now.")
         return {"restore": name, "plan": planned.row, "warnings": [*planned.warnings, *outdated]}

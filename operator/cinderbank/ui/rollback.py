@@ -1,4 +1,4 @@
-"""Takes a claim back to one backup, and other claims to the same run, with the set that `restore --replace` creates."""
+"""Rolls a PVC back to one backup, and other PVCs to the same run, with the set that `restore --replace` creates."""
 
 from __future__ import annotations
 
@@ -10,12 +10,11 @@ from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank.catalog.name_resolution import SAME_RUN
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import Cluster, credentials_named, title
-from cinderbank.client.creation import create_once
-from cinderbank.client.pvc import lookup
-from cinderbank.client.pvc.swaps import History, digest, members, replacing
-from cinderbank.client.restore import common_run
+from cinderbank.client.pvc.plan_swaps import plan_rollback_to_backup, require_still_free
+from cinderbank.client.pvc.swaps import ClaimRestore
 from cinderbank.client.restore.common_run import format_names
-from cinderbank.client.restore.dry_run import Planned, plan, quota_warning
+from cinderbank.client.restore.dry_run import Planned, quota_warning
+from cinderbank.client.restore.plan import start_plan
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
@@ -47,36 +46,29 @@ class RollBack(Mutation):
         claims = list(dict.fromkeys((self._claim(row), *self.others.replace(",", " ").split())))
         if len(claims) > MOST_MEMBERS:
             raise InvalidSpec(f"these are {len(claims)} claims, and one restart swaps at most {MOST_MEMBERS}")
-        history, volumes = History(cluster.all(VOLUME_RESTORE)), lookup.volumes_of_claims(cluster)
-        history.require_free(claims, None)
         run = self._run(lists, row)
-        plans = plan(cluster, {it: replacing(self._spec(row, it, run), it, volumes.get(it, "")) for it in claims})
-        for each in plans:
-            if problem := each.problem:
-                return replace(problem, message=f"claim {each.label}: {problem.message}")
-        if apart := [each.label for each in plans if common_run.run_of(each) != common_run.run_of(plans[0])]:
-            raise InvalidSpec(
-                f"the run of this backup has no usable backup of {format_names(apart)}. Choose another backup, or fewer claims",
-                reason="NoCommonRun",
-            )
         newer = lists.warnings.get((self.namespace, self.bank, self.site, self.backup_id), ())
-        plans = [each.noting(common_run.apart(plans)) for each in (plans[0].noting(newer), *plans[1:])]
-        specs = {each.label: each.body["spec"] for each in plans}
-        order = digest(sorted(claims), self.backup_id)
-        bodies = members(history.new_set_name(order, specs), order, specs)
-        first = bodies[claims[0]]
+        plan = plan_rollback_to_backup(cluster, self.backup_id, {it: self._spec(row, it, run) for it in claims}, newer)
+        for claim, problem in plan.problems.items():
+            return replace(problem, message=f"claim {claim}: {problem.message}")
+        first = plan.objects[claims[0]]
 
         def start() -> Raw:
-            present = History(cluster.all(VOLUME_RESTORE))
-            present.require_free(claims, present.swap_of(first["metadata"]["name"]))
-            created = [title(create_once(cluster, each)) for each in bodies.values()]
+            require_still_free(cluster, plan)
+            created = [title(each) for each in start_plan(cluster, plan)]
             return done(
                 f"Created {format_names(created)}.", "activity", first["metadata"]["name"] if len(created) == 1 else ""
             )
 
-        pods = [each.name for each in lookup.users_of(cluster, claims)]
-        lines = _lines(plans, volumes) | {
-            "Pods that restart": format_names(pods) or "none",
+        lines = {
+            "Claims": [
+                f"{claim}, now on {ClaimRestore(raw).target.old_volume or 'no volume'}"
+                for claim, raw in plan.objects.items()
+            ],
+            "Cloud": plan.rows[0]["cloud"],
+            "Data as of": plan.rows[0]["snapshotAt"],
+            "To transfer": shown_bytes(sum(each["transferBytes"] for each in plan.rows)),
+            "Pods that restart": format_names(plan.pods or ()) or "none",
             "To go back": f"cinderbank restore --undo {title(first)} -n {self.namespace}",
         }
         left = sorted(run.keys() - claims)
@@ -84,7 +76,7 @@ class RollBack(Mutation):
             "The data is restored while the Pods run. Then they restart on the new volumes. The present ones are kept."
             " The first backup of a new volume is a full backup."
         )
-        return Plan(lines, effect, start, list(_warnings(plans, left)))
+        return Plan(lines, effect, start, list(_warnings(plan.dry_runs, left)))
 
     def _row(self, lists: Lists) -> Row:
         wanted = self.namespace, self.bank, self.site, self.backup_id
@@ -103,7 +95,7 @@ class RollBack(Mutation):
         return name if namespace == self.namespace else ""
 
     def _run(self, lists: Lists, row: Row) -> dict[str, Row]:
-        """The backups of claims that the page knows of this backup's run, by claim."""
+        """The backups of PVCs that the web UI knows of this backup's run, by PVC."""
         fields = "namespace", "bank", "site", "run"
         same = (it for it in lists.rows["backups"] if row["run"] and all(it[each] == row[each] for each in fields))
         return {claim: each for each in (*same, row) if (claim := self._claim(each))}
@@ -111,21 +103,12 @@ class RollBack(Mutation):
     def _spec(self, row: Row, claim: str, run: Mapping[str, Row]) -> Raw:
         if claim in run and not run[claim]["fault"]:
             source: Raw = {"backupID": run[claim]["backupID"], "site": self.site}
-        else:  # the catalogue may leave it out
+        else:  # the catalog may leave it out
             tags = {CLAIM_NAMESPACE_TAG: self.namespace, CLAIM_NAME_TAG: claim}
             until = datetime.fromtimestamp(row["time"], UTC) + SAME_RUN
             source = {"selector": {"site": self.site, "tags": tags, "asOf": until.isoformat()}}
         bank = {"bankRef": {"name": self.bank}, **source}
         return {"source": {"bank": bank}, "cloudCredentialsRef": credentials_named(self.credentials)}
-
-
-def _lines(plans: Sequence[Planned], volumes: Mapping[str, str]) -> dict[str, object]:
-    return {
-        "Claims": [f"{each.label}, now on {volumes.get(each.label) or 'no volume'}" for each in plans],
-        "Cloud": plans[0].cloud,
-        "Data as of": plans[0].resolved.snapshot_at,
-        "To transfer": shown_bytes(sum(each.row["transferBytes"] for each in plans)),
-    }
 
 
 def _warnings(plans: Sequence[Planned], left: Sequence[str]) -> Iterator[str]:

@@ -32,6 +32,7 @@ from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import selecting
 from cinderbank.client.restore.dry_run import Planned, plan, volumes_in, with_lost
 from cinderbank.client.restore.mixed_runs import with_runs_apart
+from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.facts import BackupSelector, VolumeFacts, Warned
 from cinderbank.jobs.job import JobCloud
@@ -52,6 +53,14 @@ class InCluster:
     def __init__(self, cluster: Cluster, arguments: argparse.Namespace) -> None:
         self.cluster, self._arguments = cluster, arguments
         self.namespace = cluster.namespace
+
+    def for_bank(self, namespace: str, bank: str | None) -> InCluster:
+        return InCluster(
+            Cluster(self.cluster.api, namespace), argparse.Namespace(**vars(self._arguments) | {"bank": bank})
+        )
+
+    def suggest(self, *words: str) -> str:
+        return command(argparse.Namespace(**vars(self._arguments) | {"namespace": self.namespace}), *words)
 
     @cached_property
     def _bank(self) -> Raw:
@@ -161,6 +170,9 @@ class InCluster:
     def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
         return start(self.cluster, [each.body for each in orders], self._arguments, finish)
 
+    def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
+        return _show_start(self.cluster, start_plan(self.cluster, plan), self._arguments, finish)
+
     def wait(self, names: Sequence[str]) -> int:
         return follow(self.cluster, named_runs(self.cluster, names), self._arguments, has_failed)
 
@@ -197,9 +209,13 @@ def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace
     """Creates the objects, and follows them with --wait or `finish`. Returns the exit code."""
     if vars(arguments).get("dry_run"):
         return _show_only(list(bodies), arguments)
+    return _show_start(cluster, map(cluster.create, bodies), arguments, finish)
+
+
+def _show_start(cluster: Cluster, creating: Iterator[Raw], arguments: argparse.Namespace, finish: Finish | None) -> int:
     created: list[Raw] = []
     try:
-        created.extend(map(cluster.create, bodies))
+        created.extend(creating)
     except BaseException:
         if created:
             say(f"Only these were created, and they continue: {' '.join(map(title, created))}")

@@ -1,17 +1,18 @@
 """What `backup`, `restore`, `wait` and `cancel` need from the one who does the work.
 
-in_cluster.py asks the operator; local.py does the work in this process. where.py chooses between them.
+in_cluster.py asks the operator; local.py does the work in this process. select.py chooses between them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.catalog.from_bank import Listed
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.facts import VolumeFacts, Warned
+from cinderbank.client.restore.backend import PlanningBackend
+from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.facts import VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
 
@@ -43,24 +44,12 @@ class Project(NamedTuple):
     volumes: Sequence[VolumeFacts]
 
 
-class Backend(Protocol):
+class Backend(PlanningBackend, Protocol):
     """One bank and one cloud, for one command. Every member may raise CinderbankError."""
 
     @property
     def is_local(self) -> bool:
         """True if the command does the work itself."""
-
-    @property
-    def bank_name(self) -> str:
-        """For the bankRef of a spec."""
-
-    @property
-    def credentials(self) -> Raw:
-        """The cloudCredentialsRef of a spec."""
-
-    @property
-    def namespace(self) -> str:
-        """The namespace of a claim that is named without one."""
 
     @property
     def listing_command(self) -> str:
@@ -81,22 +70,7 @@ class Backend(Protocol):
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
         """Returns source, server and set of a VolumeBackup for each volume of these servers."""
 
-    def volumes(self, site: str | None) -> list[tuple[str, str]]:
-        """Returns site and id of each volume of one site that has backups. Without `site` there must be only one."""
-
-    def history(self) -> list[Point]:
-        """Returns enough backups to tell which volumes have replaced which."""
-
     def catalogue(self) -> Catalog: ...
-
-    def gaps(self) -> list[Warned]:
-        """Warns if `volumes`, `history` and `catalogue` may lack backups."""
-
-    def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
-        """Returns a plan for each label and spec of a VolumeRestore. Creates nothing in the cloud."""
-
-    def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
-        """Adds the warnings that follow from what is known of backups outside of the bank."""
 
     def require_writable(self, spec: Raw) -> None:
         """Raises InvalidSpec if the bank of this backup is known to accept no backups. Changes nothing."""
@@ -104,11 +78,11 @@ class Backend(Protocol):
     def prepare(self, kind: str) -> None:
         """Gets ready to start runs of this kind. Comes before `unfinished` and `start`, and never in a dry run."""
 
-    def unfinished(self, spec: Raw) -> Raw | None:
-        """Returns the run of an earlier command that `start` continues if this spec is asked for."""
-
     def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
         """Begins the runs, shows them, and returns the exit code. With `finish` it always waits for them."""
+
+    def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
+        """Like `start`, for the restores of a plan."""
 
     def wait(self, names: Sequence[str]) -> int:
         """Shows the progress of these runs until they have ended. Returns the exit code."""

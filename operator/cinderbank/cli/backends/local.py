@@ -39,6 +39,7 @@ from cinderbank.client.clouds import connected, read_cloud
 from cinderbank.client.cluster import new, title
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS
 from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.servers import MOST_MANIFESTS
 from cinderbank.errors import BrokenInvariant, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
 from cinderbank.facts import VolumeFacts, Warned
@@ -221,6 +222,10 @@ class Local:
             begun = Begun(folder.begin(orders))
         code = _finish(site, folder, begun, self._arguments)
         return code or (finish([run.raw for run in begun.own]) if finish else OK)
+
+    def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
+        bodies = {**plan.existing, **plan.objects}
+        return self.start([Order(plan.requested[label], body) for label, body in bodies.items()], finish)
 
     def wait(self, names: Sequence[str]) -> int:
         runs = _named(self._open()[1], names)

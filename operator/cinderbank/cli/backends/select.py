@@ -6,7 +6,9 @@ import argparse
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from dataclasses import fields
 from pathlib import Path
+from typing import TypeVar
 
 from cinderbank.bank.history.point_in_time import shown
 from cinderbank.cli.backends.in_cluster import InCluster
@@ -15,8 +17,11 @@ from cinderbank.cli.bank_config.location import FILE_VARIABLE, OF_CLUSTER, is_wi
 from cinderbank.cli.cluster import CREDENTIALS, SET, cluster_of, say
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration
 from cinderbank.cli.time_options import AT
+from cinderbank.client.run_specs import RunRequest
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK
+
+R = TypeVar("R", bound=RunRequest)
 
 _CHOOSE_CLUSTER = ("bank", "credentials", "claim", "to_claim", *OF_CLUSTER)
 
@@ -47,6 +52,11 @@ LOCAL = (
     *CLOUD,
 )
 SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, CREDENTIALS, *CLUSTER, OUTPUT)
+
+
+def request_of(kind: type[R], arguments: argparse.Namespace) -> R:
+    """Converts parsed options to the typed request that client/ takes."""
+    return kind(**{each.name: vars(arguments)[each.name] for each in fields(kind) if each.name in arguments})
 
 
 def is_local(arguments: argparse.Namespace) -> bool:

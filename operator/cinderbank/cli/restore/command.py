@@ -3,30 +3,31 @@
 from __future__ import annotations
 
 import argparse
+import dataclasses
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from datetime import UTC, datetime
-from functools import partial
 
-from cinderbank.bank.catalog.selector import Point, diverged, superseded
 from cinderbank.cli.backends.in_cluster import InCluster
-from cinderbank.cli.backends.interface import Backend, Finish, Order
-from cinderbank.cli.backends.select import SHARED, backend_of, is_local, refuse_at_in_cluster
+from cinderbank.cli.backends.interface import Backend, Finish
+from cinderbank.cli.backends.select import SHARED, backend_of, is_local, refuse_at_in_cluster, request_of
 from cinderbank.cli.cluster import cluster_of, print_labeled
 from cinderbank.cli.command import AGREEMENT, SITE_NAME, Option, names, number, options, pairs
-from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.restore.confirm import confirm_plans
+from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.restore.confirm import review
 from cinderbank.cli.restore.pvc_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given
 from cinderbank.cli.restore.reserve import reserve
-from cinderbank.cli.restore.rollback import replace
-from cinderbank.cli.restore.undo import undo
+from cinderbank.cli.restore.swap import replace, undo
 from cinderbank.cli.time_options import AT
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.client.restore.servers import Member, members_of
-from cinderbank.client.run_specs import restore_spec, restore_specs, selected
+from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.client.restore.plan_volumes import plan_all, plan_named
+from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest
+from cinderbank.client.restore.servers import members_of
+from cinderbank.client.run_specs import RestoreRequest, restore_specs
 from cinderbank.client.times import TIME_EXAMPLES, past_time
 from cinderbank.errors import CinderbankError, InvalidSpec
-from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.facts import Warned
+from cinderbank.kube.objects import VOLUME_RESTORE
 
 
 class _AsOf(argparse.Action):
@@ -108,21 +109,20 @@ def restore(arguments: argparse.Namespace) -> int:
         if given(arguments, option):
             return job(InCluster(cluster_of(arguments), arguments), arguments)
     with backend_of(arguments) as backend:
-        specs = restore_specs(arguments, backend.bank_name, backend.credentials, backend.namespace)
+        kind = ServerRequest if arguments.server else AllVolumesRequest if arguments.all else RestoreRequest
+        request = request_of(kind, arguments)
+        specs = restore_specs(request, backend.bank_name, backend.credentials, backend.namespace)
         if specs and arguments.all:
             raise InvalidSpec("give --all or names, not both")
         if not (specs or arguments.all or arguments.server):
             raise InvalidSpec(f"name what to restore, or give --all; `{backend.listing_command}` lists the backups")
         if not arguments.dry_run:
             backend.prepare(VOLUME_RESTORE)
-        if arguments.server:
-            return _restore_servers(backend, arguments)
-        if arguments.all:
-            specs = {
-                volume_id: _newest(backend, arguments, site, volume_id)
-                for site, volume_id in _all_volumes(backend, arguments)
-            }
-        return _restore(backend, specs, partial(_plan_volumes, backend, arguments), arguments)
+        if isinstance(request, ServerRequest):
+            return _restore_servers(backend, request, arguments)
+        if isinstance(request, AllVolumesRequest):
+            return _start(backend, plan_all(backend, request, _warn), arguments)
+        return _start(backend, plan_named(backend, request), arguments)
 
 
 def _check_server_options(arguments: argparse.Namespace) -> None:
@@ -136,77 +136,29 @@ def _check_server_options(arguments: argparse.Namespace) -> None:
         raise InvalidSpec(f"{useless[0]} needs --server")
 
 
-def _all_volumes(backend: Backend, arguments: argparse.Namespace) -> list[tuple[str, str]]:
-    """If the user has to choose a site, shows what has changed at each."""
-    try:
-        return backend.volumes(arguments.site)
-    except InvalidSpec:
-        if not arguments.site:
-            found = diverged(each for each in backend.history() if not arguments.as_of or each.at <= arguments.as_of)
-            print_labeled((("Warning:", each.message) for each in dict.fromkeys(found.values())), sys.stderr)
-        raise
+def _warn(warnings: Iterable[Warned]) -> None:
+    print_labeled((("Warning:", each.message) for each in warnings), sys.stderr)
 
 
-def _newest(backend: Backend, arguments: argparse.Namespace, site: str, volume_id: str) -> Raw:
-    """Returns the spec that restores the newest matching backup of this volume."""
-    source = selected(arguments, backend.bank_name, {"site": site, "volumeID": volume_id})
-    return restore_spec(arguments, source, backend.credentials)
-
-
-def _plan_volumes(backend: Backend, arguments: argparse.Namespace, specs: dict[str, Raw]) -> list[Planned]:
-    plans = backend.with_known_backups(backend.plan(specs))
-    if arguments.all:
-        plans = [each.noting(backend.gaps()) for each in with_superseded(plans, backend.history(), arguments)]
-    return plans
-
-
-def with_superseded(plans: Iterable[Planned], among: Iterable[Point], arguments: argparse.Namespace) -> list[Planned]:
-    """Adds a warning to the plan of each volume that a restored one had replaced by --as-of, or had diverged from."""
-    points = [each for each in among if not arguments.as_of or each.at <= arguments.as_of]
-    found = superseded(points) | diverged(points)
-    return [each.noting([found[each.volume]]) if each.volume in found else each for each in plans]
-
-
-def _restore_servers(backend: Backend, arguments: argparse.Namespace) -> int:
+def _restore_servers(backend: Backend, request: ServerRequest, arguments: argparse.Namespace) -> int:
     from cinderbank.cli.servers import ServerRestore  # its SDK takes a second to load
 
-    def plan_newest(member: Member) -> Planned:
-        return backend.plan({member.volume_id: _newest(backend, arguments, member.site, member.volume_id)})[0]
-
-    def planner(specs: dict[str, Raw]) -> list[Planned]:
-        return [servers.noted(each.noting(gaps)) for each in backend.plan(specs)]
-
-    catalogue, gaps = backend.catalogue(), backend.gaps()
-    among = {each.key: each for each in (*catalogue.elsewhere, *(it.point for it in catalogue.listed))}
+    catalog, gaps = backend.catalogue(), backend.gaps()
+    among = {each.key: each for each in (*catalog.elsewhere, *(it.point for it in catalog.listed))}
     try:
-        servers = ServerRestore(arguments, members_of(catalogue.listed), backend.cloud, [*among.values()])
+        servers = ServerRestore(request, members_of(catalog.listed), backend.cloud, [*among.values()])
     except CinderbankError:
-        print_labeled((("Warning:", each.message) for each in gaps), sys.stderr)
+        _warn(gaps)
         raise
-    if catalogue.may_lag:
-        servers.compare_with_bank(plan_newest)
-    sources = servers.sources(backend.bank_name)
-    specs = {label: restore_spec(arguments, source, backend.credentials) for label, source in sources.items()}
-    return _restore(backend, specs, planner, arguments, servers.finish)
+    return _start(backend, servers.plan(backend, gaps, may_lag=catalog.may_lag), arguments, servers.finish)
 
 
-def _restore(
-    backend: Backend,
-    specs: dict[str, Raw],
-    planner: Callable[[dict[str, Raw]], list[Planned]],
-    arguments: argparse.Namespace,
-    finish: Finish | None = None,
-) -> int:
-    """Plans, asks and starts. Returns the exit code."""
-    # A run that has begun keeps its backup, even if the bank has a newer one by now.
-    bodies = {
-        label: raw for label, spec in specs.items() if not arguments.dry_run and (raw := backend.unfinished(spec))
-    }
-    asked = {label: spec for label, spec in specs.items() if label not in bodies}
-    plans, code = confirm_plans(asked, planner, arguments) if asked else ([], OK)
-    bodies |= {each.label: each.body for each in plans}
-    if not bodies:
+def _start(backend: Backend, plan: RestorePlan, arguments: argparse.Namespace, finish: Finish | None = None) -> int:
+    """Asks and starts. Interrupted restores continue whatever the answer is. Returns the exit code."""
+    code = FAILED if plan.problems else OK
+    if plan.dry_runs and (stopped := review(plan, arguments)) is not None:
+        plan, code = dataclasses.replace(plan, objects={}), stopped
+    if not (plan.objects or plan.existing):
         return code
     # If only a part of a set continues, there is no server to create.
-    orders = [Order(specs[label], body) for label, body in bodies.items()]
-    return backend.start(orders, finish if code == OK else None) or code
+    return backend.restore(plan, finish if code == OK else None) or code

@@ -1,342 +1,65 @@
-"""`cinderbank restore --all --claims` and `--reserve`: restores volumes, and reserves them for claims that come later.
-
-`--all --claims` also creates the PVCs that a controller must find (client/pvc/operator_managed.py).
-Each namespace restores with its own BackupBank and credentials. One that cannot does not hold back the others.
-"""
+"""`cinderbank restore --all --claims` and `--reserve`: confirms the restores, and says when the sync may begin."""
 
 from __future__ import annotations
 
 import argparse
 import time
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from datetime import datetime
-from functools import partial
+from dataclasses import replace
 
-from cinderbank.api.view import BackupBank
-from cinderbank.bank.catalog.selector import Point, diverged, has_tags, is_in_time
 from cinderbank.cli.backends.in_cluster import InCluster, watch
-from cinderbank.cli.cluster import command, say
+from cinderbank.cli.backends.select import request_of
+from cinderbank.cli.cluster import say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json
 from cinderbank.cli.progress import report
-from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, PlanTable, confirmed, require_one_volume, show_sheet
-from cinderbank.client.advice import Problem, explained, has_delivered, is_stalled
+from cinderbank.cli.restore.confirm import review
+from cinderbank.client.advice import has_delivered, is_stalled
 from cinderbank.client.cluster import Cluster, title
-from cinderbank.client.creation import create_once
-from cinderbank.client.pvc import disaster_recovery, operator_managed
-from cinderbank.client.pvc.lookup import owners_of_claims, volumes_of_claims
-from cinderbank.client.pvc.swaps import ClaimRestore, History
-from cinderbank.client.restore.common_run import format_names
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.client.run_specs import claim_spec, claims_named
-from cinderbank.errors import CinderbankError, InvalidSpec
-from cinderbank.facts import BackupSelector
-from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
-from cinderbank.restore.pvc_state import ClaimMode
-
-COLUMNS = "namespace claim site snapshotAt backupID type zone sizeBytes transferBytes mode"
-_ONLY_RESERVE = ("target.persistentVolumeClaim.mode", "Reserve")
-
-
-@dataclass(slots=True)
-class _Part:
-    """The work in one namespace."""
-
-    backend: InCluster
-    history: History
-    plans: list[Planned] = field(default_factory=list)
-    restores: list[Raw] = field(default_factory=list)
-    """Those that exist, and are followed."""
-    created: list[Raw] = field(default_factory=list)
-    """Those that have ended, and have created their claims."""
-
-
-@dataclass(slots=True)
-class _Survey:
-    """Collects the plans of all namespaces. The label of a plan or a problem is NAMESPACE/CLAIM."""
-
-    arguments: argparse.Namespace
-    parts: list[_Part] = field(default_factory=list)
-    notes: list[str] = field(default_factory=list)
-    problems: dict[str, Problem] = field(default_factory=dict)
-    in_banks: dict[str, set[str]] = field(default_factory=dict)
-    """The claims that any bank has, by their namespace here."""
-    seen: set[str] = field(default_factory=set)
-    """The namespaces whose own banks have claims for them, or have a problem."""
-    in_own_banks: dict[str, set[str]] = field(default_factory=dict)
-    """Those claims."""
-
-    def add_bank(self, backend: InCluster) -> None:
-        """Plans the claims that the bank of this namespace has for it."""
-        arguments, namespace = self.arguments, backend.namespace
-        every = backend.history()
-        points = [each for each in every if arguments.site in (None, each.key.site)]
-        if points or backend.gaps() or not arguments.all_namespaces:
-            # It refuses a catalogue that may lack volumes, and a site that the bank does not have.
-            backend.volumes(arguments.site or min((each.key.site for each in every), default=None))
-        found = disaster_recovery.contents_of(points, dict(arguments.map_namespace))
-        for each, claims in found.claims.items():
-            self.in_banks.setdefault(each, set()).update(claims)
-        if names := [f"{each.key.volume_id} ({each.name})" for each in found.without_claim]:
-            self.notes.append(
-                f"these volumes had no claim, and are not restored; `cinderbank restore ID` restores one: {format_names(names)}"
-            )
-        for point in found.unreadable:
-            assert point.unreadable is not None
-            message = f"it is not known whether it had a claim: {point.problem}"
-            self.problems[f"volume {point.key.volume_id}"] = explained(point.unreadable.reason, message)
-        own, sources, other_banks = dict(found.claims.get(namespace, {})), {}, {}
-        for bank, claims in self._in_other_banks(backend, own):
-            for name in sorted(claims.keys() - own.keys()):
-                own[name], other_banks[name] = claims[name], bank
-        for name, old in own.items():
-            self.seen.add(namespace)
-            self.in_own_banks.setdefault(namespace, set()).add(name)
-            if len(old) == 1:
-                sources[name] = old[0], name
-            else:
-                message = f"--map-namespace gives this name to claims of the namespaces {', '.join(old)}"
-                self.problems[f"{namespace}/{name}"] = explained("NamespacesCollide", message)
-        self.notes += [each.message for each in backend.gaps()]
-        forks = diverged(each for each in every if arguments.site and each.at <= (arguments.as_of or each.at))
-        self.notes += [each.message for (site, _), each in forks.items() if site == arguments.site]
-        if sources:
-            self.add_claims(backend, sources, disaster_recovery.last_backups(points, arguments.as_of), other_banks)
-            left = disaster_recovery.only_left(points)
-            self._excuse(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in left})
-            if _minds_creators(arguments):
-                self._create_for_controllers(self.parts[-1], points)
-
-    def _create_for_controllers(self, part: _Part, points: Sequence[Point]) -> None:
-        """Changes the plans of the PVCs that must exist before their controller starts."""
-        if not any(map(operator_managed.needs_claim, part.plans)):
-            return
-        wanted = BackupSelector(tags=dict(self.arguments.tag), as_of=self.arguments.as_of)
-        allowed = [each for each in points if is_in_time(each, wanted) and has_tags(each, wanted)]
-        owners, plans = owners_of_claims(part.backend.cluster), []
-        for each in part.plans:
-            if not operator_managed.needs_claim(each):
-                plans.append(each)
-            elif problem := operator_managed.obstacle(each, allowed, owners):
-                self.problems[each.label] = problem
-            else:
-                plans.append(operator_managed.creating(each))
-        part.plans = plans
-
-    def _in_other_banks(
-        self, backend: InCluster, own: Collection[str]
-    ) -> Iterator[tuple[str, Mapping[str, Sequence[str]]]]:
-        """Unless the user has chosen the bank: each other BackupBank of the namespace, and its claims for it.
-
-        Copies outlive their originals. So a claim whose backups have ended, and have expired in the bank, is only named.
-        Not if the bank has none of the namespace's claims: it may have been lost.
-        """
-        arguments = self.arguments
-        banks = {it.metadata.name: it for it in map(BackupBank, backend.cluster.all(BACKUP_BANK))}
-        chosen = banks.pop(backend.bank_name, None)
-        copy_to = chosen and chosen.spec.copy_to
-        # A bank of the past has claims that were given up since.
-        present = [name for name, bank in banks.items() if bank.spec.at is None]
-        for name in () if arguments.bank else present:
-            other = InCluster(backend.cluster, _with(arguments, bank=name))
-            self.notes += [each.message for each in other.gaps()]
-            points = [each for each in other.history() if arguments.site in (None, each.key.site)]
-            claims = disaster_recovery.contents_of(points, dict(arguments.map_namespace)).claims.get(
-                backend.namespace, {}
-            )
-            ended = disaster_recovery.given_up(points) if own and copy_to and copy_to.name == name else set()
-            expired = [it for it, old in claims.items() if it not in own and all((ns, it) in ended for ns in old)]
-            if expired:
-                self.notes.append(
-                    f"these claims of namespace {backend.namespace} are not restored, as their backups have ended, and"
-                    f" only the copies in BackupBank {name} are left; --bank {name} restores them: {format_names(expired)}"
-                )
-            yield name, {claim: old for claim, old in claims.items() if claim not in expired}
-
-    def _excuse(self, part: _Part, labels: set[str]) -> None:
-        """A claim that was gone before the oldest backup of its volume is nothing that a sync misses."""
-        gone = [
-            it.label for it in part.plans if it.label in labels and it.problem and it.problem.reason == "NoBackupFits"
-        ]
-        part.plans = [each for each in part.plans if each.label not in gone]
-        if gone:
-            self.notes.append(
-                f"these claims are not restored, as their volumes were only backed up after them: {format_names(gone)}"
-            )
-
-    def add_claims(
-        self,
-        backend: InCluster,
-        sources: Mapping[str, tuple[str, str]],
-        last_at: Mapping[str, datetime],
-        other_banks: Mapping[str, str],
-    ) -> None:
-        """Plans those of the claims that need it. `sources` has the old namespace and name of each, and `other_banks`
-        the BackupBank of those that the bank of `backend` lacks."""
-        # In this order: a restore that ends in between is seen at work, or its claim as bound.
-        history, volumes = History(backend.cluster.all(VOLUME_RESTORE)), volumes_of_claims(backend.cluster)
-        part, specs, arguments = _Part(backend, history), {}, self.arguments
-        for claim, source in sources.items():
-            label, volume = f"{backend.namespace}/{claim}", volumes.get(claim)
-            begun, bank = history.at_work(claim), other_banks.get(claim)
-            maker = disaster_recovery.maker_of(history, claim, volume) if volume else None
-            replacing = partial(self._replacing, backend, claim, source, bank)
-            if volume and not disaster_recovery.is_restored(history, claim, volume):
-                self.problems[label] = disaster_recovery.other_volume(volume, replacing(), begun)
-            elif why := disaster_recovery.other_data(begun or maker, arguments.site, arguments.as_of):
-                way = f"{replacing()} swaps the volume, and keeps the present one."
-                if begun and not volume:
-                    cancel = command(_with(arguments, namespace=backend.namespace), "cancel", begun.title)
-                    way = f"Run {cancel}, and then this command again."
-                self.problems[label] = replace(explained("ClaimHasOtherBackup", why), action=way)
-            elif begun:
-                part.restores.append(begun.raw)
-                taken = begun.view.status.snapshot_taken_at
-                of = f", of the snapshot of {taken:%Y-%m-%d %H:%M:%S}Z" if taken else ""
-                self.notes.append(f"{label} has {begun.title} already{of}; to choose anew, cancel that")
-            elif volume:
-                part.created += [maker.raw] if maker and maker.target.mode is ClaimMode.CREATE else []
-                self.notes.append(f"{label} is skipped: it is bound to the restored volume {volume}")
-            elif bank:
-                why = f"BackupBank {bank} has this claim, and {backend.bank_name} does not"
-                self.problems[label] = explained("ClaimInOtherBank", why)
-            else:
-                spec = claim_spec(arguments, backend.bank_name, backend.credentials, source)
-                specs[label] = disaster_recovery.reserving(spec, claim)
-        if specs:
-            part.plans = disaster_recovery.with_doubts(backend.with_lost(backend.plan(specs)), last_at)
-        self.parts.append(part)
-
-    def _replacing(self, backend: InCluster, claim: str, source: tuple[str, str], bank: str | None) -> str:
-        """The command that gives a bound claim the backup that was asked for."""
-        arguments = self.arguments
-        words = ["--claim", source[1] if source[0] == backend.namespace else "/".join(source), "--replace"]
-        words += ["--to-claim", claim] if claim != source[1] else []
-        given = {"site": arguments.site, "as-of": vars(arguments).get("as_of_text"), "bank": bank or arguments.bank}
-        given |= {"type": arguments.type, "zone": arguments.zone}
-        words += [f"--{name}={value}" for name, value in given.items() if value]
-        words += [f"--tag={name}={value}" for name, value in arguments.tag]
-        words += [
-            f"--map-{it}={old}={new}" for it in ("class", "type", "zone") for old, new in vars(arguments)[f"map_{it}"]
-        ]
-        return command(_with(arguments, namespace=backend.namespace), "restore", *words)
+from cinderbank.client.pvc.plan_reservations import outlook_of, plan_reservations
+from cinderbank.client.restore.plan import RestorePlan, start_plan
+from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
+from cinderbank.errors import CinderbankError
+from cinderbank.kube.objects import Raw
 
 
 def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
     """Returns the exit code."""
-    survey = _Survey(arguments)
-    if arguments.claim:
-        sources = claims_named(arguments, backend.namespace)
-        require_one_volume(sources, arguments)
-        survey.add_claims(backend, sources, {}, {})
-    elif arguments.all_namespaces:
-        _survey_cluster(backend.cluster, survey)
-    else:
-        _survey_namespace(backend, survey)
-    parts = survey.parts
-    plans = [each for part in parts for each in part.plans]
-    rows = [
-        {"namespace": it.backend.namespace, **each.row, "mode": str(ClaimRestore(each.dry_run).target.mode)}
-        for it in parts
-        for each in it.plans
-        if not each.problem
-    ]
-    outlook = _outlook(parts, arguments)
-    sheet = PlanTable.of(COLUMNS, rows, plans, [*dict.fromkeys(survey.notes), *outlook.notes()], survey.problems)
-    shown = replace(sheet, problems={**sheet.problems, **outlook.problems})
-    show_sheet(shown, arguments, lines=[("Note:", FIRST_BACKUP_IS_FULL)] if rows else ())
-    code = FAILED if sheet.problems else OK
-    if arguments.dry_run:
-        return FAILED if shown.problems else OK
-    if rows and ((code and arguments.claim) or not confirmed(len(rows), arguments)):
-        say("Nothing was restored.")
-        return FAILED
-    for part in parts:
-        bodies = (disaster_recovery.reservation(part.history, each) for each in part.plans if not each.problem)
+    request = request_of(ReserveRequest if arguments.claim else AllPvcsRequest, arguments)
+    plan = plan_reservations(backend, request)
+    shown = replace(plan, problems={**plan.problems, **outlook_of(plan.namespaces, request).problems})
+    if (code := review(shown, arguments, asks=bool(plan.rows))) is not None:
+        return code
+    code, parts = FAILED if plan.problems else OK, {}
+    for namespace, part in plan.namespaces.items():
+        restores = dict(part.existing)
         try:
-            part.restores.extend(create_once(part.backend.cluster, each) for each in bodies)
+            restores.update(zip(part.objects, start_plan(Cluster(backend.cluster.api, namespace), part), strict=True))
         except CinderbankError as error:
-            say(f"Namespace {part.backend.namespace} is not complete: {error.reason}: {error.message}")
+            say(f"Namespace {namespace} is not complete: {error.reason}: {error.message}")
             code = FAILED
-    return _conclude(parts, arguments, code)
+        parts[namespace] = replace(part, existing=restores)
+    return _conclude(backend.cluster, parts, request, arguments, code)
 
 
-def _minds_creators(arguments: argparse.Namespace) -> bool:
-    """False if the user has asked for nothing but reserved volumes."""
-    return not arguments.claim and _ONLY_RESERVE not in [(name.removeprefix("spec."), it) for name, it in arguments.set]
-
-
-def _outlook(parts: Sequence[_Part], arguments: argparse.Namespace) -> operator_managed.Outlook:
-    outlook = operator_managed.Outlook()
-    for part in parts if _minds_creators(arguments) else ():
-        planned = (each.dry_run for each in part.plans if not each.problem)
-        by_claim = {each.claim: each for each in map(ClaimRestore, (*part.created, *part.restores, *planned))}
-        for claim, restore in by_claim.items():
-            outlook.add(f"{part.backend.namespace}/{claim}", restore)
-    return outlook
-
-
-def _survey_namespace(backend: InCluster, survey: _Survey) -> None:
-    survey.add_bank(backend)
-    others = sorted(survey.in_banks.keys() - {backend.namespace})
-    if backend.namespace not in survey.seen and not survey.problems:
-        raise InvalidSpec(
-            f"the bank has no claim of namespace {backend.namespace}, but of: {format_names(others) or 'none'}. Give --namespace,"
-            f" --all-namespaces, or --map-namespace OLD={backend.namespace}"
-        )
-    if others:
-        survey.notes.append(
-            f"the claims of these namespaces are not restored without --all-namespaces: {format_names(others)}"
-        )
-
-
-def _survey_cluster(cluster: Cluster, survey: _Survey) -> None:
-    namespaces = sorted({BackupBank(raw).metadata.namespace for raw in cluster.all(BACKUP_BANK, everywhere=True)})
-    for namespace in namespaces:
-        try:
-            survey.add_bank(InCluster(Cluster(cluster.api, namespace), survey.arguments))
-        except CinderbankError as error:
-            survey.seen.add(namespace)
-            survey.problems[f"namespace {namespace}"] = explained(error.reason, error.message)
-    for namespace in sorted(survey.in_banks.keys() - survey.seen):
-        lacks = "its own BackupBank does not list them" if namespace in namespaces else "it has no BackupBank here"
-        survey.problems[f"namespace {namespace}"] = Problem(
-            "BankNotFound",
-            f"a bank has its claims {format_names(sorted(survey.in_banks[namespace]))}, but {lacks}",
-            "Each namespace restores with its own BackupBank and credentials. Secrets are never copied.",
-            f"Create the namespace, and in it the Secrets and the BackupBank (`cinderbank init -n {namespace}`). Then run"
-            f" this command again. Or add --map-namespace {namespace}=NEW.",
-        )
-    for namespace, own in survey.in_own_banks.items():
-        if missed := sorted(survey.in_banks.get(namespace, set()) - own):
-            survey.notes.append(
-                f"these claims of namespace {namespace} are not restored, as only a BackupBank of another namespace"
-                f" lists them: {format_names(missed)}"
-            )
-    if not survey.seen and not survey.problems:
-        of_site = f" of site {survey.arguments.site}" if survey.arguments.site else ""
-        raise InvalidSpec(
-            f"no BackupBank of this cluster lists a claim{of_site}; `cinderbank get points -A` shows what they have, and"
-            " `cinderbank init` creates one"
-        )
-
-
-def _conclude(parts: Sequence[_Part], arguments: argparse.Namespace, code: int) -> int:
+def _conclude(
+    cluster: Cluster, parts: dict[str, RestorePlan], request: ReserveRequest, arguments: argparse.Namespace, code: int
+) -> int:
     """Follows the restores if that was asked for, and says whether the sync may begin."""
     began, waits = time.monotonic(), bool(arguments.wait or arguments.timeout)
-    for part in (each for each in parts if waits and each.restores):
-        if arguments.all_namespaces:
-            say(f"Namespace {part.backend.namespace}:")
-        part.restores = watch(part.backend.cluster, part.restores, arguments, _has_answer, began=began)
-    restores = [raw for part in parts for raw in part.restores]
+    for namespace, part in parts.items():
+        if waits and part.existing:
+            if arguments.all_namespaces:
+                say(f"Namespace {namespace}:")
+            last = watch(Cluster(cluster.api, namespace), [*part.existing.values()], arguments, _has_answer, began)
+            parts[namespace] = replace(part, existing=dict(zip(part.existing, last, strict=True)))
+    restores = [raw for part in parts.values() for raw in part.existing.values()]
     if waits:
         code = report(restores, arguments.output) or code
     elif arguments.output == "json":
         print_json({"items": restores})
     elif restores:
         print(*map(title, restores), sep="\n", flush=True)
-    outlook = _outlook(parts, arguments)
+    outlook = outlook_of(parts, request)
     if not all(map(_has_answer, restores)):
         say("The work continues in the cluster. Do not sync yet: the same command with --wait says when.")
         return TRY_AGAIN if waits else FAILED if outlook.problems else code
@@ -351,7 +74,3 @@ def _conclude(parts: Sequence[_Part], arguments: argparse.Namespace, code: int) 
 
 def _has_answer(raw: Raw) -> bool:
     return has_delivered(raw) or is_stalled(raw)
-
-
-def _with(arguments: argparse.Namespace, **changes: str) -> argparse.Namespace:
-    return argparse.Namespace(**{**vars(arguments), **changes})

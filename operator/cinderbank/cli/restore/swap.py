@@ -1,105 +1,64 @@
-"""Asks for a swap of volumes, creates its VolumeRestores and follows them: what `--replace` and `--undo` share.
-
-The operator does the swap. `client/pvc/swaps.py` says how a repeated command finds what an earlier one has begun.
-"""
+"""`cinderbank restore --replace` and `--undo`: confirms a swap of volumes, follows it, and shows the result."""
 
 from __future__ import annotations
 
 import argparse
 import sys
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import redirect_stdout, suppress
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from functools import partial
 
-from cinderbank.cli.backends.in_cluster import follow, watch
+from cinderbank.cli.backends.in_cluster import InCluster, follow, watch
 from cinderbank.cli.backends.restarted_pods import wait_for_pods
+from cinderbank.cli.backends.select import request_of
 from cinderbank.cli.cluster import command, print_labeled, say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
-from cinderbank.cli.output.formats import Row, print_table
-from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL, PlanTable, asked, show_sheet
+from cinderbank.cli.output.formats import print_json, print_table
+from cinderbank.cli.restore.confirm import review, show_sheet
 from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.creation import create_once
-from cinderbank.client.pvc import lookup
-from cinderbank.client.pvc.lookup import Selected
-from cinderbank.client.pvc.swaps import REPORTED_ANNOTATION, ClaimRestore, History, Swap, digest, members
+from cinderbank.client.pvc.plan_swaps import plan_rollback, plan_undo
+from cinderbank.client.pvc.swaps import REPORTED_ANNOTATION, ClaimRestore, Swap
 from cinderbank.client.restore.common_run import format_names
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.errors import CinderbankError, InvalidSpec
-from cinderbank.kube.objects import VOLUME_RESTORE, Raw
-from cinderbank.restore.pvc_state import MOST_MEMBERS
+from cinderbank.client.restore.plan import Earlier, PlanTable, RestorePlan, start_plan
+from cinderbank.client.restore.requests import RollbackRequest, UndoRequest
+from cinderbank.errors import CinderbankError
+from cinderbank.kube.objects import Raw
 
-_OF_ORDER = (
-    *("undo", "volumes", "statefulset", "selector", "to_claim", "as_of_text", "site", "tag", "mixed_runs"),
-    *("bank", "credentials", "name", "type", "zone", "size_gib", "set"),
-    *("map_namespace", "map_class", "map_type", "map_zone"),
-)
-"""The arguments that say what is wanted, besides --claim. --as-of counts as it was typed: "1 hour ago" is the same order
-a minute later."""
+_CONTINUED = {
+    Earlier.RUNNING: "has begun this already, and the operator is at work",
+    Earlier.COMPLETED: "has begun this, and the operator has completed it meanwhile, so nothing is swapped a second time",
+}
 
 
-@dataclass(frozen=True, slots=True)
-class Now:
-    """What a proposal is made from."""
-
-    history: History
-    volumes: Mapping[str, str]
-    """The PersistentVolume of each claim."""
-    taken: Collection[str] = ()
-    """Claims that an incomplete set of this order has. A dry run into them would warn of it."""
+def replace(backend: InCluster, arguments: argparse.Namespace) -> int:
+    return run_swap(backend.cluster, arguments, partial(plan_rollback, backend, request_of(RollbackRequest, arguments)))
 
 
-@dataclass(frozen=True, slots=True)
-class Proposal:
-    specs: Mapping[str, Raw]
-    """By claim, without the set. Empty if the swap is not possible."""
-    columns: str
-    rows: Sequence[Row]
-    plans: Sequence[Planned]
-    notes: Sequence[str] = field(default_factory=tuple)
+def undo(backend: InCluster, arguments: argparse.Namespace) -> int:
+    return run_swap(backend.cluster, arguments, partial(plan_undo, backend, request_of(UndoRequest, arguments)))
 
 
-Proposer = Callable[[Now], Proposal | None]
-"""Returns None after it has said that nothing is left to do."""
-
-
-def selected(cluster: Cluster, arguments: argparse.Namespace, existing: Collection[str]) -> Selected:
-    """The claims of --statefulset or --selector, else the names of --claim."""
-    if arguments.statefulset:
-        return lookup.by_stateful_set(cluster, arguments.statefulset, existing)
-    if arguments.selector:
-        return lookup.by_labels(cluster, arguments.selector)
-    return Selected(sorted({each.rpartition("/")[2] for each in arguments.claim}))
-
-
-def require_one_set(claims: Collection[str]) -> None:
-    if len(claims) > MOST_MEMBERS:
-        raise InvalidSpec(f"these are {len(claims)} claims, and one restart swaps at most {MOST_MEMBERS}; select fewer")
-
-
-def swap(cluster: Cluster, arguments: argparse.Namespace, propose: Proposer) -> int:
-    """Continues the swap that these arguments have begun, or begins one. Returns the exit code."""
-    order = digest(sorted(set(arguments.claim)), {name: it for name in _OF_ORDER if (it := vars(arguments).get(name))})
-    while True:
-        history, volumes = History(cluster.all(VOLUME_RESTORE)), lookup.volumes_of_claims(cluster)
-        begun = history.unfinished(order)
-        if begun and begun.is_at_work:
-            return _continue(cluster, arguments, begun, "has begun this already, and the operator is at work")
-        if not begun and (done := history.unreported(order, volumes, datetime.now(UTC))):
-            state = "has begun this, and the operator has completed it meanwhile, so nothing is swapped a second time"
-            return _continue(cluster, arguments, done, state)
-        if begun is None or not begun.is_failing or arguments.dry_run:
-            proposal = propose(Now(history, volumes, begun.claims if begun else ()))
-            if proposal is None:
-                return OK
-            if begun is None or arguments.dry_run or begun.agrees_with(proposal.specs):
-                name = begun.name if begun else history.new_set_name(order, proposal.specs)
-                history.require_free(proposal.specs, begun)
-                return _begin(cluster, arguments, proposal, members(name, order, proposal.specs))
-        if not _cancel(cluster, arguments, begun):
+def run_swap(cluster: Cluster, arguments: argparse.Namespace, planner: Callable[[], RestorePlan]) -> int:
+    """Returns the exit code."""
+    while (plan := planner()).earlier:
+        found = Swap([*map(ClaimRestore, plan.existing.values())])
+        if plan.earlier is Earlier.UNDONE:
+            _say_that_it_is_undone(arguments, found.members)
+            return OK
+        if plan.earlier in _CONTINUED:
+            return _continue(cluster, arguments, found, _CONTINUED[plan.earlier])
+        if not _cancel(cluster, arguments, found):
             return TRY_AGAIN
+    if (code := review(plan, arguments)) is not None:
+        return code if plan.objects else FAILED
+    try:
+        created = list(start_plan(cluster, plan))
+    except BaseException:
+        say("Nothing is swapped while a VolumeRestore of the set is missing. The same command continues.")
+        raise
+    return _follow(cluster, arguments, created)
 
 
 def _continue(cluster: Cluster, arguments: argparse.Namespace, found: Swap, state: str) -> int:
@@ -121,32 +80,6 @@ def _cancel(cluster: Cluster, arguments: argparse.Namespace, found: Swap) -> boo
     if left := [it.title for it in map(ClaimRestore, ended) if not it.has_ended]:
         say(f"The clean-up of {format_names(left)} has not ended. Run this command again.")
     return not left
-
-
-def _begin(cluster: Cluster, arguments: argparse.Namespace, proposal: Proposal, bodies: Mapping[str, Raw]) -> int:
-    pods = lookup.users_of(cluster, bodies) if bodies else []
-    names, notes = [each.name for each in pods], [*proposal.notes]
-    if arguments.undo and (lone := [each.name for each in pods if not each.returns]):  # other plans say so themselves
-        notes.append(f"no controller creates these Pods again after they are deleted: {', '.join(lone)}")
-    sheet = PlanTable.of(proposal.columns, proposal.rows, proposal.plans, notes)
-    lines = [
-        ("Pods that restart:", ", ".join(names) or "none"),
-        ("Note:", "" if arguments.undo else FIRST_BACKUP_IS_FULL),
-    ]
-    show_sheet(sheet, arguments, {"pods": names}, lines if bodies else ())
-    if arguments.dry_run:
-        return OK if bodies else FAILED
-    restart = f"{len(pods)} Pod{'s' * (len(pods) != 1)}" if pods else "the Pods that use them by then"
-    question = f"Swap the volumes of {len(bodies)} claim{'s' * (len(bodies) > 1)}, and restart {restart}?"
-    if not bodies or not asked(f"{question} The present volumes are kept.", arguments):
-        say("Nothing was changed.")
-        return FAILED
-    try:
-        created = [create_once(cluster, each) for each in bodies.values()]
-    except BaseException:
-        say("Nothing is swapped while a VolumeRestore of the set is missing. The same command continues.")
-        raise
-    return _follow(cluster, arguments, created)
 
 
 def _follow(cluster: Cluster, arguments: argparse.Namespace, restores: list[Raw]) -> int:
@@ -182,3 +115,15 @@ def _say_what_is_kept(arguments: argparse.Namespace, completed: Sequence[ClaimRe
         rows = ({"claim": it.claim, "kept": it.swap.old_volume, "volumeID": it.swap.old_volume_id} for it in kept)
         print_table("claim kept volumeID", rows)
         print_labeled([("To go back:", command(arguments, "restore", "--undo", kept[0].title))], width=12)
+
+
+def _say_that_it_is_undone(arguments: argparse.Namespace, undos: Sequence[ClaimRestore]) -> None:
+    text = f"This is undone already, so nothing is changed: {format_names([each.claim for each in undos])}."
+    if undos[0].undoes:
+        text += f" {command(arguments, 'restore', '--undo', undos[0].title)} takes the undo back."
+    if arguments.dry_run:
+        show_sheet(PlanTable("", [], [text]), arguments)
+        return
+    say(text)
+    if arguments.output == "json":
+        print_json({"items": [each.raw for each in undos]})

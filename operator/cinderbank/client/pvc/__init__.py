@@ -1,1 +1,1 @@
-"""Finds PVCs, and builds the VolumeRestores for rollbacks, undos and disaster recovery."""
+"""Finds PVCs, and plans rollbacks, undos and disaster recovery."""

@@ -1,0 +1,84 @@
+"""The plan that every restore mode returns, and the function that starts it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Any, Self
+
+from cinderbank.client.advice import Problem
+from cinderbank.client.cluster import Cluster
+from cinderbank.client.creation import create_once
+from cinderbank.client.restore.dry_run import Planned, quota_warning
+from cinderbank.kube.objects import Raw
+
+
+@dataclass(frozen=True, slots=True)
+class PlanTable:
+    """What a plan shows."""
+
+    columns: str
+    rows: Sequence[Mapping[str, Any]]
+    warnings: Sequence[str]
+    problems: Mapping[str, Problem] = field(default_factory=dict)
+    clouds: Sequence[str] = ()
+    """Cloud, project and region."""
+
+    @classmethod
+    def of(
+        cls,
+        columns: str,
+        rows: Sequence[Mapping[str, Any]],
+        plans: Sequence[Planned],
+        notes: Sequence[str] = (),
+        problems: Mapping[str, Problem] | None = None,
+    ) -> Self:
+        """Takes the warnings and problems of the plans, and adds the others."""
+        # What a planner has noted of a set or a catalog is the same for many volumes.
+        shared = [it.message for it, count in Counter(it for each in plans for it in each.noted).items() if count > 1]
+        own = (f"{each.label}: {text}" for each in plans for text in each.warnings if text not in shared)
+        warnings = [*notes, *shared, *own, *filter(None, [quota_warning(plans)])]
+        refused = {**{it.label: it.problem for it in plans if it.problem}, **(problems or {})}
+        return cls(columns, rows, warnings, refused, sorted({each.cloud for each in plans}))
+
+
+class Earlier(Enum):
+    """The state of an earlier swap that takes the place of a new one."""
+
+    RUNNING = auto()
+    COMPLETED = auto()
+    UNDONE = auto()
+    STUCK = auto()
+    """It must be canceled before the request is planned again."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestorePlan(PlanTable):
+    """What a request would do. A label names one restore; in a swap it is the PVC."""
+
+    objects: Mapping[str, Raw] = field(default_factory=dict)
+    """The VolumeRestores to create, by label. Empty if the problems prevent the start."""
+    dry_runs: Sequence[Planned] = ()
+    keeps_new_volumes: bool = False
+    """False for a drill or an undo."""
+    pods: Sequence[str] | None = None
+    """The Pods that a swap restarts. None in other modes."""
+    existing: Mapping[str, Raw] = field(default_factory=dict)
+    """The VolumeRestores of an earlier command that this one continues, by label; in a swap, by name."""
+    earlier: Earlier | None = None
+    """The state of `existing` in a swap."""
+    completed: Sequence[Raw] = ()
+    """Earlier restores that have created their PVCs."""
+    requested: Mapping[str, Raw] = field(default_factory=dict)
+    """The specs before backups were chosen, by label. Without a cluster, they identify an interrupted restore."""
+    namespaces: Mapping[str, RestorePlan] = field(default_factory=dict)
+    """The parts of a reservation. Each is started in its own namespace."""
+
+
+def start_plan(cluster: Cluster, plan: RestorePlan) -> Iterator[Raw]:
+    """Creates and yields the VolumeRestores one by one, so that the caller knows which exist after an error. One with a
+    fixed name is created only once."""
+    for body in plan.objects.values():
+        yield create_once(cluster, body) if "name" in body["metadata"] else cluster.create(body)

@@ -1,0 +1,153 @@
+"""Plans restores into new volumes: by name, of a whole site, and of servers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+
+from cinderbank.api.view import VolumeRestore
+from cinderbank.bank.catalog.selector import LOCKED, PASSED_OVER, Point, diverged, superseded
+from cinderbank.client.restore.backend import PlanningBackend
+from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest, require_one_volume
+from cinderbank.client.restore.servers import Member, ServerSet, choose
+from cinderbank.client.run_specs import RestoreRequest, restore_spec, restore_specs, selected
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import BackupSelector, Warned
+from cinderbank.kube.objects import Raw
+
+
+def plan_named(backend: PlanningBackend, request: RestoreRequest) -> RestorePlan:
+    specs = restore_specs(request, backend.bank_name, backend.credentials, backend.namespace)
+    return _plan(backend, request, specs, backend.with_known_backups)
+
+
+def plan_all(
+    backend: PlanningBackend, request: AllVolumesRequest, warn: Callable[[Iterable[Warned]], None]
+) -> RestorePlan:
+    """If the user has to choose a site, tells `warn` what has changed at each, and raises InvalidSpec."""
+    try:
+        volumes = backend.volumes(request.site)
+    except InvalidSpec:
+        if not request.site:
+            warn(dict.fromkeys(diverged(_in_time(backend.history(), request)).values()))
+        raise
+
+    def add_warnings(plans: list[Planned]) -> list[Planned]:
+        plans = with_superseded(backend.with_known_backups(plans), backend.history(), request)
+        return [each.noting(backend.gaps()) for each in plans]
+
+    specs = {volume_id: _newest(backend, request, site, volume_id) for site, volume_id in volumes}
+    return _plan(backend, request, specs, add_warnings)
+
+
+class ServerPlanner:
+    """Plans the restore of one set of backups for each server."""
+
+    def __init__(
+        self,
+        request: ServerRequest,
+        members: Sequence[Member],
+        among: Sequence[Point],
+        show: Callable[[ServerSet], None],
+    ) -> None:
+        """Chooses the sets, and passes each to `show`. Raises SourceGone, InvalidSpec."""
+        self._request = request
+        self._known = {each.key.backup_id for each in among if not each.unreadable}
+        wanted = BackupSelector(site=request.site, tags=dict(request.tag), as_of=request.as_of)
+        self._sets: list[ServerSet] = []
+        for name in request.server:
+            found, _ = choose(members, name, wanted, incomplete=request.allow_incomplete, among=among)
+            if all((each.server, each.members) != (found.server, found.members) for each in self._sets):
+                self._sets.append(found)
+                show(found)
+
+    def plan(self, backend: PlanningBackend, gaps: Sequence[Warned], *, may_lag: bool) -> RestorePlan:
+        """`gaps` and `may_lag` describe the catalog from which the sets were chosen."""
+
+        def plan_newest(member: Member) -> Planned:
+            return backend.plan({member.volume_id: _newest(backend, self._request, member.site, member.volume_id)})[0]
+
+        if may_lag:
+            self.compare_with_bank(plan_newest)
+        sources = self.sources(backend.bank_name)
+        specs = {label: restore_spec(self._request, source, backend.credentials) for label, source in sources.items()}
+        return _plan(backend, self._request, specs, lambda plans: [self.noted(each.noting(gaps)) for each in plans])
+
+    def sources(self, bank: str) -> dict[str, Raw]:
+        """Returns the spec.source of each VolumeRestore."""
+        return {
+            each.backup_id: {"bank": {"bankRef": {"name": bank}, "backupID": each.backup_id, "site": each.site}}
+            for found in self._sets
+            for each in found.members
+        }
+
+    def compare_with_bank(self, plan_newest: Callable[[Member], Planned]) -> None:
+        """A catalog is some minutes behind its bank. So this asks for the newest backup of one volume of each set, and
+        notes one that is not known. Raises InvalidSpec if it needs a key."""
+        for number, found in enumerate(self._sets):
+            newest = plan_newest(found.members[0])
+            if newest.problem and newest.problem.reason in LOCKED:
+                raise InvalidSpec(newest.problem.message, reason=newest.problem.reason)
+            if (resolved := VolumeRestore(newest.dry_run).status.resolved) is None:
+                continue
+            taken, more = resolved.snapshot_at, [Warned(each.reason, each.message) for each in resolved.warnings]
+            if taken > found.snapshot_at and resolved.backup_id not in self._known:
+                message = (
+                    f"the newer backup {resolved.backup_id} of volume {found.members[0].volume_id}, of"
+                    f" {taken.isoformat()}, is passed over: the catalogue does not have it. Wait for its next sync, or"
+                    " use a bank file"
+                )
+                more.append(Warned(PASSED_OVER, message))
+            self._sets[number] = replace(found, of_choice=(*more, *found.of_choice))
+
+    def noted(self, planned: Planned) -> Planned:
+        """Adds what was skipped when the set of this restore was chosen."""
+        own = (found for found in self._sets if any(each.backup_id == planned.label for each in found.members))
+        return planned.noting(each for found in own for each in found.of_choice)
+
+
+def _plan(
+    backend: PlanningBackend,
+    request: RestoreRequest,
+    specs: dict[str, Raw],
+    add_warnings: Callable[[list[Planned]], list[Planned]],
+) -> RestorePlan:
+    # A restore that has begun keeps its backup, even if the bank has a newer one by now.
+    begun = {label: raw for label, spec in specs.items() if not request.dry_run and (raw := backend.unfinished(spec))}
+    new = {label: spec for label, spec in specs.items() if label not in begun}
+    require_one_volume(new, request)
+    dry_runs = add_warnings(backend.plan(new)) if new else []
+    # After the loss of a site, one volume without a good backup must not hold back the others.
+    plan = from_dry_runs(dry_runs, allow_partial=isinstance(request, AllVolumesRequest))
+    return replace(plan, existing=begun, requested=specs)
+
+
+def from_dry_runs(dry_runs: Sequence[Planned], *, allow_partial: bool = False) -> RestorePlan:
+    """Without `allow_partial`, one problem prevents all restores."""
+    possible = [each for each in dry_runs if each.problem is None]
+    rows = [each.row for each in possible]
+    claims = "claim" if any(row["claim"] for row in rows) else ""
+    columns = f"volume site snapshotAt backupID target {claims} type zone sizeBytes transferBytes"
+    plan = RestorePlan.of(columns, rows, dry_runs)
+    objects = {each.label: each.body for each in possible} if allow_partial or not plan.problems else {}
+    is_kept = any(not each.restore.spec.drill for each in possible)
+    return replace(plan, objects=objects, dry_runs=dry_runs, keeps_new_volumes=is_kept)
+
+
+def _newest(backend: PlanningBackend, request: RestoreRequest, site: str, volume_id: str) -> Raw:
+    """Returns the spec that restores the newest matching backup of this volume."""
+    source = selected(request, backend.bank_name, {"site": site, "volumeID": volume_id})
+    return restore_spec(request, source, backend.credentials)
+
+
+def with_superseded(plans: Iterable[Planned], among: Iterable[Point], arguments: RestoreRequest) -> list[Planned]:
+    """Adds a warning to the plan of each volume that a restored one had replaced by --as-of, or had diverged from."""
+    points = _in_time(among, arguments)
+    found = superseded(points) | diverged(points)
+    return [each.noting([found[each.volume]]) if each.volume in found else each for each in plans]
+
+
+def _in_time(points: Iterable[Point], request: RestoreRequest) -> list[Point]:
+    return [each for each in points if not request.as_of or each.at <= request.as_of]

@@ -1,0 +1,67 @@
+"""The typed request of each restore mode. A restore by name uses `RestoreRequest` itself."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from cinderbank.client.run_specs import RestoreRequest, RunRequest
+from cinderbank.errors import InvalidSpec
+
+
+class AllVolumesRequest(RestoreRequest):
+    """--all: restores every volume of one site."""
+
+
+@dataclass(kw_only=True)
+class ServerRequest(RestoreRequest):
+    """--server: restores all volumes of these servers."""
+
+    server: Sequence[str]
+    allow_incomplete: bool = False
+    create_server: bool = False
+    flavor: str | None = None
+    image: str | None = None
+    key_name: str | None = None
+    network: Sequence[str] | None = None
+    security_group: Sequence[str] | None = None
+
+
+@dataclass(kw_only=True)
+class SwapRequest(RunRequest):
+    """Selects the PVCs of a rollback or an undo."""
+
+    statefulset: str | None = None
+    selector: str | None = None
+    undo: bool = False
+
+
+@dataclass(kw_only=True)
+class RollbackRequest(SwapRequest, RestoreRequest):
+    """--replace: restores PVCs in place."""
+
+    mixed_runs: bool = False
+
+
+@dataclass(kw_only=True)
+class UndoRequest(SwapRequest):
+    """--undo: gives PVCs their retained volumes back. `volumes` may name the restore to undo."""
+
+    undo: bool = True
+
+
+class ReserveRequest(RestoreRequest):
+    """--reserve: restores the volumes of the named PVCs, and reserves them."""
+
+
+@dataclass(kw_only=True)
+class AllPvcsRequest(ReserveRequest):
+    """--all --claims: does that for every PVC in the bank."""
+
+    all_namespaces: bool = False
+
+
+def require_one_volume(labels: Collection[str], arguments: RestoreRequest) -> None:
+    """Raises InvalidSpec if an option names the one new volume, and there are several."""
+    if len(labels) > 1 and (arguments.name or arguments.to_claim):
+        raise InvalidSpec(f"--name and --to-claim are for one volume, and this restores {len(labels)}")
