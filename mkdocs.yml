@@ -71,6 +71,7 @@ nav:
   - Bank format: bank-format.md
   - Benchmarks: benchmarks.md
 - Develop:
+  - Internals: internals.md
   - Testing: testing.md
   - Decisions:
     - adr/0001-record-decisions.md
@@ -118,3 +119,4 @@ nav:
     - adr/0044-swaps-beside-other-controllers.md
     - adr/0045-pvcs-that-a-controller-must-find.md
     - adr/0046-diverged-volumes.md
+    - adr/0047-layout-and-compatibility.md
