@@ -171,9 +171,7 @@ class Matching:
         return no_info_after_validator_function(self._check, handler(source))
 
     def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
-        schema = handler(core)
-        found = rule(f"self.matches(r'{self.regex}')", self.message)
-        return {**schema, RULES: [*schema.get(RULES, ()), found]}
+        return Ruled(f"self.matches(r'{self.regex}')", self.message).__get_pydantic_json_schema__(core, handler)
 
     def _check(self, text: str) -> str:
         # In RE2 $ matches only the end of the text; in Python also before a final newline.
@@ -220,6 +218,12 @@ def seconds_left(until: datetime, now: datetime, longest: timedelta) -> float:
 _LABEL = "[a-z0-9]([a-z0-9-]*[a-z0-9])?"
 UUID_FORM = "^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$"
 
+
+def uuid_checks(message: str) -> tuple[object, ...]:
+    """The annotations of a field that takes a UUID, and reads it in lower case."""
+    return Field(max_length=36), Matching(UUID_FORM, message), AfterValidator(str.lower)
+
+
 ObjectName = Annotated[
     str,
     Field(max_length=253),
@@ -233,10 +237,7 @@ SiteName = Annotated[
     Matching(f"^{_LABEL}$", "must be a short name of lower-case letters, digits and -, such as paris-1"),
 ]
 VolumeUUID = Annotated[
-    str,
-    Field(max_length=36),
-    Matching(UUID_FORM, "must be a volume's UUID as shown by `openstack volume list`; for a name use volumeName"),
-    AfterValidator(str.lower),
+    str, *uuid_checks("must be a volume's UUID as shown by `openstack volume list`; for a name use volumeName")
 ]
 BackupULID = Annotated[
     str,
@@ -357,11 +358,13 @@ class Column:
     wide: bool = False
 
 
+def condition_path(type_: str, part: str = "status") -> str:
+    return f'.status.conditions[?(@.type=="{type_}")].{part}'
+
+
 AGE = Column("Age", ".metadata.creationTimestamp", "Age of this object", type="date")
-REASON = Column("Reason", '.status.conditions[?(@.type=="Ready")].reason', "Why the object is ready or not, in a word")
-MESSAGE = Column(
-    "Message", '.status.conditions[?(@.type=="Ready")].message', "Why the object is ready or not", wide=True
-)
+REASON = Column("Reason", condition_path("Ready", "reason"), "Why the object is ready or not, in a word")
+MESSAGE = Column("Message", condition_path("Ready", "message"), "Why the object is ready or not", wide=True)
 # Not of type date: kubectl shows that as an age, and one in the future as <invalid>.
 LOCKED_UNTIL = Column("Locked-Until", ".status.lockedUntil", "When the object lock of the backup ends", wide=True)
 

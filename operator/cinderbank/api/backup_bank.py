@@ -31,6 +31,7 @@ from cinderbank.model import (
     Tags,
     Time,
     VolumeUUID,
+    condition_path,
     exactly_one,
     immutable,
     parse_duration,
@@ -385,7 +386,6 @@ def is_read_only(spec: BackupBankSpec) -> bool:
 
 
 _NEWEST = ".status.{}.newestSnapshotTime"
-_COPIED = '.status.conditions[?(@.type=="Copied")].status'
 
 BACKUP_BANK = Resource(
     kind="BackupBank",
@@ -397,7 +397,7 @@ BACKUP_BANK = Resource(
     status=BackupBankStatus,
     status_default={"conditions": WAITING},
     columns=(
-        Column("Ready", '.status.conditions[?(@.type=="Ready")].status', "True if the bank can be used"),
+        Column("Ready", condition_path("Ready"), "True if the bank can be used"),
         REASON,
         Column("Site", ".spec.site", "Site that writes with this object"),
         Column("Bucket", ".spec.s3.bucket", "Bucket"),
@@ -411,7 +411,7 @@ BACKUP_BANK = Resource(
         Column("Prefix", ".spec.s3.prefix", "Folder in the bucket", wide=True),
         Column("Own", ".status.siteCounts.backups", "Backups of spec.site", type="integer", wide=True),
         Column("Own-Newest", _NEWEST.format("siteCounts"), "Newest backup of spec.site", type="date", wide=True),
-        Column("Copied", _COPIED, "True if every backup has a copy", wide=True),
+        Column("Copied", condition_path("Copied"), "True if every backup has a copy", wide=True),
         Column("Lock-Days", ".spec.lock.days", "Days for which each backup is locked", type="integer", wide=True),
         Column("At", ".spec.at", "It shows the bank as it was then, read-only", wide=True),
         Column("Bank-ID", ".status.bankID", "Id of the bank", wide=True),

@@ -26,6 +26,7 @@ from cinderbank.model import (
     ObjectRef,
     Resource,
     Time,
+    condition_path,
     immutable,
     rule,
 )
@@ -173,7 +174,7 @@ BANK_CHECK = Resource(
         Column("Phase", ".status.phase", "Phase of the check"),
         REASON,
         Column("Progress", ".status.progress.summary", "Progress and results"),
-        Column("Intact", '.status.conditions[?(@.type=="Intact")].status', "True if all backups are intact"),
+        Column("Intact", condition_path("Intact"), "True if all backups are intact"),
         Column("Bank", ".spec.bankRef.name", "Bank"),
         Column("Level", ".spec.level", "How thorough the check is"),
         AGE,

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, Field
+from pydantic import Field
 
 from cinderbank.api.backup_bank import PlainCopy
 from cinderbank.api.bank_check import CheckLevel
 from cinderbank.api.run_status import Progress
 from cinderbank.facts import MAX_LOST_RANGES
-from cinderbank.model import UUID_FORM, ApiModel, BackupULID, Count, Cut, Matching, ObjectName, ObjectRef, Time, rule
+from cinderbank.model import ApiModel, BackupULID, Count, Cut, ObjectName, ObjectRef, Time, rule, uuid_checks
 from cinderbank.policy.volume_selection import is_child
 
 DEPRECATED = "Deprecated"
@@ -184,12 +184,7 @@ HistoryLimit = Annotated[int, Field(ge=0, le=100)]
 class VolumeGroup(ApiModel):
     """A Cinder group whose volumes are backed up as a set."""
 
-    group_id: Annotated[
-        str,
-        Field(max_length=36),
-        Matching(UUID_FORM, "must be a group's UUID as shown by `openstack volume group list`"),
-        AfterValidator(str.lower),
-    ]
+    group_id: Annotated[str, *uuid_checks("must be a group's UUID as shown by `openstack volume group list`")]
     """Id (UUID) of the group in Cinder. A run backs up the volumes that the group has at that time."""
     consistency: Literal["Preferred", "Declared", "Required"] = "Preferred"
     """Whether the backups must be of one moment, which only hooks can achieve. With Declared or Required and without

@@ -124,9 +124,7 @@ def structural_schema(model: type[ApiModel]) -> dict[str, Any]:
     """Returns the schema of `model` without $ref, null, title and other keywords that the API server refuses."""
     whole = model.model_json_schema(by_alias=True, schema_generator=_OpenApi3, mode="validation")
     definitions = whole.pop("$defs", {})
-    found = _structural(whole, definitions)
-    assert isinstance(found, dict)
-    return found
+    return _structural(whole, definitions)
 
 
 class _OpenApi3(GenerateJsonSchema):
@@ -206,8 +204,7 @@ def render_reference() -> str:
 
 
 def _section(resource: Resource) -> str:
-    version = crd(resource)["spec"]["versions"][0]
-    schema = version["schema"]["openAPIV3Schema"]
+    schema = _schema(resource)
     columns = ", ".join(f"{each.name}{' (wide)' if each.wide else ''}" for each in resource.columns)
     parts = [
         f"## {resource.kind} (`{resource.short_name}`)\n",

@@ -39,6 +39,7 @@ from cinderbank.model import (
     Time,
     VolumeUUID,
     clipped,
+    condition_path,
     immutable,
     merge_conditions,
 )
@@ -78,12 +79,7 @@ Name = Annotated[str, Field(max_length=MAX_NAME)]
 class RecoveryPointSpec(ApiModel):
     """Identifies the backup. Written by the operator only, and never changed."""
 
-    rules = (
-        immutable("bankRef", _MIRROR, required=True),
-        immutable("backupID", _MIRROR, required=True),
-        immutable("site", _MIRROR, required=True),
-        immutable("volumeID", _MIRROR, required=True),
-    )
+    rules = tuple(immutable(each, _MIRROR, required=True) for each in ("bankRef", "backupID", "site", "volumeID"))
 
     bank_ref: ObjectRef
     """The BackupBank with the backup."""
@@ -117,9 +113,7 @@ class RecoveryPointStatus(ApiModel):
     """Volume type of the volume at that site."""
     bootable: bool | None = None
     """True if the volume was bootable."""
-    tags: Annotated[dict[str, Annotated[str, Field(max_length=MAX_NAME)]], Field(max_length=MAX_TAGS)] = Field(
-        default_factory=dict
-    )
+    tags: Annotated[dict[str, Name], Field(max_length=MAX_TAGS)] = Field(default_factory=dict)
     """Tags of the backup, limited to 32 tags and 4096 characters in total."""
     server: Server | None = None
     """The server that had the volume, if the backup was made as a part of it."""
@@ -256,9 +250,7 @@ RECOVERY_POINT = Resource(
         Column("Volume", ".status.volumeName", "Name of the volume"),
         Column("Snapshot-Time", ".status.snapshotTime", "When the snapshot was taken", type="date"),
         Column("Size-GiB", ".status.sizeGiB", "Size of the volume", type="integer"),
-        Column(
-            "Ready", '.status.conditions[?(@.type=="Ready")].status', "True if the backup is readable and not damaged"
-        ),
+        Column("Ready", condition_path("Ready"), "True if the backup is readable and not damaged"),
         AGE,
         Column("Claim", ".status.claim", "The PersistentVolumeClaim that had the volume"),
         Column("Volume-ID", ".spec.volumeID", "Id of the volume in Cinder", wide=True),

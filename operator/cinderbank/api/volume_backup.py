@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Annotated, Literal, Self
 
-from pydantic import AfterValidator, Field, ValidationError
+from pydantic import Field, ValidationError
 
 from cinderbank.api.bank_status import COPIED
 from cinderbank.api.compat import COPIES_RULES, MOST_COPIES, CopyStatuses, CopyTarget
@@ -22,7 +22,6 @@ from cinderbank.model import (
     LOCKED_UNTIL,
     MESSAGE,
     REASON,
-    UUID_FORM,
     ApiModel,
     BackupULID,
     CloudCredentialsRef,
@@ -44,6 +43,7 @@ from cinderbank.model import (
     one_way,
     parse_duration,
     rule,
+    uuid_checks,
 )
 from cinderbank.runs import state
 
@@ -197,12 +197,7 @@ class Timeouts(ApiModel):
         )
 
 
-SnapshotUUID = Annotated[
-    str,
-    Field(max_length=36),
-    Matching(UUID_FORM, "must be a snapshot's UUID, as shown by `openstack volume snapshot list`"),
-    AfterValidator(str.lower),
-]
+SnapshotUUID = Annotated[str, *uuid_checks("must be a snapshot's UUID, as shown by `openstack volume snapshot list`")]
 
 
 class ClaimSource(ApiModel):

@@ -8,7 +8,7 @@ from dataclasses import fields
 from datetime import timedelta
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
-from pydantic import AfterValidator, Field, ValidationError, create_model
+from pydantic import Field, ValidationError, create_model
 
 from cinderbank.api.compat import DrillCounts, HistoryLimit, PolicyVerify, VerifyStatus, VolumeGroup
 from cinderbank.api.volume_backup import VolumeBackupSpec
@@ -18,7 +18,6 @@ from cinderbank.model import (
     AGE,
     MESSAGE,
     REASON,
-    UUID_FORM,
     WAITING,
     ApiModel,
     CloudID,
@@ -34,9 +33,11 @@ from cinderbank.model import (
     SiteName,
     Time,
     VolumeUUID,
+    condition_path,
     exactly_one,
     parse_duration,
     rule,
+    uuid_checks,
 )
 from cinderbank.policy import retention as rules_of_retention
 from cinderbank.policy.age import AGE_ADVICE, AGE_FORM, parse_age
@@ -229,13 +230,11 @@ class VolumeBackupPolicyStatus(ApiModel):
 Keep = Annotated[int, Field(ge=0, le=10_000)] | None
 Age = Annotated[str, Field(max_length=30), Matching(AGE_FORM, AGE_ADVICE)]
 CinderName = Annotated[str, Field(min_length=1, max_length=255)]
+_Metadata = Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=32)]
 Labels = Annotated[dict[str, Annotated[str, Field(max_length=63)]], Field(max_length=32)]
 
 ServerUUID = Annotated[
-    str,
-    Field(max_length=36),
-    Matching(UUID_FORM, "must be a server's UUID as shown by `openstack server list`; for a name use names"),
-    AfterValidator(str.lower),
+    str, *uuid_checks("must be a server's UUID as shown by `openstack server list`; for a name use names")
 ]
 
 OF_EACH_BACKUP = ("source", "server", "set", "cancel", "hold", "backup_id")
@@ -262,9 +261,7 @@ class ServerPattern(ApiModel):
     """Ids (UUIDs) of servers in Nova."""
     names: Annotated[tuple[CinderName, ...], Field(max_length=64)] = ()
     """Names of servers in Nova, with patterns as in volumeNames."""
-    metadata: Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=32)] = Field(
-        default_factory=dict
-    )
+    metadata: _Metadata = Field(default_factory=dict)
     """Metadata that a server must have in Nova, all entries."""
 
 
@@ -281,12 +278,10 @@ class VolumePattern(ApiModel):
 
     volume_ids: Annotated[tuple[VolumeUUID, ...], Field(max_length=256)] = ()
     """Ids (UUIDs) of volumes in Cinder."""
-    volume_names: Annotated[tuple[Annotated[str, Field(min_length=1, max_length=255)], ...], Field(max_length=64)] = ()
+    volume_names: Annotated[tuple[CinderName, ...], Field(max_length=64)] = ()
     """Names of volumes in Cinder. Patterns are allowed: * matches any text, ? one character, and [ab] one of the listed
     characters. Case-sensitive."""
-    metadata: Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=32)] = Field(
-        default_factory=dict
-    )
+    metadata: _Metadata = Field(default_factory=dict)
     """Metadata that a volume must have in Cinder, all entries."""
     persistent_volume_claims: ClaimPattern | None = None
     """Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org). Only the first 5000
@@ -571,23 +566,16 @@ VOLUME_BACKUP_POLICY = Resource(
     status=VolumeBackupPolicyStatus,
     status_default={"conditions": WAITING},
     columns=(
-        Column("Ready", '.status.conditions[?(@.type=="Ready")].status', "True if the policy works as specified"),
+        Column("Ready", condition_path("Ready"), "True if the policy works as specified"),
         REASON,
-        Column(
-            "RPO-Met", '.status.conditions[?(@.type=="RPOMet")].status', "True if every volume has a recent good backup"
-        ),
+        Column("RPO-Met", condition_path("RPOMet"), "True if every volume has a recent good backup"),
         Column("Schedule", ".spec.schedule", "Schedule"),
         Column("Suspend", ".spec.suspend", "True if the schedule is suspended", type="boolean"),
         Column("Volumes", ".status.volumesSelected", "Number of selected volumes", type="integer"),
         Column("Covered", ".status.volumesCovered", "Selected volumes with a good backup", type="integer"),
         Column("Last-Success", ".status.lastSuccessTime", "When the last good backup was completed", type="date"),
         AGE,
-        Column(
-            "Drilled",
-            '.status.conditions[?(@.type=="Drilled")].status',
-            "True if the last drills got every byte back",
-            wide=True,
-        ),
+        Column("Drilled", condition_path("Drilled"), "True if the last drills got every byte back", wide=True),
         Column("Next-Run", ".status.nextRunTime", "Next scheduled run", wide=True),
         Column("Missed", ".status.missedRuns", "Number of missed runs", type="integer", wide=True),
         MESSAGE,
