@@ -26,8 +26,8 @@ from cinderbank.controllers.ownership import Ownership
 from cinderbank.controllers.policy.backup_presence import holds_backup, present
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, SourceGone
 from cinderbank.facts import BackupId, Condition, JobAbsent, JobFailed, JobRunning, TransferSucceeded, VolumeId
-from cinderbank.kube.client import is_torn_down
-from cinderbank.kube.objects import BACKUP_BANK, Key, Raw, key_of
+from cinderbank.kube.client import find_object, is_torn_down
+from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.work_queue import Work
 from cinderbank.lineage import NOT_OWNER
@@ -92,8 +92,8 @@ class BackupCopies:
         seconds = self._reconcile_backup(key, raw)
         if not (has_copies or (raw.get("spec") or {}).get("copies")):
             return seconds
-        found = self._context.api.get(object_path(key.kind, key.namespace, key.name))  # the tick may have written
-        if found is None or key_of(found) != key or not owes_copies(found):
+        found = find_object(self._context.api, key)  # the tick may have written
+        if found is None or not owes_copies(found):
             return seconds
         return min((each for each in (seconds, self._copy(self._read(key, found))) if each is not None), default=None)
 

@@ -12,8 +12,8 @@ from datetime import datetime, timedelta
 
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, Retryable, SourceGone
-from cinderbank.kube.objects import BACKUP_BANK, Key, Raw, key_of
-from cinderbank.kube.paths import object_path
+from cinderbank.kube.client import find_object
+from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
 from cinderbank.kube.summaries import known_of
 from cinderbank.kube.work_queue import Work
 from cinderbank.logs import redact
@@ -60,8 +60,8 @@ class ErrorReporter:
         message = redact(f"the operator cannot work on this object, so its status may be old: {error.message}")
         ready, *others = (replace(each, message=each.message and message) for each in blocked(error))
         try:
-            raw = context.api.get(object_path(key.kind, key.namespace, key.name))  # the tick may have written to it
-            if raw is None or key_of(raw) != key or known_of(raw).finished:  # a final result stays true
+            raw = find_object(context.api, key)  # the tick may have written to it
+            if raw is None or known_of(raw).finished:  # a final result stays true
                 return False
             status = raw.get("status") or {}
             before, generation = status.get("conditions") or [], raw["metadata"].get("generation", 0)

@@ -38,9 +38,17 @@ from cinderbank.errors import (
     Unavailable,
 )
 from cinderbank.kube.kubeconfig import Kubeconfig
-from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, namespace_path, secret_path
+from cinderbank.kube.objects import Key, Raw
+from cinderbank.kube.paths import (
+    GROUP_VERSION_PATH,
+    collection_path,
+    crd_path,
+    namespace_path,
+    object_path,
+    secret_path,
+)
 from cinderbank.lineage import ADOPT_ANNOTATION
-from cinderbank.model import FINALIZER
+from cinderbank.model import API_VERSION, FINALIZER
 
 JSON = "application/json"
 APPLY_PATCH = "application/apply-patch+yaml"
@@ -257,6 +265,19 @@ class KubeApi:
             ) from error
 
 
+def find_object(api: KubeApi, key: Key) -> Raw | None:
+    """Reads one of our custom resources. None if it is gone, also if another object has its name now."""
+    raw = api.get(object_path(key.kind, key.namespace, key.name))
+    return raw if raw is not None and raw["metadata"]["uid"] == key.uid else None
+
+
+def create_object(api: KubeApi, kind: str, namespace: str, name: str, spec: Mapping[str, Any], **metadata: Any) -> Raw:
+    """Creates one of our custom resources. Raises as `KubeApi.create`."""
+    metadata = {"namespace": namespace, "name": name, **metadata}
+    body = {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
+    return api.create(collection_path(kind, namespace), body)
+
+
 def spec_patch(raw: Mapping[str, Any], **spec: str) -> dict[str, Any]:
     """A merge patch that applies only to the object as it was read. deletionPolicy Delete also adopts the backup and adds
     our finalizer: without it the object could go before the operator has seen the change, and leave its data."""
@@ -283,11 +304,14 @@ def connect(connect_timeout_seconds: float, read_timeout_seconds: float, pool_si
 
     Raises InvalidSpec if there is neither.
     """
-    configuration, identity = own_configuration()
+    return _connect(*own_configuration(), (connect_timeout_seconds, read_timeout_seconds), pool_size)
+
+
+def _connect(configuration: Configuration, identity: str, timeouts: tuple[float, float], pool_size: int) -> KubeApi:
     configuration.connection_pool_maxsize = pool_size
     # the work queue retries; three retries of the client itself would hide an outage and block the thread
     configuration.retries = urllib3.Retry(total=1, redirect=0)
-    api = KubeApi(ApiClient(configuration), connect_timeout_seconds, read_timeout_seconds)
+    api = KubeApi(ApiClient(configuration), *timeouts)
     api.identity = identity
     return api
 
@@ -319,11 +343,7 @@ def connect_as_user(kubeconfig: str | None, context: str | None) -> tuple[KubeAp
         identity = chosen.configure(configuration)
     except InvalidSpec as error:
         raise InvalidSpec(f"{error.message}; set KUBECONFIG, --kubeconfig or --context") from None
-    configuration.connection_pool_maxsize = 16
-    configuration.retries = urllib3.Retry(total=1, redirect=0)
-    api = KubeApi(ApiClient(configuration), 10, 60)
-    api.identity = identity
-    return api, chosen.namespace
+    return _connect(configuration, identity, (10, 60), pool_size=16), chosen.namespace
 
 
 _POD_NAMESPACE = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")

@@ -41,7 +41,7 @@ from cinderbank.jobs.job import Events, Job, JobAccess, Kind, ObjectJobs, Reques
 from cinderbank.jobs.processes import KEPT_LINES, TERM_SECONDS, TUNING, describe_end
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Key, Raw
-from cinderbank.kube.paths import namespace_path, secret_path
+from cinderbank.kube.paths import events_path, namespace_path, secret_path
 from cinderbank.model import GROUP
 from cinderbank.ports.jobs import Jobs, RestoreTransfer, device_in
 from cinderbank.runs.pvc.interface import CSI_DRIVER
@@ -225,8 +225,7 @@ class KubeJobs:
 
     def _look(self, job: Raw, seen: _Seen) -> bool:
         """Update `seen` from the Pod and its log. Returns False if the Job has no Secret."""
-        pods = list(self._api.list_all(self._path("pods"), f"batch.kubernetes.io/controller-uid={seen.uid}"))
-        pod = max(pods, key=lambda each: str(each["metadata"]["creationTimestamp"]), default=None)
+        pod = max(self._pods(job), key=lambda each: str(each["metadata"]["creationTimestamp"]), default=None)
         state = _state(pod)
         if pod is None or not state.keys() & {"running", "terminated"}:
             return self._not_started(job, pod, state, seen)
@@ -302,7 +301,7 @@ class KubeJobs:
     def _last_warning(self, about: Raw) -> str:
         """Return the newest warning about a Job or Pod. Only an Event says that a quota or a webhook refuses a Pod, or
         that a mount fails. Empty if there is none, or if Events cannot be read."""
-        path = f"/apis/events.k8s.io/v1/namespaces/{self._namespace}/events"
+        path = events_path(self._namespace)
         try:
             found = list(self._api.list_all(path, "", f"regarding.uid={about['metadata']['uid']},type=Warning"))
         except CinderbankError as error:
@@ -371,9 +370,11 @@ class KubeJobs:
         metadata = job["metadata"]
         self._api.delete(self._path("jobs", metadata["name"]), metadata["uid"], propagationPolicy="Foreground")
 
+    def _pods(self, job: Raw) -> Iterator[Raw]:
+        return self._api.list_all(self._path("pods"), f"batch.kubernetes.io/controller-uid={job['metadata']['uid']}")
+
     def _force(self, job: Raw) -> None:
-        owner = f"batch.kubernetes.io/controller-uid={job['metadata']['uid']}"
-        for pod in self._api.list_all(self._path("pods"), owner):
+        for pod in self._pods(job):
             metadata = pod["metadata"]
             self._api.delete(self._path("pods", metadata["name"]), metadata["uid"], gracePeriodSeconds=0)
 

@@ -21,9 +21,8 @@ from typing import Generic, NamedTuple, TypeGuard, TypeVar
 
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, SourceGone, Unavailable
 from cinderbank.jobs.job import TRANSFER, no_slot
-from cinderbank.kube.client import KubeApi
+from cinderbank.kube.client import KubeApi, find_object
 from cinderbank.kube.objects import Key, Raw
-from cinderbank.kube.paths import object_path
 from cinderbank.logs import logging_about
 from cinderbank.runs.quota_reservations import Reservations
 
@@ -380,8 +379,8 @@ def reconcile(key: Key, api: KubeApi, works: Mapping[str, Work], on_gone: Callab
     Raises what requests to the API server raise; the queue then retries.
     """
     with logging_about(kind=key.kind, namespace=key.namespace, name=key.name, uid=key.uid):
-        raw = api.get(object_path(key.kind, key.namespace, key.name))
-        if raw is None or raw["metadata"]["uid"] != key.uid:
+        raw = find_object(api, key)
+        if raw is None:
             on_gone(key)
             return None
         try:

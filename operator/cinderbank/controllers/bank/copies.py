@@ -22,7 +22,8 @@ from cinderbank.controllers.bank.reconciler import NEXT_SECONDS, NOT_STARTED, PO
 from cinderbank.controllers.context.clients import Context, merged
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, SourceGone
 from cinderbank.facts import BackupId, Condition, JobAbsent, JobFailed, JobRunning, TransferSucceeded
-from cinderbank.kube.objects import BACKUP_BANK, Key, Raw, key_of
+from cinderbank.kube.client import find_object
+from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
 from cinderbank.kube.paths import object_path
 from cinderbank.model import clipped, seconds_left
 from cinderbank.ports.jobs import CopyTransfer, Transfers
@@ -227,6 +228,9 @@ class _Progress:
         self.failures[key] = _Failure(tries, now + timedelta(seconds=seconds), error.reason, error.message)
         return seconds
 
+    def seconds_to_comparison(self, now: datetime) -> float:
+        return 0.0 if self.compared_at is None else seconds_left(self.compared_at + COMPARE_EVERY, now, COMPARE_EVERY)
+
     def pause_seconds(self, key: str, now: datetime) -> float:
         failure = self.failures.get(key)
         return 0.0 if failure is None else seconds_left(failure.until, now, LONGEST_STALL)
@@ -246,8 +250,8 @@ class CopyReconciler:
         if not ((raw.get("spec") or {}).get("copyTo") or (raw.get("status") or {}).get("copies")):
             return seconds
         # Read again: reconcile_bank may have written the status.
-        found = self._context.api.get(object_path(BACKUP_BANK, key.namespace, key.name))
-        if found is None or key_of(found) != key or "deletionTimestamp" in found["metadata"]:
+        found = find_object(self._context.api, key)
+        if found is None or "deletionTimestamp" in found["metadata"]:
             return seconds
         copies = self._reconcile_copies(key, found)
         return min((each for each in (seconds, copies) if each is not None), default=None)
@@ -266,7 +270,7 @@ class CopyReconciler:
             progress = None
         if copy_to is None:
             self._context.transfers.forget(key)  # the operator before this one may have started a copy
-            self._write(raw, status, None, None)
+            self._write(raw, status, None)
             return None
         if not is_served(status):
             return None  # its condition Ready says why
@@ -307,9 +311,7 @@ class CopyReconciler:
         if pause := progress.pause_seconds(COPYING, now):
             return pause
         try:
-            if progress.compared_at is None or not seconds_left(
-                progress.compared_at + COMPARE_EVERY, now, COMPARE_EVERY
-            ):
+            if not progress.seconds_to_comparison(now):
                 refuse_wrong_pair(pair.source.site, pair.source, pair.target)
                 progress.compare(pair, now)
             return self._next(progress, pair, now)
@@ -366,8 +368,7 @@ class CopyReconciler:
             if not progress.pause_seconds(copy.backup_id, now):
                 self._delete(progress, pair, copy, now)
                 return NEXT_SECONDS
-        assert progress.compared_at is not None
-        return max(NEXT_SECONDS, seconds_left(progress.compared_at + COMPARE_EVERY, now, COMPARE_EVERY))
+        return max(NEXT_SECONDS, progress.seconds_to_comparison(now))
 
     def _delete(self, progress: _Progress, pair: _Pair, copy: Unwanted, now: datetime) -> None:
         """Deletes a copy. A bank that cannot delete must not hold up new copies."""
@@ -398,14 +399,14 @@ class CopyReconciler:
                 "oldest_missing_time": oldest and begun_at(oldest).replace(microsecond=0),
             }
         after = before.model_copy(update=changes)
-        self._write(raw, status, after, condition(after))
+        self._write(raw, status, after)
         if failure is not None and failure.reason != before.reason:
             self._context.metrics.error(failure.reason)
             message = f"copies to bank {bank}: {failure.message}"
             self._context.events.say(raw, failure.reason, message, warning=True)
 
-    def _write(self, raw: Raw, status: BackupBankStatus, copies: CopiesStatus | None, copied: Condition | None) -> None:
-        found = () if copied is None else (copied,)
+    def _write(self, raw: Raw, status: BackupBankStatus, copies: CopiesStatus | None) -> None:
+        found = () if copies is None else (condition(copies),)
         conditions = (
             *(each for each in status.conditions or () if each.type != COPIED),
             *merged(raw, found, self._context.clock.now()),

@@ -32,8 +32,8 @@ from cinderbank.controllers.bank.recovery_points import NEXT_SLICE_SECONDS, RETR
 from cinderbank.controllers.context.clients import Context, merged
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BANK_GONE, Loss
-from cinderbank.kube.objects import VOLUME_BACKUP, Key, key_of
-from cinderbank.kube.paths import object_path
+from cinderbank.kube.client import find_object
+from cinderbank.kube.objects import Key
 from cinderbank.model import clipped, seconds_left
 from cinderbank.runs.conditions import Situation
 
@@ -138,8 +138,8 @@ class LostBackups:
         """Writes status.loss and the conditions that follow from it. observedGeneration stays, so that a change of the
         spec still gets its tick. Raises Conflict if the object has changed meanwhile."""
         context = self._context
-        raw = context.api.get(object_path(VOLUME_BACKUP, key.namespace, key.name))
-        if raw is None or key_of(raw) != key or "deletionTimestamp" in raw["metadata"]:
+        raw = find_object(context.api, key)
+        if raw is None or "deletionTimestamp" in raw["metadata"]:
             return
         with suppress(InvalidSpec, SourceGone):  # a status that cannot be read; an object that was just deleted
             memory = VolumeBackupStatus.remembered(raw.get("status"))

@@ -30,11 +30,11 @@ from cinderbank.controllers.context.bandwidth import require_enough
 from cinderbank.controllers.context.clients import Context, merged, read_cluster_uid
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, StoreFull, Unavailable
 from cinderbank.facts import BackupCount, JobAbsent, JobFailed, JobRunning, StoreCapabilities
-from cinderbank.kube.client import KubeApi
+from cinderbank.kube.client import KubeApi, create_object
 from cinderbank.kube.objects import BANK_CHECK, Key, Raw
 from cinderbank.kube.paths import collection_path, object_path
 from cinderbank.kube.summaries import sync_request_of
-from cinderbank.model import API_VERSION, Condition, condition_of, parse_duration, seconds_left
+from cinderbank.model import Condition, condition_of, parse_duration, seconds_left
 from cinderbank.ports.jobs import CollectionEnded, CollectionRequest, Collections
 
 log = logging.getLogger(__name__)
@@ -76,11 +76,13 @@ class BankReconciler:
         if not is_read_only(spec):
             interval = min(interval, LONGEST_INTERVAL)
         before = BackupBankStatus.read(raw.get("status"), "status")
-        left_seconds = self._seconds_to_validation(raw, before, interval)
+        is_settled = before.observed_generation == raw["metadata"].get("generation") and is_served(before)
+        last_at = before.last_validation_time if is_settled else None
+        left_seconds = 0.0 if last_at is None else seconds_left(last_at + interval, self._context.clock.now(), interval)
         if left_seconds > 0:
             # Only after a recent successful validation: never on a wrong bank.
             return min(left_seconds, self._maintain_or_sync(key, raw, spec, before), self._follow(key, raw, spec))
-        found = self._validate(key, spec, before, _proven(raw, before))
+        found = self._validate(key, spec, before, _proven(before) if is_settled else None)
         verdict = judge_bank(found, before.bank_id, _is_true(before, SITE_SHARED))
         self._context.writer.write_if_worth_it(raw, self._status(key, raw, before, verdict))
         self._report_ready(raw, before, verdict)
@@ -127,12 +129,6 @@ class BankReconciler:
             log.warning("maintenance waits: %s", error.message)
             return self._context.retry_seconds
         return float("inf") if seconds is None else seconds
-
-    def _seconds_to_validation(self, raw: Raw, before: BackupBankStatus, interval: timedelta) -> float:
-        settled = before.observed_generation == raw["metadata"].get("generation")
-        if not settled or not is_served(before) or before.last_validation_time is None:
-            return 0.0
-        return seconds_left(before.last_validation_time + interval, self._context.clock.now(), interval)
 
     def _validate(
         self, key: Key, spec: BackupBankSpec, before: BackupBankStatus, proven: StoreCapabilities | None
@@ -209,10 +205,9 @@ def is_served(before: BackupBankStatus) -> bool:
     return ready is not None and (ready.status == "True" or ready.reason == StoreFull.default_reason)
 
 
-def _proven(raw: Raw, before: BackupBankStatus) -> StoreCapabilities | None:
-    """Returns the features of the store that were tested with the current spec; None if the store must be tested again."""
-    settled = before.observed_generation == raw["metadata"].get("generation")
-    if not settled or not is_served(before) or before.capabilities is None:
+def _proven(before: BackupBankStatus) -> StoreCapabilities | None:
+    """Returns the features of the store as they were last tested; None if they never were."""
+    if before.capabilities is None:
         return None
     return StoreCapabilities(**before.capabilities.model_dump(exclude={"range_reads"}))
 
@@ -370,10 +365,9 @@ def _store_result(context: Context, raw: Raw, status: BackupBankStatus, job: Col
 
 def make_check(api: KubeApi, key: Key, schedule: ScheduledCheck, at: datetime) -> None:
     """Creates the BankCheck for this time, unless the last one is still running, and deletes old ones. Idempotent."""
-    path = collection_path(BANK_CHECK, key.namespace)
     made = [
         raw
-        for raw in api.list_all(path, f"{BANK_LABEL}={key.name}")
+        for raw in api.list_all(collection_path(BANK_CHECK, key.namespace), f"{BANK_LABEL}={key.name}")
         if any(owner["uid"] == key.uid for owner in raw["metadata"].get("ownerReferences", ()))
     ]
     made.sort(key=lambda raw: str(raw["metadata"]["name"]))
@@ -384,15 +378,10 @@ def make_check(api: KubeApi, key: Key, schedule: ScheduledCheck, at: datetime) -
         # Consecutive seeds read consecutive parts of the bank.
         seed = max((raw["spec"].get("seed", 0) + 1 for raw in made), default=0) % 2**32
         spec |= {"samplePercent": schedule.sample_percent, "seed": seed}
-    metadata = {
-        "namespace": key.namespace,
-        "name": f"{key.name[:48].rstrip('-.')}-{at.astimezone(UTC):%Y%m%d%H%M%S}",
-        "labels": {BANK_LABEL: key.name},
-        "ownerReferences": [owner_reference(key.name, key.uid)],
-    }
-    body = {"apiVersion": API_VERSION, "kind": BANK_CHECK, "metadata": metadata, "spec": spec}
+    name = f"{key.name[:48].rstrip('-.')}-{at.astimezone(UTC):%Y%m%d%H%M%S}"
+    labels, owners = {BANK_LABEL: key.name}, [owner_reference(key.name, key.uid)]
     with suppress(Conflict):
-        api.create(path, body)
+        create_object(api, BANK_CHECK, key.namespace, name, spec, labels=labels, ownerReferences=owners)
     for raw in made[: 1 - KEPT_CHECKS]:
         old = raw["metadata"]
         with suppress(Conflict):

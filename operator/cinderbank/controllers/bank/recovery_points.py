@@ -31,7 +31,7 @@ from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, PointKey, VolumeId
-from cinderbank.kube.client import KubeApi
+from cinderbank.kube.client import KubeApi, create_object, find_object
 from cinderbank.kube.objects import RECOVERY_POINT, Key, Raw
 from cinderbank.kube.paths import collection_path, object_path
 from cinderbank.kube.status_writer import apply_status
@@ -321,32 +321,20 @@ class KubeRecoveryPoints:
 
     def create(self, name: str, key: PointKey, found: Described | Unreadable, degraded: bool) -> bool:
         """Creates a RecoveryPoint and writes its status. Returns False if an object with that name exists already."""
-        body = {
-            "apiVersion": API_VERSION,
-            "kind": RECOVERY_POINT,
-            "metadata": {
-                "namespace": self._namespace,
-                "name": name,
-                "labels": labels_of(self._bank, key, found),
-                "ownerReferences": [owner_reference(self._bank, self._bank_uid)],
-            },
-            "spec": {
-                "bankRef": {"name": self._bank},
-                "backupID": key.backup_id,
-                "site": key.site,
-                "volumeID": key.volume_id,
-            },
-        }
+        spec = {"bankRef": {"name": self._bank}, "backupID": key.backup_id, "site": key.site, "volumeID": key.volume_id}
+        labels, owners = labels_of(self._bank, key, found), [owner_reference(self._bank, self._bank_uid)]
         try:
-            made = self._api.create(collection_path(RECOVERY_POINT, self._namespace), body)
+            made = create_object(
+                self._api, RECOVERY_POINT, self._namespace, name, spec, labels=labels, ownerReferences=owners
+            )
         except Conflict:
             return False
         self._write(made, found, degraded)
         return True
 
     def update(self, point: Present, found: Described | Unreadable, degraded: bool) -> None:
-        raw = self._api.get(object_path(RECOVERY_POINT, self._namespace, point.name))
-        if raw is not None and raw["metadata"]["uid"] == point.uid:
+        raw = find_object(self._api, Key(RECOVERY_POINT, self._namespace, point.name, point.uid))
+        if raw is not None:
             self._write(raw, found, degraded)
 
     def delete(self, point: Present) -> None:

@@ -73,11 +73,8 @@ class RestoreIndex:
             stages = [peer.stage for peer, _ in self._peers.values() if not peer.outcome]
         return sum(stage not in (None, SwapStage.RESERVED) for stage in stages)
 
-    def _others(self, key: Key, peer: Peer) -> set[Key]:
-        return {each for group in _groups_of(key, peer) for each in self._groups[group] if each != key}
-
     def _wake_others(self, key: Key, peer: Peer) -> None:
-        for each in self._others(key, peer):
+        for each in {it for group in _groups_of(key, peer) for it in self._groups[group] if it != key}:
             if not self._peers[each][0].outcome:
                 self._wake(each)
 

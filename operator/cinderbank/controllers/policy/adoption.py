@@ -18,10 +18,9 @@ from cinderbank.backup.sets import MOST_MEMBERS, SET_TAG
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.owners import OwnerScan
 from cinderbank.controllers.context.clients import Context
-from cinderbank.controllers.context.clouds import Cloud
 from cinderbank.controllers.ownership import Ownership
 from cinderbank.controllers.policy.backup_presence import present
-from cinderbank.controllers.policy.objects import PolicyObjects
+from cinderbank.controllers.policy.objects import PolicyObjects, open_cloud
 from cinderbank.controllers.policy.status import Recalled, Tick
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId, VolumeFacts, VolumeId
@@ -161,7 +160,7 @@ def gone_since(
     context: Context, tick: Tick, volumes: Sequence[VolumeFacts], coverage: Coverage
 ) -> dict[VolumeId, datetime]:
     """Returns the volumes whose backups will expire, and when Cinder first said that they are gone."""
-    cloud = _cloud(context, tick)
+    cloud = open_cloud(context, tick.project)
     missing = may_expire(volumes, tick.children, coverage, cloud.project)
     known = {each.volume_id: min(each.since_time, tick.now) for each in tick.before.gone_volumes or ()}
     found = {each: known[each] for each in missing if each in known}
@@ -172,11 +171,6 @@ def gone_since(
 def confirm_gone(context: Context, tick: Tick, volumes: Collection[VolumeId]) -> None:
     """Asks Cinder once more, just before backups are deleted. Raises Unavailable if it has one of the volumes."""
     for each in volumes:
-        if _cloud(context, tick).cinder.find_volume(each) is not None:
+        if open_cloud(context, tick.project).cinder.find_volume(each) is not None:
             message = f"Cinder does not list volume {each}, but has it; its backups do not expire"
             raise Unavailable(message, reason="NotConfirmed")
-
-
-def _cloud(context: Context, tick: Tick) -> Cloud:
-    project = tick.project
-    return context.clouds.open(project.namespace, project.secret_name, project.cloud_name)

@@ -17,16 +17,16 @@ from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.backup.server_metadata import Server
 from cinderbank.bank.bank import StoredBank
 from cinderbank.controllers.context.clients import Context
+from cinderbank.controllers.context.clouds import Cloud
 from cinderbank.controllers.policy.backup_presence import BackupPresence, present
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, QuotaLeft, ServerFacts, VolumeFacts, VolumeId
-from cinderbank.kube.client import spec_patch
+from cinderbank.kube.client import create_object, spec_patch
 from cinderbank.kube.inventory import Project
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import claim_path, collection_path, object_path
 from cinderbank.kube.pvc.client import KubeClaims
 from cinderbank.kube.summaries import child_of
-from cinderbank.model import API_VERSION
 from cinderbank.policy.consistency_groups import Lines, recovery_points, relied_on
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.volume_selection import (
@@ -144,6 +144,10 @@ class Standing:
     """Why a bank cannot be asked."""
 
 
+def open_cloud(context: Context, project: Project) -> Cloud:
+    return context.clouds.open(project.namespace, project.secret_name, project.cloud_name)
+
+
 class PolicyObjects:
     """The objects of policies in Kubernetes, the cloud and the bank. Every method may raise CinderbankError."""
 
@@ -163,7 +167,7 @@ class PolicyObjects:
     def volumes(self, project: Project, expected: frozenset[VolumeId] = frozenset()) -> Sequence[VolumeFacts]:
         """Returns all volumes of the project; may be a minute old, but not older than those that are `expected`."""
         # opened each time, so that a changed or deleted Secret takes effect at once
-        cloud = self._context.clouds.open(project.namespace, project.secret_name, project.cloud_name)
+        cloud = open_cloud(self._context, project)
 
         def read(last: _Volumes | None) -> _Volumes:
             found = tuple(cloud.cinder.volumes())
@@ -178,19 +182,17 @@ class PolicyObjects:
     def quota_left(self, project: Project) -> QuotaLeft | None:
         """Returns None if the quota cannot be read."""
         with suppress(CinderbankError):
-            return self._context.clouds.open(
-                project.namespace, project.secret_name, project.cloud_name
-            ).cinder.quota_left()
+            return open_cloud(self._context, project).cinder.quota_left()
         return None
 
     def servers(self, project: Project) -> Sequence[ServerFacts]:
         """Returns all servers of the project; may be a minute old."""
-        cloud = self._context.clouds.open(project.namespace, project.secret_name, project.cloud_name)
+        cloud = open_cloud(self._context, project)
         return self._servers.get(cloud.origin, lambda _: cloud.nova.servers())
 
     def described(self, key: Key, project: Project, server: ServerFacts, run: Run) -> Server:
         """Returns the description of a server for the backups of this run."""
-        cloud = self._context.clouds.open(project.namespace, project.secret_name, project.cloud_name)
+        cloud = open_cloud(self._context, project)
         # Another policy may back up the same server at the same time.
         set_id = f"{run_label(run.at)}-{trigger_digest(f'{key.namespace}/{key.name}')[:8]}"
         return self._described.get((cloud.origin, server.id, set_id), lambda _: cloud.nova.describe(server, set_id))
@@ -414,14 +416,8 @@ class PolicyObjects:
         """Creates an object with `labels`, which prove that it is a child, and `others`. Returns it, or the existing one
         that this policy has created before. Raises InvalidSpec (ChildNameTaken) if another object has its name."""
         noted = {"annotations": dict(annotations)} if annotations else {}
-        body = {
-            "apiVersion": API_VERSION,
-            "kind": kind,
-            "metadata": {"namespace": key.namespace, "name": name, "labels": {**others, **labels}, **noted},
-            "spec": spec,
-        }
         try:
-            return self._api.create(collection_path(kind, key.namespace), body)
+            return create_object(self._api, kind, key.namespace, name, spec, labels={**others, **labels}, **noted)
         except Conflict:
             there = self._api.get(object_path(kind, key.namespace, name))
         if there is None or labels.items() <= (there["metadata"].get("labels") or {}).items():

@@ -52,9 +52,9 @@ from cinderbank.errors import (
     needs_human,
 )
 from cinderbank.facts import Condition, ServerFacts, VolumeFacts, VolumeId
+from cinderbank.kube.client import find_object
 from cinderbank.kube.inventory import Project
 from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw
-from cinderbank.kube.paths import object_path
 from cinderbank.lineage import RESTORE_UID
 from cinderbank.model import parse_duration
 from cinderbank.policy.coverage import Coverage, judge_coverage
@@ -137,8 +137,8 @@ class PolicyReconciler:
                 f"the work on this policy fails with {type(error).__name__}; report it with the operator's log"
             )
         with suppress(CinderbankError):
-            raw = self._context.api.get(object_path(key.kind, key.namespace, key.name))  # the tick may have written
-            if raw is not None and raw["metadata"]["uid"] == key.uid:
+            raw = find_object(self._context.api, key)  # the tick may have written
+            if raw is not None:
                 self._context.inventory.keep_selection(key)
                 self._context.writer.write_if_worth_it(raw, failed_status(raw, error, self._context.clock.now()))
 

@@ -105,8 +105,7 @@ def backups_refused(count: int, first: CinderbankError) -> Condition:
 def rpo_met(verdict: RpoVerdict | None) -> Condition:
     if verdict is None:
         return Condition("RPOMet", "False", "NothingSelected", NOTHING_SELECTED)
-    worst = f"{verdict.worst.id} ({verdict.worst.name[:100]})" if verdict.worst.name else ""
-    worst = worst or verdict.worst.id
+    worst = f"{verdict.worst.id} ({verdict.worst.name[:100]})" if verdict.worst.name else verdict.worst.id
     point = _time(verdict.worst_point_at)
     if verdict.met:
         return Condition("RPOMet", "True", "YoungEnough", f"the oldest recovery point is of {worst}: {point}")
@@ -259,13 +258,8 @@ def build_status(
     unseen = (VolumeFacts(volume_id, claim, "", 0) for volume_id, claim in selection.unseen.items())
     owed = [*volumes, *coverage.lost, *unseen] if volumes else []
     met, turns_at = _rpo(tick, owed, standing)
-    if met is not None:
-        conditions.append(met)
-    retention = _retention(tick, outcome, conditions)
-    if outcome.drilled is not None:
-        conditions.append(outcome.drilled)
-    if outcome.checks is not None:
-        conditions.append(outcome.checks.checked)
+    checked = outcome.checks.checked if outcome.checks else None
+    conditions += filter(None, (met, _retention_condition(tick, outcome), outcome.drilled, checked))
     ends = [before.last_success_time, *(child.ended_at for child in newest.values())]
     status = before.model_copy(
         update={
@@ -283,7 +277,7 @@ def build_status(
             "observed_selector": tick.spec.volumes.digest(),
             "drills": outcome.drills,
             "verify": outcome.checks and outcome.checks.status,
-            "retention": retention,
+            "retention": _retention(tick, outcome),
             **_past(outcome),
             "unprotected": _unprotected(outcome.unprotected),
         }
@@ -401,12 +395,9 @@ def blocked_status(
     standing = standing or Standing(about.children, newest_good(about.children))
     conditions = [*(stalled(error.reason, error.message) if human else retrying(error))]
     # An outage of the cloud does not change these.
-    for type_ in ("BackupsMade", "Drilled", "Checked"):
-        if (previous := _previous(before, type_)) is not None:
-            conditions.append(previous)
+    kept = (_previous(before, type_) for type_ in ("BackupsMade", "Drilled", "Checked"))
     met, turns_at = _rpo(about, known, standing) if known else _rpo_without_volumes(about)
-    if met is not None:
-        conditions.append(met)
+    conditions += filter(None, (*kept, met))
     changes = {
         "observed_generation": about.raw["metadata"].get("generation", 0),
         "conditions": merged(about.raw, conditions, about.now),
@@ -444,25 +435,25 @@ def _rpo_without_volumes(about: PolicyState) -> tuple[facts.Condition | None, da
     return None, about.since + about.rpo
 
 
-def _retention(tick: Tick, outcome: Outcome, conditions: list[facts.Condition]) -> RetentionStatus | None:
-    """Returns the retention status and adds the condition RetentionApplied. While a run is active both stay as they
-    were."""
-    if outcome.retention_error is not None:
-        error = outcome.retention_error
-        conditions.append(Condition("RetentionApplied", "False", error.reason, error.message))
-    elif outcome.lost and not tick.spec.retention.dry_run:
-        conditions.append(backups_lost(outcome.lost))
-    elif outcome.not_owned:
-        conditions.append(_not_owned(outcome.not_owned, tick))
-    elif outcome.verdicts is not None:
-        dry_run = tick.spec.retention.dry_run
-        judged = {each.child.volume_id for each in outcome.verdicts}.union(outcome.coverage.lines, outcome.gone or ())
-        others = (each for each in tick.children if each.volume_id not in judged)
-        unjudged = [each for each in others if each.state is ChildState.GOOD and not each.hold]
-        applied = retention_applied(outcome.verdicts, dry_run=dry_run, unjudged=unjudged)
-        conditions.append(_with_earlier(applied, tick, outcome) if applied.status == "True" else applied)
-    elif (previous := _previous(tick.before, "RetentionApplied")) is not None:
-        conditions.append(previous)
+def _retention_condition(tick: Tick, outcome: Outcome) -> Condition | None:
+    """Returns RetentionApplied. While a run is active it stays as it was, and so does status.retention."""
+    dry_run, error = tick.spec.retention.dry_run, outcome.retention_error
+    if error is not None:
+        return Condition("RetentionApplied", "False", error.reason, error.message)
+    if outcome.lost and not dry_run:
+        return backups_lost(outcome.lost)
+    if outcome.not_owned:
+        return _not_owned(outcome.not_owned, tick)
+    if outcome.verdicts is None:
+        return _previous(tick.before, "RetentionApplied")
+    judged = {each.child.volume_id for each in outcome.verdicts}.union(outcome.coverage.lines, outcome.gone or ())
+    others = (each for each in tick.children if each.volume_id not in judged)
+    unjudged = [each for each in others if each.state is ChildState.GOOD and not each.hold]
+    applied = retention_applied(outcome.verdicts, dry_run=dry_run, unjudged=unjudged)
+    return _with_earlier(applied, tick, outcome) if applied.status == "True" else applied
+
+
+def _retention(tick: Tick, outcome: Outcome) -> RetentionStatus:
     if outcome.verdicts is None:
         return tick.before.retention or RetentionStatus(kept=0, to_delete=0)
     kept = sum(1 for each in outcome.verdicts if each.kept)

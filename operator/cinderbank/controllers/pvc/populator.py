@@ -21,12 +21,13 @@ from cinderbank.api.volume_backup_policy import PolicyRestore
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone
 from cinderbank.facts import Warned
+from cinderbank.kube.client import create_object
 from cinderbank.kube.objects import CLAIM, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
-from cinderbank.kube.paths import claim_path, collection_path, object_path
+from cinderbank.kube.paths import claim_path, object_path
 from cinderbank.kube.pvc.client import claim_facts
 from cinderbank.kube.pvc.driver_options import PROVISIONERS
 from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
-from cinderbank.model import API_VERSION, GROUP, kubernetes_time
+from cinderbank.model import GROUP, kubernetes_time
 from cinderbank.policy.volume_selection import trigger_digest
 from cinderbank.restore.pvc.populator import WATCHED_SECONDS, Claim, Filler, Observed, Provisioning, decide
 from cinderbank.restore.pvc_state import ClaimMode
@@ -189,13 +190,10 @@ class Populator:
 
     def _create(self, key: Key, claim: Claim, spec: Raw, attempt: int) -> None:
         metadata = {
-            "namespace": key.namespace,
-            "name": key.uid,
             "annotations": {ASKED: _digest(spec), ATTEMPT: str(attempt)},
             "ownerReferences": [{"apiVersion": "v1", "kind": CLAIM, "name": key.name, "uid": key.uid}],
         }
-        body = {"apiVersion": API_VERSION, "kind": VOLUME_RESTORE, "metadata": metadata, "spec": spec}
-        self._context.api.create(collection_path(VOLUME_RESTORE, key.namespace), body)
+        create_object(self._context.api, VOLUME_RESTORE, key.namespace, key.uid, spec, **metadata)
         message = f"VolumeRestore {key.uid} fills the claim, as VolumeBackupPolicy {claim.policy} says"
         self._say(key, "Filling", message, warning=False)
 
