@@ -14,6 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cinderbank.bank.bank import BANK_PREFIXES
+from cinderbank.bank.store.interface import is_empty
 from cinderbank.errors import InvalidSpec
 from cinderbank.process import state_folder
 from cinderbank.stores import mounts
@@ -57,8 +58,7 @@ def prepare(store: FilesystemStore, *, creates: bool) -> None:
     except OSError as error:
         raise translated(error, path) from error
     if _OF_A_BANK.intersection(names or ()) and (
-        any(store.head(key) is not None for key in HEADERS)
-        or any(next(store.list_keys(prefix), None) for prefix in BANK_PREFIXES)
+        any(store.head(key) is not None for key in HEADERS) or not is_empty(store, *BANK_PREFIXES)
     ):
         return
     if why := _refusal(path, names):

@@ -37,14 +37,14 @@ class PutOptions:
     def check(self) -> None:
         """Raise InvalidSpec, which names the invalid field."""
         if self.algorithm not in ("", *ALGORITHMS):
-            raise _invalid("serverSideEncryption.algorithm", self.algorithm, f"one of {', '.join(ALGORITHMS)}")
+            raise invalid_field("serverSideEncryption.algorithm", self.algorithm, f"one of {', '.join(ALGORITHMS)}")
         if self.key_id and not (self.algorithm.startswith("aws:kms") and _KEY_ID.fullmatch(self.key_id)):
             wanted = "the id, alias or ARN of a key, and the algorithm must be aws:kms or aws:kms:dsse"
-            raise _invalid("serverSideEncryption.keyID", self.key_id, wanted)
+            raise invalid_field("serverSideEncryption.keyID", self.key_id, wanted)
         if self.storage_class.upper() in ARCHIVE_CLASSES:
-            raise _invalid("storageClass", self.storage_class, "a class that is read at once, such as GLACIER_IR")
+            raise invalid_field("storageClass", self.storage_class, "a class that is read at once, such as GLACIER_IR")
         if self.storage_class and not _CLASS.fullmatch(self.storage_class):
-            raise _invalid("storageClass", self.storage_class, "the name of a class, such as STANDARD_IA")
+            raise invalid_field("storageClass", self.storage_class, "the name of a class, such as STANDARD_IA")
 
     def headers(self, key: str, body: Body) -> dict[str, str]:
         """`key` is relative to the bank."""
@@ -62,7 +62,7 @@ class PutOptions:
         return "" if name == self.storage_class.upper() != "INTELLIGENT_TIERING" else name
 
 
-def _invalid(name: str, value: str, wanted: str) -> InvalidSpec:
+def invalid_field(name: str, value: str, wanted: str) -> InvalidSpec:
     return InvalidSpec(f"bank {name} {value[:200]!r}: it must be {wanted}")
 
 

@@ -34,7 +34,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.stores.s3.aws_hosts import REGION, regional_host, s3_host
 from cinderbank.stores.s3.bandwidth import Bandwidth, split_body
 from cinderbank.stores.s3.errors import S3Problem, problem_of_answer
-from cinderbank.stores.s3.put_headers import PutOptions
+from cinderbank.stores.s3.put_headers import PutOptions, invalid_field
 
 ADDRESSINGS = ("auto", "path", "virtual")
 DEFAULT_REGION = "us-east-1"
@@ -90,16 +90,16 @@ class S3Location:
         self._check_endpoint()
         self.writing.check()
         if not _BUCKET.fullmatch(self.bucket) or self.bucket in (".", ".."):
-            raise _invalid("bucket", self.bucket, "1 to 255 letters, digits and . _ - (Ceph: tenant:bucket)")
+            raise invalid_field("bucket", self.bucket, "1 to 255 letters, digits and . _ - (Ceph: tenant:bucket)")
         folder = self.folder
         if _CONTROL.search(folder) or len(folder.encode("utf-8", "replace")) > MAX_PREFIX_BYTES:
-            raise _invalid("prefix", self.prefix, f"at most {MAX_PREFIX_BYTES} bytes without control characters")
+            raise invalid_field("prefix", self.prefix, f"at most {MAX_PREFIX_BYTES} bytes without control characters")
         if folder and {"", ".", ".."} & set(folder.split("/")):
-            raise _invalid("prefix", self.prefix, "names between single slashes, none of them . or ..")
+            raise invalid_field("prefix", self.prefix, "names between single slashes, none of them . or ..")
         if self.addressing not in ADDRESSINGS:
-            raise _invalid("addressing", self.addressing, "one of " + ", ".join(ADDRESSINGS))
+            raise invalid_field("addressing", self.addressing, "one of " + ", ".join(ADDRESSINGS))
         if self.addressing == "virtual" and not _HOST_NAME.fullmatch(self.bucket.replace(".", "-")):
-            raise _invalid("addressing", "virtual", f"path: bucket {self.bucket!r} is not a valid host name")
+            raise invalid_field("addressing", "virtual", f"path: bucket {self.bucket!r} is not a valid host name")
 
     def _check_endpoint(self) -> None:
         wanted = "https://host, https://host:port or https://host/path"
@@ -107,16 +107,16 @@ class S3Location:
             url = urlsplit(self.endpoint_url)
             port = url.port
         except ValueError:
-            raise _invalid("endpoint", self.endpoint_url, wanted) from None
+            raise invalid_field("endpoint", self.endpoint_url, wanted) from None
         if url.username is not None or url.query or url.fragment:
             raise InvalidSpec(
                 f"bank endpoint: holds credentials or a query; it must be {wanted}, credentials belong in the Secret"
             )
         if self.bucket and url.path.rstrip("/").rpartition("/")[2] == self.bucket:
-            raise _invalid("endpoint", self.endpoint_url, "without the bucket, which has a field of its own")
+            raise invalid_field("endpoint", self.endpoint_url, "without the bucket, which has a field of its own")
         good = url.scheme in ("http", "https") and url.hostname and port != 0
         if not good or not _PATH.fullmatch(url.path.rstrip("/")):
-            raise _invalid("endpoint", self.endpoint_url, wanted)
+            raise invalid_field("endpoint", self.endpoint_url, wanted)
 
     @property
     def folder(self) -> str:
@@ -165,10 +165,6 @@ class S3Location:
         aws = s3_host(host)
         wants = aws.is_public if aws else host.endswith((".aliyuncs.com", ".myqcloud.com"))
         return wants and _HOST_NAME.fullmatch(self.bucket) is not None
-
-
-def _invalid(name: str, value: str, wanted: str) -> InvalidSpec:
-    return InvalidSpec(f"bank {name} {value[:200]!r}: it must be {wanted}")
 
 
 @dataclass(frozen=True, slots=True)

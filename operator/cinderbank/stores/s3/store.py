@@ -44,7 +44,6 @@ from cinderbank.stores.s3.errors import (
     LOCKED,
     NO_FEATURE,
     NO_RIGHT,
-    OUTAGE,
     SLOW_DOWN,
     UNKNOWN,
     S3Problem,
@@ -570,7 +569,7 @@ def _object_length(answer: urllib3.BaseHTTPResponse) -> int | None:
     Raises S3Problem when the response is not an S3 object: the page of a proxy has no ETag.
     """
     if "ETag" not in answer.headers:
-        raise S3Problem(OUTAGE, "the response does not come from an S3 server: an object without an ETag")
+        raise S3Problem.retryable("the response does not come from an S3 server: an object without an ETag")
     length = answer.headers.get("Content-Length", "")
     if length.isdecimal() and "Content-Encoding" not in answer.headers:
         return int(length)

@@ -112,7 +112,7 @@ def own_identity(role_arn: str, token_file: Path, sts_endpoint: str, store: str,
             " For MinIO and Ceph it is the endpoint of the store",
             reason="CredentialsMissing",
         )
-    session = os.environ.get("AWS_ROLE_SESSION_NAME", "").strip() or "cinderbank"
+    session = variable("AWS_ROLE_SESSION_NAME") or "cinderbank"
     return WebIdentity(role_arn, str(token_file.absolute()), endpoint, session, _host(endpoint) == _host(store))
 
 

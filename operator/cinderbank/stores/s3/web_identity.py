@@ -11,7 +11,7 @@ import re
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC
 from pathlib import Path
 from typing import Any
@@ -73,12 +73,7 @@ class AssumedKeys:
         self._clock = clock
         sts = S3Location(identity.sts_endpoint, "")
         if identity.trusts_as_store:
-            sts = S3Location(
-                identity.sts_endpoint,
-                "",
-                ca_file=store.ca_file,
-                insecure_skip_tls_verify=store.insecure_skip_tls_verify,
-            )
+            sts = replace(sts, ca_file=store.ca_file, insecure_skip_tls_verify=store.insecure_skip_tls_verify)
         self._pool = connections(sts)
         self._lock = threading.Lock()
         self._keys: S3Credentials | None = None
