@@ -65,7 +65,7 @@ class StoredCatalog:
         store = self._bank.store if store is None else store
         try:
             keys = self._bank.keys
-            if (sealed := state.read_seal(store, *key)) is None or not sealed.is_ok:
+            if (sealed := state.read_ok_seal(store, *key)) is None:
                 return None
             manifest = state.sealed_manifest(store, sealed, keys, state.MAX_CATALOG_MANIFEST_BYTES)
         except CinderbankError as error:

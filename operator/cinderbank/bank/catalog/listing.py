@@ -136,12 +136,12 @@ def entry(store: ObjectStore, key: SealKey) -> CatalogEntry | None:
     """
     begun = begun_at(key.backup_id)
     try:
-        sealed = state.read_seal(store, *key)
+        sealed = state.read_ok_seal(store, *key)
     except CinderbankError as error:
         if state.is_of_store(error):
             raise
         return CatalogEntry(*key, begun, problem=error.message)
-    if sealed is None or not sealed.is_ok:
+    if sealed is None:
         return None
     seal = sealed.seal
     return CatalogEntry(*key, begun, seal.size_bytes, seal.stored_bytes, locked_until=seal.locked_until)

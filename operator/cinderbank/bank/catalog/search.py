@@ -420,8 +420,8 @@ class Search:
         key = SealKey(*point.key)
         if key in self._unconfirmed:
             try:
-                sealed = state.read_seal(self.store, *key)
-                if sealed is None or not sealed.is_ok or self._was_deleted(key):
+                sealed = state.read_ok_seal(self.store, *key)
+                if sealed is None or self._was_deleted(key):
                     self._read[key] = None
                 elif sealed.seal.manifest_digest != self._unconfirmed[key]:
                     manifest = state.sealed_manifest(self.store, sealed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)

@@ -47,7 +47,7 @@ from cinderbank.bank.object_lock.locks import Lock, lock_whole, reliable_claim, 
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.store.versions import keeps_versions, versioned
-from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, StoreFull, Unsupported
+from cinderbank.errors import CinderbankError, DataCorrupt, SourceGone, StoreFull
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
 
@@ -194,7 +194,7 @@ def _broken(backup_id: BackupId, why: str) -> SourceGone:
 
 CANDIDATES = 16
 """The maximum number of backups of a volume to try as a base, newest first, before a full backup is made."""
-UNREADABLE = (DataCorrupt, Unsupported, InvalidSpec)
+UNREADABLE = redundancy.DAMAGE
 """Errors that make a base unusable, so that its chunks are stored again. Outages are not among them."""
 
 
@@ -303,20 +303,17 @@ class Base:
     def _lent(self, entry: Entry) -> StoredChunk | None:
         if self._geometry.chunk_length(entry.index) != self._reader.geometry.chunk_length(entry.index):
             return None
-        manifest, has_our_blocks = (
-            self._reader.manifest,
-            self._geometry.block_bytes == self._reader.geometry.block_bytes,
-        )
+        has_our_blocks = self._geometry.block_bytes == self._reader.geometry.block_bytes
         if entry.packs and not has_our_blocks:
             return None
-        objects = manifest.objects(entry)
+        objects = self.manifest.objects(entry)
         for each in objects:
             if self._damage.has_chunk(each.ref, each.number):
                 return None
             if not self._listing.may_lend_object(*each, self._reader.keys):
                 return None
         has_hashes = entry.hashes is not None and has_our_blocks and entry.hashes.number < self._geometry.object_count
-        hashes = manifest.resolved(entry.hashes) if entry.hashes and has_hashes else None
+        hashes = self.manifest.resolved(entry.hashes) if entry.hashes and has_hashes else None
         return StoredChunk(objects[0].ref.session, entry, objects[1:], hashes)
 
 

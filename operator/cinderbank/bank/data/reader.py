@@ -23,7 +23,8 @@ from cinderbank.bank.format.patch import Below, Patch, decode_pack, patched
 from cinderbank.bank.format.records import LockClaim
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
-from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
+from cinderbank.bank.metadata.keyring import BackupKeys, Keyring, keys_of_backup
+from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.concurrency import most_chunks
 from cinderbank.bank.store.interface import (
     ARCHIVED_REASON,
@@ -95,9 +96,7 @@ class BackupReader:
 
     def __init__(self, store: ObjectStore, site: str, manifest: Manifest, keys: Keyring | None = None) -> None:
         self._store = store
-        self._keys: BackupKeys | None = None
-        if keys is not None and manifest.hash_key is not None:
-            self._keys = keys.reading(manifest.hash_key)
+        self._keys = keys_of_backup(keys, manifest.hash_key)
         self._site = site
         self._read_ahead: dict[int, tuple[Buffer, str]] = {}
         self.manifest = manifest
@@ -201,7 +200,8 @@ class BackupReader:
         for number in range(len(self.manifest.parts)):
             yielded = 0
             try:
-                for entry in self._part(number):
+                body, key = self.part_body(number)
+                for entry in index.read_part(body, self.geometry, number, len(self.manifest.sessions), key):
                     yield entry
                     yielded += 1
             except DataCorrupt:
@@ -227,12 +227,8 @@ class BackupReader:
     def read_ahead(self, most_bytes: int) -> None:
         """Read the index now, for its next use, if it is one part of at most this size. Raises outages only."""
         if len(self.manifest.parts) == 1 and self.geometry.chunk_count * self.geometry.entry_bytes <= most_bytes:
-            with suppress(DataCorrupt, Unsupported, InvalidSpec):  # its user meets them again
+            with suppress(*redundancy.DAMAGE):  # its user meets them again
                 self._read_ahead[0] = self.part_body(0)
-
-    def _part(self, number: int) -> Iterator[Entry]:
-        body, key = self.part_body(number)
-        yield from index.read_part(body, self.geometry, number, len(self.manifest.sessions), key)
 
     def part_body(self, number: int) -> tuple[Buffer, str]:
         """Return the plain bytes of an index part, whose hash is checked, and its key."""

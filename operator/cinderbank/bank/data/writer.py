@@ -20,7 +20,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import KW_ONLY, asdict, dataclass, replace
 from functools import cached_property
-from itertools import islice
 
 import numpy as np
 
@@ -48,8 +47,8 @@ from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.object_lock.locks import AttemptLocks
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import BATCH_KEYS, Body, Buffer, ObjectStore, body_bytes
-from cinderbank.errors import BrokenInvariant, DataCorrupt, InvalidSpec, SourceGone, Unsupported
+from cinderbank.bank.store.interface import BATCH_KEYS, Body, Buffer, ObjectStore, batched, body_bytes
+from cinderbank.errors import BrokenInvariant, DataCorrupt, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
 
@@ -444,7 +443,7 @@ class Resumption:
             first, attempt = self._coming.pop()
             try:
                 entries = self._read(first, attempt)
-            except (DataCorrupt, Unsupported, InvalidSpec):
+            except redundancy.DAMAGE:
                 self.ignored += 1
                 continue
             self._ends = [last for last in self._ends if last >= index]
@@ -491,5 +490,5 @@ def sweep_journal(store: ObjectStore, session: SessionRef) -> None:
     """Delete the journals of all attempts of a session, once its manifest exists. Idempotent. A collection deletes what
     the store refuses to delete now."""
     keys = (layout.journal(*session, *place) for place in _listed(store, layout.journal_prefix(*session)))
-    while batch := list(islice(keys, BATCH_KEYS)):
+    for batch in batched(keys, BATCH_KEYS):
         store.delete_many(batch)

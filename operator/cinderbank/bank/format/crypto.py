@@ -16,10 +16,10 @@ not be added again: the marker of its removal is written before its wrapped keys
 from __future__ import annotations
 
 import base64
-import binascii
 import hmac
 import os
 import re
+from collections import Counter
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -30,7 +30,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Fields, to_json
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import BATCH_KEYS, MAX_CONTROL_BYTES, Buffer, ObjectStore, delete_or_raise
+from cinderbank.bank.store.interface import BATCH_KEYS, MAX_CONTROL_BYTES, Buffer, ObjectStore, batched, delete_or_raise
 from cinderbank.errors import DataCorrupt, InvalidSpec
 from cinderbank.text_files import text_of
 
@@ -70,7 +70,7 @@ class DataKey:
     def made_seconds(self) -> float:
         """The time of its creation in seconds since 1970, by the clock of the site that created it; safety does not
         depend on it."""
-        return int.from_bytes(self.id[:6], "big") / 1000
+        return made_seconds(self.id.hex())
 
     def commitment(self) -> bytes:
         return derive(self.secret, f"commitment {self.bank_id} {self.id.hex()}")
@@ -153,7 +153,7 @@ def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
     else:
         try:
             secret = base64.b64decode(content.strip(), validate=True)
-        except (binascii.Error, ValueError):
+        except ValueError:
             secret = b""
     why = ""
     if len(secret) != KEY_BYTES:
@@ -295,13 +295,12 @@ def made_seconds(data_key_id: str) -> float:
 def list_keys(store: ObjectStore) -> KeyListing:
     """List the keys of a bank with two LISTs; foreign objects are skipped. Raises DataCorrupt after MAX_KEY_OBJECTS
     objects."""
-    copies: dict[str, int] = {}
+    copies: Counter[str] = Counter()
     for place in redundancy.both(layout.KEYS):
         for number, row in enumerate(store.list_keys(place)):
             if number >= MAX_KEY_OBJECTS:
                 raise DataCorrupt(f"{store.where()}: more than {MAX_KEY_OBJECTS} objects in keys/")
-            key = layout.first(row.key)
-            copies[key] = copies.get(key, 0) + 1
+            copies[layout.first(row.key)] += 1
     wrapped: dict[str, set[str]] = {}
     once = set()
     for key in sorted(copies):
@@ -395,8 +394,8 @@ def take_back_removed(store: ObjectStore, put: Iterable[str]) -> frozenset[str]:
             mark_spent(store, pair[0])
             back.append(key)
             kek_ids.add(pair[1])
-    for first in range(0, len(back), BATCH_KEYS):
-        delete_or_raise(store, back[first : first + BATCH_KEYS])
+    for batch in batched(back, BATCH_KEYS):
+        delete_or_raise(store, batch)
     return frozenset(kek_ids)
 
 

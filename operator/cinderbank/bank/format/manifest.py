@@ -7,7 +7,6 @@ own object key (bank.crypto), so the volume's key cannot be moved to another bac
 from __future__ import annotations
 
 import base64
-import binascii
 import hashlib
 import re
 from dataclasses import asdict, dataclass, field, replace
@@ -18,7 +17,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.chunk import Envelope, EnvelopeKeys, is_envelope
 from cinderbank.bank.format.index import Entry, Geometry, Named, StoredObject
 from cinderbank.bank.format.records import PATCHES, VOLUME_ENCRYPTION, Fields, LockClaim, to_json
-from cinderbank.bank.layout import AttemptRef, SessionRef
+from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
 from cinderbank.errors import BrokenInvariant, DataCorrupt
 from cinderbank.facts import VolumeEncryption
 from cinderbank.ports.bank import BackupDescription
@@ -49,7 +48,7 @@ class EscrowedKey:
         key = fields.object("key")
         try:
             payload = base64.b64decode(key.text("payload", MAX_BASE64_CHARS), validate=True)
-        except (binascii.Error, ValueError):
+        except ValueError:
             # Not `from`: its text may repeat what was read.
             raise key.bad("payload", "not base64") from None
         if not 1 <= len(payload) <= MAX_PAYLOAD_BYTES:
@@ -122,6 +121,10 @@ class Manifest:
     intent_id: str | None = None
     """The id of the intent that protected the borrowed chunks; None when nothing was borrowed."""
     lock: LockClaim | None = None
+
+    @property
+    def key(self) -> SealKey:
+        return SealKey(self.description.site, self.description.backup_id, self.description.volume_id)
 
     @property
     def fingerprint(self) -> str:

@@ -204,18 +204,20 @@ class Fields:
             raise self.bad(name, "not an object")
         return Fields(value, f"{self.where}: {name}")
 
-    def objects(self, name: str, most: int) -> list[Fields]:
+    def _list(self, name: str, most: int) -> list[Any]:
         value = self._get(name)
         if not isinstance(value, list) or len(value) > most:
             raise self.bad(name, f"not a list of at most {most}")
+        return value
+
+    def objects(self, name: str, most: int) -> list[Fields]:
+        value = self._list(name, most)
         if not all(isinstance(item, dict) for item in value):
             raise self.bad(name, "holds an element that is not an object")
         return [Fields(item, f"{self.where}: {name}[{i}]") for i, item in enumerate(value)]
 
     def texts(self, name: str, most: int = 64) -> tuple[str, ...]:
-        value = self._get(name)
-        if not isinstance(value, list) or len(value) > most:
-            raise self.bad(name, f"not a list of at most {most}")
+        value = self._list(name, most)
         if not all(isinstance(item, str) and len(item) <= MAX_TEXT for item in value):
             raise self.bad(name, "holds an element that is not a short string")
         return tuple(value)

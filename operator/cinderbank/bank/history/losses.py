@@ -154,7 +154,7 @@ class History:
     def __init__(self, originals: Originals, keks: Sequence[KeyEncryptionKey]) -> None:
         self._originals, self._store, self._keks = originals, originals.inner, keks
         self._is_same = partial(has_same_bytes, self._store)
-        self._headers = [list(_changes(self._versions(each))) for each in redundancy.both(layout.BANK)]
+        self._headers = [list(_changes(of_key(self._store, each))) for each in redundancy.both(layout.BANK)]
         headers = {it: originals.header_of(it) for copy in self._headers for it in copy if not it.is_marker}
         self._ids = {version: header.bank_id for version, header in headers.items() if header}
         self.bank_ids = list(dict.fromkeys(reversed(self._ids.values())))
@@ -218,10 +218,10 @@ class History:
         except (InvalidSpec, Unsupported) as error:
             return life(Fate.UNREADABLE, problem=error.message)
         of_seal = self._of_copies(layout.seal(*key), self._name_one_manifest)
-        current = (next(self._versions(each), None) for each in redundancy.both(of_seal.key))
+        current = (next(of_key(self._store, each), None) for each in redundancy.both(of_seal.key))
         is_marked = of_seal.seconds != NEVER and all(each is None or each.is_marker for each in current)
         damage = min(of_manifest, of_data, WHOLE if is_marked else of_seal)
-        tombs = list(_changes(self._versions(name := layout.tomb(*key.session))))
+        tombs = list(_changes(of_key(self._store, name := layout.tomb(*key.session))))
         was_undone = min(damage, of_seal).seconds == NEVER and (not tombs or tombs[0].is_marker)
         written = (each.last_modified.timestamp() for each in tombs if not (each.is_marker or was_undone))
         deletion = min(Loss(min(written, default=NEVER), name), of_seal if is_marked else WHOLE)
@@ -268,14 +268,11 @@ class History:
             return len({unwrap_body(body, None, data_key_id, kek).commitment() for body in bodies}) == 1
         return False
 
-    def _versions(self, key: str) -> Iterator[Version]:
-        return of_key(self._store, key)
-
     def _of_copies(
         self, key: str, is_same: Callable[[Version, Version], bool] | None = None, which: Callable[..., float] = min
     ) -> Loss:
         """An object with two copies counts as lost if both are, and then since the first was hit; with max, the last."""
-        both = [_loss_of(self._versions(each), is_same or self._is_same) for each in redundancy.both(key)]
+        both = [_loss_of(of_key(self._store, each), is_same or self._is_same) for each in redundancy.both(key)]
         return Loss(NEVER if NEVER in both else which((it for it in both if it != ALWAYS), default=ALWAYS), key)
 
     def _of_header(self, bank_id: str) -> Loss:
@@ -322,5 +319,5 @@ class History:
             return ALWAYS
         if ALWAYS < times[at] < before_seconds and stored not in self._exact:
             self._exact.add(stored)
-            times[at] = _loss_of(self._versions(stored.key), self._is_same)
+            times[at] = _loss_of(of_key(self._store, stored.key), self._is_same)
         return times[at]

@@ -36,7 +36,7 @@ from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.inventory import Inventory, Volume, read_rolls, write_roll
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import BATCH_KEYS, ObjectStore, delete_or_raise, for_each, is_empty
+from cinderbank.bank.store.interface import BATCH_KEYS, ObjectStore, batched, delete_or_raise, for_each, is_empty
 from cinderbank.errors import BrokenInvariant, Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
 from cinderbank.facts import BackupId, VolumeId
 
@@ -158,7 +158,7 @@ class Planner:
         listed = state.session_chunks(self._store, key.session, live.window.start, None if last else live.window.stop)
         for attempt, of_attempt in groupby(listed, key=lambda each: each[0]):
             rows = ((number, row.size_bytes) for _, number, row in of_attempt)
-            while page := list(islice(rows, BATCH_KEYS)):
+            for page in batched(rows, BATCH_KEYS):
                 with self._lock:
                     self._judge(key, needs, attempt, live, page)
                     if self.is_full and not self.counts_all:
@@ -232,7 +232,7 @@ class Sweeper:
 
     def delete(self, keys: Iterable[str]) -> bool:
         """Delete objects. Returns False when the store refused to delete one of them."""
-        accepted = [self._delete_batch(batch) for batch in _batches(keys)]
+        accepted = [self._delete_batch(batch) for batch in batched(keys, BATCH_KEYS)]
         return all(accepted)
 
     def delete_planned(self, planned: Iterable[Deletable]) -> set[SessionRef]:
@@ -241,7 +241,7 @@ class Sweeper:
         def refused(work: tuple[SessionRef, list[str]]) -> SessionRef | None:
             return None if self._delete_batch(work[1]) else work[0]
 
-        batches = ((each.key.session, batch) for each in planned for batch in _batches(each.keys()))
+        batches = ((each.key.session, batch) for each in planned for batch in batched(each.keys(), BATCH_KEYS))
         return set(filter(None, for_each(refused, batches, DELETES_AT_ONCE)))
 
     def _delete_batch(self, batch: list[str]) -> bool:
@@ -285,12 +285,6 @@ class Sweeper:
         if not state.may_be_sealed(self.store, key):
             return True
         return self.delete(redundancy.both(layout.seal(*key)))
-
-
-def _batches(keys: Iterable[str]) -> Iterator[list[str]]:
-    rest = iter(keys)
-    while batch := list(islice(rest, BATCH_KEYS)):
-        yield batch
 
 
 BATCHES_PER_CALL = 32

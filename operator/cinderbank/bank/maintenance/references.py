@@ -35,14 +35,14 @@ import numpy.typing as npt
 from cinderbank.bank import compat as bank_compat
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import OTHER_BANK
-from cinderbank.bank.format.index import FLAG_HOLE, GROUP_CHUNKS, Geometry, columns, named_objects
+from cinderbank.bank.format.index import FLAG_HOLE, GROUP_CHUNKS, Geometry, Numbers, columns, named_objects
 from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import PartRef
 from cinderbank.bank.format.records import SEAL_VOID, Cause, DeletionRecord, Tombstone
 from cinderbank.bank.layout import SealKey, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import Inventory, Volume, make_roll, write_roll
-from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup
 from cinderbank.bank.metadata.state import REPAIR, ways_out, with_ways_out
 from cinderbank.bank.store.interface import Buffer, ObjectStore, for_each
 from cinderbank.errors import Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
@@ -54,7 +54,6 @@ WINDOW_PLACES = 1 << 20
 PARTS_AT_ONCE = 16
 PARTS_AT_ONCE_BYTES = 32 << 20
 """The limits for the index parts that are read side by side."""
-Numbers = npt.NDArray[np.uint32]
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,9 +95,7 @@ def mark(store: ObjectStore, keys: Keyring | None, backups: Iterable[LiveBackup]
 def _mark_part(store: ObjectStore, keys: Keyring | None, live: LiveChunks, backup: LiveBackup, number: int) -> None:
     part = backup.parts[number]
     key = layout.index_part(*backup.key, part.attempt, number)
-    opened = None
-    if keys is not None and backup.hash_key is not None:
-        opened = keys.reading(backup.hash_key)
+    opened = keys_of_backup(keys, backup.hash_key)
     body = read_part_body(store, key, backup.geometry.part_length(number), part, opened, backup.geometry.entry_bytes)
     places, attempts = _entries(body, number * backup.geometry.part_entries, backup, key)
     for owner in np.unique(attempts):

@@ -58,7 +58,7 @@ from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.chunk_presence import INSTANT_CLASSES, ChunkListing
 from cinderbank.bank.metadata.damage_reports import MAX_REPORT_BYTES, Report
 from cinderbank.bank.metadata.inventory import Inventory, Volume, make_roll, write_roll
-from cinderbank.bank.metadata.keyring import Keyring
+from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup
 from cinderbank.bank.metadata.state import REPAIR, Sealed
 from cinderbank.bank.object_lock.locks import Lock, under
 from cinderbank.bank.store import redundancy
@@ -191,15 +191,14 @@ class CopiesCompared:
         """Return the seal of a backup; None when it has none, or one that cannot be read."""
         if key not in self.sealed:
             with suppress(DataCorrupt, Unsupported):
-                found = state.read_seal(self._store, *key)
-                if found is not None and found.is_ok:
+                if (found := state.read_ok_seal(self._store, *key)) is not None:
                     self.sealed[key] = found
         return self.sealed.get(key)
 
     def is_described(self, key: SealKey) -> bool:
         """Return True when a copy of the manifest is the one that the seal names."""
         name = layout.manifest(*key)
-        parse = partial(_require_digest, name, {self.sealed[key].seal.manifest_digest})
+        parse = partial(_require_digest, name, self.sealed[key].seal.manifest_digest)
         try:
             return redundancy.read(self._store, name, MAX_MANIFEST_BYTES, parse) is not None
         except DataCorrupt as error:
@@ -233,7 +232,7 @@ class CopiesCompared:
             return
 
         def parse(body: bytes) -> None:
-            _require_digest(name, {sealed.seal.manifest_digest}, body)
+            _require_digest(name, sealed.seal.manifest_digest, body)
             self.described.add(sealed.key)
 
         yield from self._compare(name, MAX_MANIFEST_BYTES, parse, sealed.key)
@@ -282,10 +281,9 @@ class CopiesCompared:
         try:
             if read is None or read[0] != key:
                 self._read = read = key, state.sealed_manifest(self._store, sealed, self._any_backup)
-            manifest, opened = read[1], None
-            if self._keys is not None and manifest.hash_key is not None:
-                opened = self._keys.reading(manifest.hash_key)
-        except (DataCorrupt, Unsupported, InvalidSpec) as error:
+            manifest = read[1]
+            opened = keys_of_backup(self._keys, manifest.hash_key)
+        except redundancy.DAMAGE as error:
             if None in sizes and isinstance(error, InvalidSpec):
                 # Without its key the copy that is left cannot be judged. To write it twice overwrites nothing.
                 yield from self._compare(name, MAX_PART_BYTES, bytes, key)
@@ -303,7 +301,7 @@ class CopiesCompared:
             try:
                 sizes, part = manifest.geometry, manifest.parts[number]
                 decode_part(body, name, sizes.part_length(number), part, opened, sizes.entry_bytes)
-            except (Unsupported, InvalidSpec) as error:  # see twice.DAMAGE; the hash shows which copy is right
+            except (Unsupported, InvalidSpec) as error:  # see redundancy.DAMAGE; the hash shows which copy is right
                 raise DataCorrupt(error.message) from error
 
         yield from self._compare(name, MAX_PART_BYTES, parse, key)
@@ -350,8 +348,8 @@ class CopiesCompared:
         yield Defect(Kind.COPY, place, problem, backup)
 
 
-def _require_digest(name: str, digests: set[str], body: bytes) -> bytes:
-    if object_digest(body) not in digests:
+def _require_digest(name: str, digest: str, body: bytes) -> bytes:
+    if object_digest(body) != digest:
         raise DataCorrupt(f"{name}: is not the sealed one")
     return body
 
@@ -605,7 +603,7 @@ class Repair:
     def _seal(self, key: SealKey, manifest: Manifest, digest: str) -> bool:
         """Write the seal again. Returns False when the backup was deleted in the meantime."""
         name, seal = layout.manifest(*key), layout.seal(*key)
-        parse = partial(_require_digest, name, {digest})
+        parse = partial(_require_digest, name, digest)
         body = redundancy.read(self._store, name, MAX_MANIFEST_BYTES, parse)
         if body is None:
             return False

@@ -409,9 +409,7 @@ class DamageLog:
         """Return the part of `unseen`, which no backup needs any more, whose objects do not exist any more."""
         gone = Damage()
         for ref, ranges in unseen.chunks.items():
-            there = Ranges()
-            for place, _ in state.stored_chunks(store, ref):
-                there.add(place)
+            there = Ranges((place, place) for place, _ in state.stored_chunks(store, ref))
             if left := ranges.minus(there):
                 gone.chunks[ref] = left
         for session, volume_id in unseen.backups.items():

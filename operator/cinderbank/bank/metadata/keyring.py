@@ -300,6 +300,11 @@ class BackupKeys:
         return self.ring.data_key(data_key_id)
 
 
+def keys_of_backup(keys: Keyring | None, hash_key_id: str | None) -> BackupKeys | None:
+    """Return the keys to read a backup with this hash key; None without a keyring, and for an unencrypted backup."""
+    return None if keys is None or hash_key_id is None else keys.reading(hash_key_id)
+
+
 @dataclass(frozen=True, slots=True)
 class Opening:
     """How the keys open a bank, for the status of a BackupBank: ids only. The bank works in spite of `problems`."""

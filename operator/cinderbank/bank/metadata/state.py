@@ -143,18 +143,21 @@ def _second_seal(store: ObjectStore, name: str) -> Seal | None:
         return None
 
 
+def read_ok_seal(store: ObjectStore, site: str, backup_id: str, volume_id: VolumeId | None = None) -> Sealed | None:
+    """As `read_seal`, but None also for a VOID one."""
+    found = read_seal(store, site, backup_id, volume_id)
+    return found if found is not None and found.is_ok else None
+
+
 def is_sealed_ok(store: ObjectStore, key: SealKey) -> bool:
     """Return True when the seal exists and is not VOID. Sends one GET. Raises DataCorrupt."""
-    found = read_seal(store, *key)
-    return found is not None and found.is_ok
+    return read_ok_seal(store, *key) is not None
 
 
 def committed(store: ObjectStore, site: str, backup_id: BackupId, volume_id: VolumeId | None = None) -> Sealed | None:
     """Return the seal of a backup that is neither VOID nor deleted; None when there is none."""
-    sealed = read_seal(store, site, backup_id, volume_id)
-    if sealed is None or not sealed.is_ok or has_tomb(store, site, backup_id):
-        return None
-    return sealed
+    sealed = read_ok_seal(store, site, backup_id, volume_id)
+    return None if sealed is None or has_tomb(store, site, backup_id) else sealed
 
 
 def seal_state(store: ObjectStore, key: SealKey) -> str:
@@ -224,8 +227,7 @@ def _own_manifest(store: ObjectStore, body: bytes, key: SealKey, keys: Keyring |
     """Parse the manifest of this backup. Raises DataCorrupt when it belongs to another one."""
     name = layout.manifest(*key)
     manifest = _parse_manifest(store, body, name, keys)
-    about = manifest.description
-    if (about.site, about.backup_id, about.volume_id) != key:
+    if (about := manifest.key) != key:
         raise DataCorrupt(f"{name}: contains the manifest of backup {about.backup_id} of volume {about.volume_id}")
     return manifest
 
@@ -261,10 +263,8 @@ def open_manifest(
 ) -> Manifest | None:
     """Return the manifest of a sealed backup; None when its seal is VOID or missing. Raises what `sealed_manifest`
     does. Does not check for a tombstone."""
-    sealed = read_seal(store, *key)
-    if sealed is None or not sealed.is_ok:
-        return None
-    return sealed_manifest(store, sealed, keys, max_bytes)
+    sealed = read_ok_seal(store, *key)
+    return None if sealed is None else sealed_manifest(store, sealed, keys, max_bytes)
 
 
 def refuse_plain(manifest: Manifest, keys: Keyring | None) -> None:
@@ -441,9 +441,9 @@ def observe(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | 
     for an intent or a seal that cannot be read."""
     intent = read_intent(store, site, backup_id)
     volume_id = None if intent is None else intent.volume_id
-    sealed = read_seal(store, site, backup_id, volume_id)
+    sealed = read_ok_seal(store, site, backup_id, volume_id)
     facts = BankFacts(intent=intent is not None, has_tombstone=has_tomb(store, site, backup_id))
-    if sealed is not None and sealed.is_ok:
+    if sealed is not None:
         return _observe_sealed(store, sealed, keys, facts)
     if volume_id is None:
         return facts

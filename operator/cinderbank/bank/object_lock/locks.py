@@ -23,7 +23,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from itertools import chain, islice, takewhile
+from itertools import chain, takewhile
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import WrappedKey, take_back_removed
@@ -31,11 +31,11 @@ from cinderbank.bank.format.index import Entry
 from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.records import LockClaim
-from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
-from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
+from cinderbank.bank.layout import AttemptRef, SessionRef
+from cinderbank.bank.metadata.keyring import BackupKeys, Keyring, keys_of_backup
 from cinderbank.bank.object_lock.key_versions import Ends, RequiredKeys, data_key_of
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import Body, Listed, ObjectStore, deleted_at_the_end, joined, run_parallel
+from cinderbank.bank.store.interface import Body, Listed, ObjectStore, batched, deleted_at_the_end, joined, run_parallel
 from cinderbank.bank.store.versions import (
     NO_IDS,
     SEE_THE_PAST,
@@ -197,18 +197,14 @@ def named_objects(
 
 def objects_in_parts(entries: Iterable[Entry], sessions: Sequence[SessionRef]) -> Iterator[dict[str, bool]]:
     """As `named_objects`, a part of the volume at a time."""
-    rest = iter(entries)
-    while some := list(islice(rest, ENTRIES_AT_ONCE)):
+    for some in batched(entries, ENTRIES_AT_ONCE):
         yield named_objects(some, sessions)
 
 
 def index_parts(manifest: Manifest, but_attempt: int = 0) -> list[str]:
     """Return the keys of the first copies."""
-    about = manifest.description
-    place = about.site, about.backup_id, about.volume_id
-    return [
-        layout.index_part(*place, it.attempt, n) for n, it in enumerate(manifest.parts) if it.attempt != but_attempt
-    ]
+    parts = enumerate(manifest.parts)
+    return [layout.index_part(*manifest.key, it.attempt, n) for n, it in parts if it.attempt != but_attempt]
 
 
 def _shared(store: VersionedStore) -> Iterator[Ends]:
@@ -366,18 +362,17 @@ def lock_whole(
 ) -> str:
     """Lock all that a backup needs and that exists, whatever was locked before. With `keys` it proves that the locked data
     keys open. Idempotent. Returns `LockClaim.shared`."""
-    about = manifest.description
-    key = SealKey(about.site, about.backup_id, about.volume_id)
+    key = manifest.key
     samples: dict[str, str] = {}  # an attempt has one folder, and encrypts with one data key
     for objects in objects_in_parts(entries, manifest.sessions):
         extend_objects(store, objects, wanted)
         samples |= {folder_of(each): each for each, is_needed in objects.items() if is_needed}
-    _lock_index(store, manifest, wanted, keys.reading(manifest.hash_key) if keys and manifest.hash_key else None)
+    _lock_index(store, manifest, wanted, keys_of_backup(keys, manifest.hash_key))
     needs = RequiredKeys(wanted)
     if keys is not None and manifest.hash_key is not None:
         used = (data_key_of(store, each) for each in (layout.manifest(*key), *index_parts(manifest), *samples.values()))
         needs = RequiredKeys(wanted, keys, {manifest.hash_key, *filter(None, used)})
-    shared = _lock_shared(store, needs, wanted, about.snapshot_at)
+    shared = _lock_shared(store, needs, wanted, manifest.description.snapshot_at)
     extend_objects(store, both_copies(layout.manifest(*key), layout.seal(*key)), wanted)
     return shared
 
@@ -387,7 +382,7 @@ def reliable_claim(
 ) -> LockClaim | None:
     """Return the claim of this manifest, if it is long enough and was made in this bucket. It covers keys that were added
     since only with `locks_new_keys`."""
-    claim, about = manifest.lock, manifest.description
+    claim = manifest.lock
     if claim is None or not claim.retention.covers(wanted):
         return None
     shared = shared_versions(store)
@@ -395,7 +390,7 @@ def reliable_claim(
         return claim
     # The keys have changed; or the bank was copied into this bucket, with its claims and without its locks. A default
     # retention of the bucket would have another date.
-    if store.retention(layout.manifest(about.site, about.backup_id, about.volume_id)) != claim.retention:
+    if store.retention(layout.manifest(*manifest.key)) != claim.retention:
         return None
     if locks_new_keys:
         _lock_shared(store, RequiredKeys(claim.retention), claim.retention, claim.since, claim)

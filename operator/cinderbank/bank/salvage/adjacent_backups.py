@@ -10,8 +10,8 @@ from cinderbank.bank.format.index import Entry, Geometry
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.salvage.lookup import FoundSession
+from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
-from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
 from cinderbank.facts import BackupId
 
 
@@ -110,5 +110,5 @@ def _open(store: ObjectStore, left: FoundSession, keys: Keyring | None, backup_i
             return None
         state.refuse_plain(read[0], keys)
         return AdjacentBackup(BackupReader(store, left.site, read[0], keys))
-    except (DataCorrupt, InvalidSpec, Unsupported):
+    except redundancy.DAMAGE:
         return None

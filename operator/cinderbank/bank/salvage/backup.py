@@ -80,8 +80,7 @@ class BackupSalvage:
             return None, None
         key = SealKey(left.site, left.backup_id, left.volume_id)
         try:
-            found = state.read_seal(self._store, *key)
-            if found is None or not found.is_ok:
+            if (found := state.read_ok_seal(self._store, *key)) is None:
                 raise DataCorrupt(f"backup {key.backup_id} has no seal")
             seal = found.seal
         except (DataCorrupt, Unsupported) as error:
@@ -133,21 +132,14 @@ class BackupSalvage:
 
     def pieces(self) -> Iterator[Piece]:
         """Yield all chunks of the volume, in order."""
-        if self.manifest is not None:
-            reader = BackupReader(self._store, self._left.site, self.manifest, self._keys)
-            for index, entry in enumerate(reader.entries_left()):
-                if entry is None:
-                    yield self._without_entry(index)
-                elif entry.is_hole:
-                    yield Piece(index)
-                else:
-                    yield Piece(index, partial(reader.read_chunk, entry))
-            return
-        for index, found in enumerate(self._index.entries(self.geometry)):
-            if found is None:
+        reader = self.manifest and BackupReader(self._store, self._left.site, self.manifest, self._keys)
+        for index, entry in enumerate(reader.entries_left() if reader else self._index.entries(self.geometry)):
+            if entry is None:
                 yield self._without_entry(index)
+            elif entry.is_hole:
+                yield Piece(index)
             else:
-                yield Piece(index) if found.is_hole else self._without_sessions(found)
+                yield Piece(index, partial(reader.read_chunk, entry)) if reader else self._without_sessions(entry)
 
     def _without_sessions(self, wanted: Entry) -> Piece:
         """Find the chunk of an entry by its last object. The lost manifest said which session stored a borrowed one;

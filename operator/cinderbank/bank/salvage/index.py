@@ -48,7 +48,7 @@ class IndexSalvage:
         prefix = layout.index_prefix(left.site, left.backup_id, left.volume_id)
         found = {
             (attempt_and_number, name)
-            for name in (layout.first(row.key) for row in redundancy.list_both(store, prefix))
+            for name in redundancy.names(store, prefix)
             if (attempt_and_number := layout.parse_session_object(prefix, name)) is not None
         }
         for (_, number), name in sorted(found, reverse=True):

@@ -18,7 +18,7 @@ from cinderbank.bank.metadata.inventory import read_rolls
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, is_empty
-from cinderbank.errors import Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
+from cinderbank.errors import Conflict, DataCorrupt, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 
 
@@ -126,7 +126,7 @@ def volume_by_borrowers(store: ObjectStore, left: FoundSession, keys: Keyring | 
             read = state.read_manifest(store, *key, keys)
             if read is not None and wanted in read[0].sessions:
                 return key.volume_id
-        except (DataCorrupt, InvalidSpec, Unsupported) as error:
+        except redundancy.DAMAGE as error:
             read, why = None, error.message
         if read is None:
             unsure = unsure or (key.backup_id, why)

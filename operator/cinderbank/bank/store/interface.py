@@ -144,6 +144,13 @@ def is_empty(store: ObjectStore, *prefixes: str) -> bool:
     return all(next(iter(store.list_keys(prefix)), None) is None for prefix in prefixes)
 
 
+def batched(items: Iterable[T], size: int) -> Iterator[list[T]]:
+    """Yield lists of at most `size` items. Python 3.11 has no `itertools.batched`."""
+    rest = iter(items)
+    while batch := list(islice(rest, size)):
+        yield batch
+
+
 def delete_or_raise(store: ObjectStore, keys: Sequence[str]) -> None:
     """Delete up to 1000 keys. Raises Forbidden when the store refused one of them (an object lock, a policy)."""
     failures = store.delete_many(keys) if keys else []

@@ -7,11 +7,10 @@ second one has the same bytes at `layout.second(key)`. It is read when the first
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from itertools import islice
 from typing import TypeVar
 
 from cinderbank.bank import layout
-from cinderbank.bank.store.interface import BATCH_KEYS, Listed, ObjectStore
+from cinderbank.bank.store.interface import BATCH_KEYS, Listed, ObjectStore, batched
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Unsupported
 
 T = TypeVar("T")
@@ -102,8 +101,8 @@ def names(store: ObjectStore, prefix: str) -> set[str]:
 def delete(store: ObjectStore, keys: Iterable[str]) -> list[str]:
     """Delete both copies of these objects, with one request for 500. Returns the keys of those that the store refused
     to delete."""
-    places, kept = both(*keys), set[str]()
-    while batch := list(islice(places, BATCH_KEYS)):
+    kept: set[str] = set()
+    for batch in batched(both(*keys), BATCH_KEYS):
         kept.update(layout.first(failure.key) for failure in store.delete_many(batch))
     return sorted(kept)
 
