@@ -24,7 +24,7 @@ An unknown exception counts as Retryable. An error is Permanent only when that i
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 
 
@@ -141,3 +141,8 @@ CORRECTED_BY_PEOPLE = frozenset(
 def needs_human(reason: str, *, retryable: bool) -> bool:
     """True if the condition Stalled shows this error, so that Flux and Argo CD do not wait for a timeout."""
     return not retryable or reason in CORRECTED_BY_PEOPLE or reason == BrokenInvariant.default_reason
+
+
+def format_names(names: Collection[str], between: str = ", ", most: int = 10) -> str:
+    """Joins the first names, and counts the others."""
+    return between.join([*names][:most]) + (f" and {len(names) - most} more" if len(names) > most else "")

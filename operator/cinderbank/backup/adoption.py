@@ -8,8 +8,8 @@ from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
 from cinderbank.backup.steps import BackupMemory, BackupObserved, DeletionPolicy
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.facts import GIB, BankFacts, Condition, VolumeFacts
-from cinderbank.ports.bank import BackupDescription
+from cinderbank.facts import BankFacts, Condition
+from cinderbank.ports.bank import BackupDescription, source_of
 from cinderbank.runs.properties import LEFT_OUT_TAG
 from cinderbank.runs.pvc.interface import ClaimedVolume, from_tags, is_object_name
 from cinderbank.runs.retry import concluded
@@ -35,7 +35,7 @@ def with_earlier(seen: BackupObserved, context: TickContext) -> BackupObserved:
 
 def adopting(o: BackupObserved) -> Step | None:
     earlier = o.request.earlier
-    if earlier is None or o.memory.backup_id or o.memory.outcome or o.request.cancel or o.identity.deleting:
+    if earlier is None or o.memory.backup_id or o.is_ending:
         return None
     if earlier.refusal is not None:
         raise earlier.refusal
@@ -78,7 +78,7 @@ class Adopt(Step):
             site=about.site,
             started_at=ended_at,
             completed_at=ended_at,
-            source=_volume(about),
+            source=replace(source_of(about), encryption=None),
             claim=_claim(about, o.identity.namespace),
             snapshot_taken_at=about.snapshot_at,
             size_bytes=about.size_bytes,
@@ -94,22 +94,6 @@ class Adopt(Step):
             ignores_delete=self.ignores_delete or None,
         )
         return concluded(memory, Outcome(Phase.COMPLETED, ADOPTED, message, o.now, final=True))
-
-
-def _volume(about: BackupDescription) -> VolumeFacts:
-    return VolumeFacts(
-        id=about.volume_id,
-        name=about.volume_name,
-        status="",
-        size_gib=-(-about.size_bytes // GIB),
-        description=about.volume_description,
-        volume_type=about.volume_type,
-        availability_zone=about.availability_zone,
-        bootable=about.bootable,
-        encrypted=about.encryption is not None,
-        metadata=about.volume_metadata,
-        image_metadata=about.image_metadata,
-    )
 
 
 def _claim(about: BackupDescription, namespace: str) -> ClaimedVolume | None:

@@ -58,7 +58,7 @@ def backup_standing(request: BackupRequest, memory: BackupMemory, now: datetime)
 
 def backup_standings(request: BackupRequest, memory: BackupMemory, now: datetime, project: str) -> dict[str, Standing]:
     """By project. Empty before the volume is found, and after the end."""
-    if memory.source is None or (memory.outcome is not None and memory.outcome.final):
+    if memory.source is None or memory.is_final:
         return {}
     return by_project(backup_standing(request, memory, now), memory, project)
 

@@ -46,10 +46,10 @@ def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
     cleaned.
     """
     identity, request, memory = seen.identity, seen.request, seen.memory
-    has_ended = memory.outcome is not None and memory.outcome.final and not intents.has_lost(memory)
+    has_ended = memory.is_final and not intents.has_lost(memory)
     if has_ended or (identity.deleting and not identity.has_finalizer):
         return seen
-    cleaning = memory.outcome is not None or request.cancel or identity.deleting
+    cleaning = seen.is_ending
     seen = replace(seen, is_bank_read_only=context.is_bank_read_only)
     if memory.backup_id is None:
         return seen if cleaning else (with_earlier if request.earlier else _with_source)(seen, context)
@@ -228,8 +228,8 @@ def temporaries(o: BackupObserved) -> tuple[Temporary, ...]:
 def progress(o: BackupObserved, memory: BackupMemory) -> TransferProgress | None:
     if isinstance(o.transfer, JobRunning | TransferSucceeded):
         return o.transfer.progress
-    outcome, bank = memory.outcome, o.bank
-    if outcome is None or outcome.phase is not Phase.COMPLETED or memory.size_bytes is None:
+    bank = o.bank
+    if not is_committed(memory) or memory.size_bytes is None:
         return None
     if bank is None or not bank.sealed:
         return None  # it is not known how much was stored

@@ -54,7 +54,7 @@ from cinderbank.backup.steps import (
     Seal,
 )
 from cinderbank.backup.transport.registry import TRANSPORTS, choose_transport
-from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, Retryable, SourceGone
+from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, Retryable, SourceGone, format_names
 from cinderbank.facts import BANK_GONE, GIB, JobRunning, TransferSucceeded, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of, is_hopeless
@@ -117,7 +117,8 @@ def with_updated_memory(o: BackupObserved) -> BackupObserved:
     if isinstance(o.transfer, TransferSucceeded):
         memory = replace(memory, content_hash=o.transfer.content_hash)
     memory = with_disk_size(o, _with_recovery_point(o, memory))
-    return replace(o, memory=_with_busy_since(o, memory))
+    is_not_ready = o.source is not None and o.source.status not in READY_VOLUME
+    return replace(o, memory=intents.track_since(memory, intents.BUSY, o.now, holds=is_not_ready))
 
 
 def _with_recovery_point(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
@@ -137,14 +138,6 @@ def _with_recovery_point(o: BackupObserved, memory: BackupMemory) -> BackupMemor
         size_bytes=snapshot.size_gib * GIB,
         source=replace(memory.source, size_gib=snapshot.size_gib),
     )
-
-
-def _with_busy_since(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
-    if o.source is None or o.source.status in READY_VOLUME:
-        return intents.drop(memory, intents.BUSY)
-    if intents.find(memory, intents.BUSY) is not None:
-        return memory
-    return intents.begun(memory, intents.BUSY, o.now, creates=False)
 
 
 def ended(o: BackupObserved) -> Step | None:
@@ -178,13 +171,7 @@ def _delete_from_bank(o: BackupObserved) -> Step | None:
 
 def read_only(o: BackupObserved) -> Step | None:
     memory = o.memory
-    if (
-        not o.is_bank_read_only
-        or memory.outcome
-        or o.request.cancel
-        or o.identity.deleting
-        or (o.bank and o.bank.sealed)
-    ):
+    if not o.is_bank_read_only or o.is_ending or (o.bank and o.bank.sealed):
         return None
     error = Forbidden("the bank is read-only; back up to a bank with accessMode ReadWrite", reason="BankReadOnly")
     if intents.has_created(memory) or (memory.set is not None and memory.set.leader):
@@ -220,7 +207,7 @@ def ending(o: BackupObserved) -> Step | None:
 
 
 def canceled(o: BackupObserved) -> Step | None:
-    if not (o.request.cancel or o.identity.deleting):
+    if not o.is_canceled:
         return None
     if o.bank is None and intents.find(o.memory, intents.SEAL) is not None:
         return _bank_unknown(o)  # it may be committed already
@@ -352,11 +339,9 @@ def _checked_source(o: BackupObserved) -> VolumeFacts:
             reason="SnapshotNotFound",
         )
     if len(o.source_ids) > 1:
-        ids = ", ".join(o.source_ids[:NAMED_AT_MOST])
-        more = len(o.source_ids) - NAMED_AT_MOST
         raise InvalidSpec(
             f'spec.source.volumeName "{o.request.volume_name}" names {len(o.source_ids)} volumes of '
-            f"this project: {ids}{f' and {more} more' if more > 0 else ''}; set spec.source.volumeID instead",
+            f"this project: {format_names(o.source_ids, most=NAMED_AT_MOST)}; set spec.source.volumeID instead",
             reason="VolumeNameAmbiguous",
         )
     if o.source is None:

@@ -6,7 +6,7 @@ leader: its `status.set.stage` tells the others what to do.
 | stage of the leader | the leader | the others |
 |---|---|---|
 | none, WaitingForQuota | waits until all have found their volumes, and until quota is reserved for all (`runs/quota.py`) | wait |
-| Freezing | checks that all Pods can take part, then runs `before` of each hook (`freeze.py`) | record who leads them |
+| Freezing | checks that all Pods can take part, then runs `before` of each hook (`freeze_hooks.py`) | record who leads them |
 | Snapshotting | takes its snapshot, waits for the others, and records whose snapshots are available (`taken`) | take theirs |
 | Thawing | runs `after` of each hook; each container says whether it was still frozen | wait |
 | WaitingForRun | waits for the snapshots of the other sets of the policy's run | wait |
@@ -23,7 +23,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-# A release offered these three constants here. A pure module cannot import cinderbank.moved.
 from cinderbank.backup.freeze_hooks import EndSnapshots, FindPods, Freeze, Thaw, awaited_hook, thawing
 from cinderbank.backup.quota import backup_standing
 from cinderbank.backup.sets import Hooks, Member, OnError, Problem, SetFacts, SetMemory, Sets, Stage
@@ -59,7 +58,7 @@ def observe_set(o: BackupObserved, context: TickContext) -> BackupObserved:
     """Adds the facts of the set, unless this member's part in it is over."""
     assert isinstance(context, SetContext)
     state = o.memory.set
-    if state is not None and state.stage is Stage.DONE and not _is_ending(o):
+    if state is not None and state.stage is Stage.DONE and not o.is_ending:
         problem = problem_of(o.request, o.memory)
         if problem is None or not problem.fatal:
             return o
@@ -67,7 +66,7 @@ def observe_set(o: BackupObserved, context: TickContext) -> BackupObserved:
     o = replace(o, set=facts)
     if state is not None and state.stage is Stage.WAITING_FOR_RUN:
         facts = replace(facts, run_is_snapshotting=context.sets.run_is_snapshotting())
-    if (state is None or not state.leader) and not _is_ending(o) and _gather(o) is None:
+    if (state is None or not state.leader) and not o.is_ending and _gather(o) is None:
         o = _with_quota(o, context)
         if not o.is_bank_read_only and (o.shortage is None or not o.shortage.passes):
             _try_bank(context)
@@ -111,14 +110,14 @@ def set_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved], Step])
     state = o.memory.set
 
     def snapshot() -> Step | None:
-        if _is_ending(o) or o.memory.snapshot_taken_at is not None or not is_snapshotting(o):
+        if o.is_ending or o.memory.snapshot_taken_at is not None or not is_snapshotting(o):
             return None
         step = snapshot_step(o)
         return None if isinstance(step, CreateVolume) else step
 
     if state is not None and state.leader == o.memory.backup_id and (step := guarded(o) or _lead(o, state, snapshot)):
         return step
-    if _is_ending(o):
+    if o.is_ending:
         return None
     if state is None or not state.leader:
         return _gather(o) or _begin(o)
@@ -203,7 +202,7 @@ def _lead(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | Non
         case Stage.THAWING:
             return Thaw.of(state)
         case Stage.WAITING_FOR_RUN:
-            if known(o.set).run_is_snapshotting and not is_late and not _is_ending(o):
+            if known(o.set).run_is_snapshotting and not is_late and not o.is_ending:
                 seconds = poll_seconds((o.now - known(o.memory.started_at)).total_seconds())
                 return _wait("waiting for the other snapshots of the policy's run", max(1.0, seconds))
             return MoveOn(replace(state, stage=Stage.DONE, deadline=o.now))
@@ -238,10 +237,6 @@ def _wait_for(leader: Member) -> Wait:
 
 def _wait(message: str, seconds: float = WOKEN_SECONDS) -> Wait:
     return Wait(seconds, "WaitingForSet", message)
-
-
-def _is_ending(o: BackupObserved) -> bool:
-    return o.memory.outcome is not None or o.request.cancel or o.identity.deleting
 
 
 def busy_reason(request: BackupRequest) -> str:

@@ -83,7 +83,7 @@ class Problem:
 
 @dataclass(frozen=True, slots=True)
 class SetMemory:
-    """status.set. `SetStatus` in api.py describes the fields."""
+    """status.set. `SetStatus` in api/volume_backup.py describes the fields."""
 
     stage: Stage
     deadline: datetime

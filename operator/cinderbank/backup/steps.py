@@ -99,7 +99,7 @@ class BackupMemory(Memory):
     """What the seal claims."""
     set: SetMemory | None = None
     loss: Loss | None = None
-    """Written by `banks.losses`; ticks only keep it."""
+    """Written by `controllers.bank.lost_backups`; ticks only keep it."""
     source_tags: Mapping[str, str] | None = None
     """With the next field and `claim`: what `backup.source` has found."""
     server_description: str | None = None

@@ -17,8 +17,7 @@ from cinderbank.client.advice import has_delivered, is_stalled, problems
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import NIGHTLY, policy_body, policy_spec, usual_rpo
 from cinderbank.client.pvc.swaps import ClaimRestore, History
-from cinderbank.client.restore.common_run import format_names
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
 from cinderbank.lineage import CSI_CLAIM_NAMESPACE
 from cinderbank.policy.volume_selection import POLICY_LABEL, TRIGGER_LABEL, VOLUME_LABEL, trigger_digest

@@ -38,11 +38,10 @@ from cinderbank.client.policy.specs import (
 )
 from cinderbank.client.policy.stateful_set_labels import labels_of_stateful_set
 from cinderbank.client.policy.updates import change_policy, change_warnings, with_schedule
-from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.spec_overrides import merged, with_fields
 from cinderbank.client.times import time_of_day
 from cinderbank.durations import duration_text
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.policy.volume_selection import POLICY_LABEL, select
 

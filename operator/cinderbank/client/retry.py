@@ -9,9 +9,8 @@ from cinderbank.api.view import AnyKind, VolumeBackup
 from cinderbank.client.advice import has_failed
 from cinderbank.client.cluster import Cluster, new, title
 from cinderbank.client.pvc.swaps import ClaimRestore, History, repeated
-from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.spec_overrides import merged, with_fields
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.lineage import BATCH_TAG
 

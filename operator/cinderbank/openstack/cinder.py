@@ -43,7 +43,7 @@ from cinderbank.openstack.http import (
     uuid,
     write,
 )
-from cinderbank.openstack.quota import QuotaReader, read_limits
+from cinderbank.openstack.quota import QuotaReader
 from cinderbank.openstack.rate_limit import ProjectLists, SharedList
 from cinderbank.openstack.token import Token
 from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
@@ -449,11 +449,6 @@ def read_availability_zones(content: Mapping[str, Any], call: Call) -> list[str]
     if not isinstance(zones, list) or len(zones) > ENTRIES_LIMIT:
         raise unexpected(call, f"`availabilityZoneInfo` is not a list of at most {ENTRIES_LIMIT} entries")
     return sorted(Body(each, call).needed_text("zoneName") for each in zones)
-
-
-def read_quota_left(content: object, call: Call) -> QuotaLeft:
-    """GET /v3/{project}/limits."""
-    return read_limits(content, call)
 
 
 def read_message(content: object, call: Call) -> UserMessage:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from openstack.connection import Connection
 
@@ -94,12 +94,8 @@ class OpenStackKeyManager:
         call = Call("delete", f"secret {secret_id}")
         if not is_uuid(secret_id):
             return
-        try:
-            with _key_manager_errors(call):
-                path = self._url(f"/secrets/{secret_id}", call)
-                write(self._proxy, "DELETE", path, call, expected=(204,))
-        except SourceGone:
-            return
+        with suppress(SourceGone), _key_manager_errors(call):
+            write(self._proxy, "DELETE", self._url(f"/secrets/{secret_id}", call), call, expected=(204,))
 
     def _url(self, path: str, call: Call) -> str:
         """The catalogue's URL of Barbican may or may not end in the version."""

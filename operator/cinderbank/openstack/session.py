@@ -59,7 +59,7 @@ v3oauth2mtlsclientcredential, v3k8s...), or have no token that Cinder accepts.""
 TOKEN_TYPES = ("token", "v3token")
 """Deprecated: a token expires within hours."""
 
-_SECRETS = ("password", "application_credential_secret", "token")
+SECRET_KEYS = ("password", "application_credential_secret", "token")
 
 OVERRIDES = {
     "block_storage_endpoint_override": "block-storage",
@@ -220,8 +220,8 @@ def _auth(entry: Mapping[str, object], where: str) -> dict[str, Any]:
     known = auth_keys()
     beside = {key: value for key, value in entry.items() if key in known}
     auth = {key.replace("-", "_"): value for key, value in section.items() if value is not None}
-    if (key := next((key for key in _SECRETS if section.get(key, "") is None), None)) and not any(
-        (beside | auth).get(each) for each in _SECRETS
+    if (key := next((key for key in SECRET_KEYS if section.get(key, "") is None), None)) and not any(
+        (beside | auth).get(each) for each in SECRET_KEYS
     ):
         raise InvalidSpec(f"{where}: auth.{key} has no value; if it begins with #, put it in quotes")
     if not auth and not beside:
@@ -378,7 +378,7 @@ def connect(
     No request is repeated automatically, except after a 401. So the body of a request MUST be iterable twice. Callers
     can set `retries` for a single request.
 
-    `watch` is called with the plugin before it logs in: see LogIns. `paced` sends each request: see Budget. Raises
+    `watch` is called with the plugin before it logs in: see LogIns. `paced` sends each request: see RateLimiter. Raises
     InvalidSpec, AuthRefused, Forbidden, Unavailable.
     """
     plugin = auth_plugin(cloud)

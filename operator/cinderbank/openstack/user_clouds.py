@@ -28,7 +28,7 @@ from openstack.exceptions import SDKException
 
 from cinderbank.errors import InvalidSpec, naming
 from cinderbank.logs import redact
-from cinderbank.openstack.session import FILE_LIMIT_BYTES, OVERRIDES, auth_keys, clouds_of_text, known_in
+from cinderbank.openstack.session import FILE_LIMIT_BYTES, OVERRIDES, SECRET_KEYS, auth_keys, clouds_of_text, known_in
 from cinderbank.process import secret_files
 from cinderbank.text_files import read_text
 
@@ -38,7 +38,6 @@ FOLDERS = (".", "~/.config/openstack", "/etc/openstack")
 """The usual ones of the folders in which OpenStack's clients look for clouds.yaml."""
 VARIABLES = "the OS_* variables"
 
-_SECRETS = ("password", "application_credential_secret", "token")
 _SETTINGS = ("auth_type", "region_name", "interface", "verify", "insecure", "cacert", "cert", "key", *OVERRIDES)
 _RIVALS = (
     ("project_id", "project_name", "tenant_id", "tenant_name"),
@@ -121,7 +120,7 @@ def unusable_variables() -> str:
     known = auth_keys()
     notes = [
         f"; OS_{key.upper()} is set, but {'is empty' if key in known else 'is not a known variable'}"
-        for key in known_in(given, ("auth_url", "username", "application_credential_id", *_SECRETS))
+        for key in known_in(given, ("auth_url", "username", "application_credential_id", *SECRET_KEYS))
         if key not in known or not given[key].strip()
     ]
     if "auth_url" not in given and (found := sorted(given.keys() & {"username", "application_credential_id"})):
@@ -143,7 +142,7 @@ def _merged(old: Mapping[str, Any], new: Mapping[str, Any]) -> Entry:
 def _applicable(entry: Entry, variables: Mapping[str, str], *, is_option: bool) -> tuple[dict[str, str], str]:
     """Returns the variables that apply to this entry, and a warning about the others."""
     own = entry | (entry["auth"] if isinstance(entry.get("auth"), dict) else {})
-    missing = {key: value for key, value in variables.items() if key in (*_SECRETS, "cacert") and key not in own}
+    missing = {key: value for key, value in variables.items() if key in (*SECRET_KEYS, "cacert") and key not in own}
     if "username" not in own and "user_id" not in own:
         missing.pop("password", None)
     if own.keys() & {"password", "application_credential_id", "application_credential_name"}:
@@ -156,7 +155,7 @@ def _applicable(entry: Entry, variables: Mapping[str, str], *, is_option: bool) 
         if region and own.get("region_name") not in (None, region) and "regions" not in own:
             return missing, "OS_REGION_NAME is not used"
         return missing | ({"region_name": region} if region else {}), ""
-    return {key: value for key, value in variables.items() if key not in _SECRETS or key not in own}, ""
+    return {key: value for key, value in variables.items() if key not in SECRET_KEYS or key not in own}, ""
 
 
 def _site(url: str) -> str:

@@ -13,9 +13,10 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import islice
 
+from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.schedule import CronSchedule
-from cinderbank.policy.volume_selection import Child, ChildState, newest_good
+from cinderbank.policy.volume_selection import Child, ChildState, last_by_volume, newest_good
 
 BATCH = 20
 """Maximum number of drills to create, and of old ones to delete, per tick."""
@@ -72,7 +73,7 @@ def plan_drills(
     """Decides which drills to create and to delete. With `most_at_once` 0, none is created."""
     # later ones were made while the clock was wrong
     children, drills = ([each for each in made if each.run_at <= now] for made in (children, drills))
-    last = _newest(drills)
+    last = last_by_volume(drills)
     per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:
         per_volume[child.volume_id].append(child)
@@ -90,7 +91,7 @@ def plan_drills(
     free = [child for _, volume_id, child in sorted(due) if volume_id not in busy]
     start = tuple(free[: max(0, min(BATCH, most_at_once - working))])
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
-    kept = {each.name for each in _newest(ended).values()}
+    kept = {each.name for each in last_by_volume(ended).values()}
     seen: Counter[tuple[VolumeId, ChildState]] = Counter()
     for each in sorted(ended, key=lambda drill: drill.run_at, reverse=True):
         seen[each.volume_id, each.state] += 1
@@ -99,16 +100,12 @@ def plan_drills(
     return DrillPlan(start, len(due) - len(start), tuple(each for each in ended if each.name not in kept)[:BATCH])
 
 
-def _newest(drills: Iterable[Child]) -> dict[VolumeId, Child]:
-    return {each.volume_id: each for each in sorted(drills, key=lambda drill: drill.run_at)}
-
-
 def drilled(drills: Sequence[Child], selected: Collection[VolumeId], waiting: int) -> Condition:
     """Returns the condition Drilled. The last drill of each selected volume counts, and every drill that found a
     difference."""
     different = [each for each in drills if each.state is ChildState.DIFFERENT]
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
-    last = [each for each in _newest(ended).values() if each.volume_id in selected]
+    last = [each for each in last_by_volume(ended).values() if each.volume_id in selected]
     if different:
         message = f"{_named(different)} got different bytes back than were backed up"
         return Condition("Drilled", "False", "DrillFoundDifference", message)
@@ -130,6 +127,4 @@ def drilled(drills: Sequence[Child], selected: Collection[VolumeId], waiting: in
 
 
 def _named(drills: Sequence[Child]) -> str:
-    names = ", ".join(sorted(each.name for each in drills)[:3])
-    more = f" and {len(drills) - 3} more" if len(drills) > 3 else ""
-    return f"VolumeRestore {names}{more}"
+    return f"VolumeRestore {format_names(sorted(each.name for each in drills), most=3)}"

@@ -6,9 +6,10 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 from datetime import datetime
 
+from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.coverage import Coverage
-from cinderbank.policy.volume_selection import Child, ChildState, Selection, newest_good
+from cinderbank.policy.volume_selection import Child, ChildState, Selection, last_by_volume, newest_good
 
 MOST_NAMED = 3
 
@@ -53,7 +54,7 @@ def backups_succeeded(
             f" {_named(lost)}; a new spec.trigger runs the policy now"
         )
         return Condition("BackupsSucceeded", "False", "BackupLost", message), False
-    if canceled := [each for each in {c.volume_id: c for c in ours}.values() if each.is_canceled]:
+    if canceled := [each for each in last_by_volume(ours).values() if each.is_canceled]:
         return Condition("BackupsSucceeded", "Unknown", "Canceled", f"canceled: {_named(canceled)}"), False
     if not ended or len(ended) < len(selected):
         return Condition("BackupsSucceeded", "Unknown", "NoBackupYet", "not every volume has a backup yet"), False
@@ -84,6 +85,4 @@ def _named(children: Iterable[Child]) -> str:
 
 
 def _some(texts: Iterable[str]) -> str:
-    found = sorted(texts)
-    more = f" and {len(found) - MOST_NAMED} more" if len(found) > MOST_NAMED else ""
-    return ", ".join(found[:MOST_NAMED]) + more
+    return format_names(sorted(texts), most=MOST_NAMED)

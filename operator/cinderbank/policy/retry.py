@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 
 from cinderbank.facts import VolumeId
 from cinderbank.policy.schedule import Judged, Run, RunRules
-from cinderbank.policy.volume_selection import Attempt, Child, ChildState, newest_good
+from cinderbank.policy.volume_selection import Attempt, Child, ChildState, last_by_volume, newest_good
 
 GROWTH = 4
 """Each wait is this many times the one before."""
@@ -34,7 +34,7 @@ def pending_repeats(
 ) -> list[Repeat]:
     """Returns a repeat for each of the `units`, which are volumes that need each other, whose last backups have all ended
     and include a failed one. One that somebody has canceled or is deleting prevents it."""
-    last = {each.volume_id: each for each in sorted(children, key=lambda each: each.run_at)}
+    last = last_by_volume(children)
     good, found = newest_good(children), []
     for volumes in units:
         members = [last[each] for each in volumes if each in last]

@@ -35,17 +35,10 @@ def judge_rpo(
 ) -> RpoVerdict | None:
     """Returns None if no volume is selected. A volume without a backup is late once `rpo` has passed since the policy
     (`since`) and the volume were created, so a new one is not late at once."""
-    worst: tuple[datetime, VolumeFacts, datetime | None] | None = None
-    late, turns_at = 0, None
-    for volume in volumes:
-        child = newest.get(volume.id)
-        counted = counted_from(volume, child, since)
-        if now - counted > rpo:
-            late += 1
-        elif turns_at is None or counted + rpo < turns_at:
-            turns_at = counted + rpo
-        if worst is None or (counted, volume.id) < (worst[0], worst[1].id):
-            worst = (counted, volume, None if child is None else child.point_at)
-    if worst is None:
+    starts = [(counted_from(each, newest.get(each.id), since), each) for each in volumes]
+    if not starts:
         return None
-    return RpoVerdict(late == 0, late, worst[1], worst[2], turns_at)
+    in_time = [at + rpo for at, _ in starts if now - at <= rpo]
+    _, worst = min(starts, key=lambda each: (each[0], each[1].id))
+    late, child = len(starts) - len(in_time), newest.get(worst.id)
+    return RpoVerdict(late == 0, late, worst, None if child is None else child.point_at, min(in_time, default=None))

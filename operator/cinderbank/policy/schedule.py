@@ -254,7 +254,7 @@ class Run:
     """The scheduled time, without jitter; for a trigger the time when it was seen."""
     trigger: str | None = None
     repeat: bool | None = None
-    """True if it only repeats failed backups (repeats.py)."""
+    """True if it only repeats failed backups (retry.py)."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -305,6 +305,10 @@ def is_foreign_label(key: str) -> bool:
     return key.startswith(FOREIGN) or _FLUX.fullmatch(key) is not None
 
 
+def last_by_volume(children: Iterable[Child]) -> dict[VolumeId, Child]:
+    return {each.volume_id: each for each in sorted(children, key=lambda each: each.run_at)}
+
+
 def newest_good(children: Iterable[Child]) -> dict[VolumeId, Child]:
     """Returns the good backup of each volume with the newest recovery point."""
     found: dict[VolumeId, Child] = {}

@@ -14,7 +14,9 @@ from cinderbank.facts import (
     PointKey,
     Selection,
     VolumeEncryption,
+    VolumeFacts,
     VolumeId,
+    size_gib,
 )
 from cinderbank.ports.cloud import Secret
 
@@ -56,6 +58,24 @@ class BackupDescription:
     """Set for an encrypted volume. Its key is then in the manifest, and the data is ciphertext."""
     server: str | None = None
     """The server that had the volume: the JSON text of a backup.server.Server."""
+
+
+def source_of(found: BackupDescription) -> VolumeFacts:
+    """The backed-up volume, as it was then. Its status is empty."""
+    return VolumeFacts(
+        id=found.volume_id,
+        name=found.volume_name,
+        status="",
+        size_gib=size_gib(found.size_bytes),
+        description=found.volume_description,
+        volume_type=found.volume_type,
+        availability_zone=found.availability_zone,
+        bootable=found.bootable,
+        metadata=dict(found.volume_metadata),
+        image_metadata=dict(found.image_metadata),
+        encrypted=found.encryption is not None,
+        encryption=found.encryption,
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,8 +17,7 @@ def has_left_bank(memory: RestoreMemory) -> bool:
     """True once the new volume has its data, or gets it from a verified image. Never for a drill."""
     if memory.image_proven is not None:
         return intents.made_something(memory, intents.VOLUME) and memory.created_volume_id is not None
-    written = intents.find(memory, intents.WRITTEN)
-    return written is not None and written.resource_id == memory.created_volume_id
+    return intents.is_for(memory, intents.WRITTEN, memory.created_volume_id)
 
 
 def may_be_in_use(o: RestoreObserved) -> bool:

@@ -16,7 +16,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from cinderbank.errors import InvalidSpec, OverQuota
+from cinderbank.errors import InvalidSpec, OverQuota, format_names
 from cinderbank.facts import ChunksFound, QuotaLeft, VolumeFacts, VolumeTypeFacts, Warned
 from cinderbank.runs.quota import Need, Part, shortage
 from cinderbank.runs.quota_steps import too_small
@@ -115,10 +115,9 @@ def _known(name: str | None, why: Why, field: str, what: str, offered: Sequence[
     if name in offered:
         return
     said = f"spec.{'target' if why is Why.REQUESTED else 'mappings'}.{field}"
-    shown = ", ".join(offered[:NAMES_SHOWN]) or "none"
-    more = f" and {len(offered) - NAMES_SHOWN} more" if len(offered) > NAMES_SHOWN else ""
+    shown = format_names(offered, most=NAMES_SHOWN) or "none"
     raise InvalidSpec(
-        f'{said} names the {what} "{name}", which does not exist for this project; it has {shown}{more}.'
+        f'{said} names the {what} "{name}", which does not exist for this project; it has {shown}.'
         " Use one of them in a new VolumeRestore",
         reason=reason,
     )

@@ -33,7 +33,7 @@ class SwapStage(StrEnum):
 
 
 class Decision(StrEnum):
-    """Whether a committed swap keeps its new volume. restore.put_back has the transitions."""
+    """Whether a committed swap keeps its new volume. restore.pvc.swap_revert has the transitions."""
 
     BOUND = "Bound"
     CONFIRMED = "Confirmed"

@@ -26,7 +26,7 @@ def restore_standings(
     request: RestoreRequest, memory: RestoreMemory, now: datetime, project: str
 ) -> dict[str, Standing]:
     """By project. Empty before the backup is found, and after the end."""
-    if memory.source is None or request.dry_run or (memory.outcome is not None and memory.outcome.final):
+    if memory.source is None or request.dry_run or memory.is_final:
         return {}
     return by_project(restore_standing(request, memory, now), memory, project)
 

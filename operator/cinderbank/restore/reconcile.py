@@ -55,7 +55,7 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     if identity.deleting and not identity.has_finalizer:
         return seen
     uid = identity.uid
-    if memory.outcome is not None and memory.outcome.final:
+    if memory.is_final:
         deletes = identity.deleting and request.on_delete is OnDelete.DELETE
         if deletes or intents.has_lost(memory):
             seen = replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag))
@@ -63,7 +63,7 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
             seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
             seen = with_drill_images(seen, context) if request.drill else seen
         return with_claim(seen, context) if deletes else seen
-    cleaning = memory.outcome is not None or request.cancel or identity.deleting
+    cleaning = seen.is_ending
     seen = with_peers(seen, context)
     if memory.swap is not None and memory.outcome is None:
         with _never_for_good():

@@ -46,7 +46,7 @@ from dataclasses import replace
 from cinderbank.errors import DataCorrupt, InvalidSpec, ResourceFailed, SourceGone, Unavailable
 from cinderbank.facts import GIB, Chosen, JobAbsent, NoneChosen, VolumeFacts, Warned, size_gib
 from cinderbank.lineage import IMPORTER_TAG, run_of
-from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.bank import BackupDescription, source_of
 from cinderbank.restore.compat.flattening import flattening
 from cinderbank.restore.compat.glance_shortcut import leaving_glance
 from cinderbank.restore.drill import report
@@ -78,7 +78,6 @@ from cinderbank.restore.steps import (
     Resolve,
     RestoreObserved,
     UnpinReader,
-    source_of,
     target_gib,
 )
 from cinderbank.restore.transport.glance import (
@@ -153,12 +152,8 @@ def with_updated_memory(o: RestoreObserved) -> RestoreObserved:
     if usable and memory.outcome is None and not o.request.drill:
         memory = replace(memory, created_volume_id=usable[0].id)
     # When an image began to wait for data that no transfer sends.
-    receiving = any(image.status in RECEIVING for image in o.images)
-    if not receiving or not isinstance(o.transfer, JobAbsent):
-        memory = intents.drop(memory, intents.BUSY)
-    elif intents.find(memory, intents.BUSY) is None:
-        memory = intents.begun(memory, intents.BUSY, o.now, creates=False)
-    return replace(o, memory=memory)
+    is_waiting = any(image.status in RECEIVING for image in o.images) and isinstance(o.transfer, JobAbsent)
+    return replace(o, memory=intents.track_since(memory, intents.BUSY, o.now, holds=is_waiting))
 
 
 def ended(o: RestoreObserved) -> Step | None:
@@ -289,7 +284,7 @@ def _unpin(o: RestoreObserved) -> UnpinReader | None:
 
 
 def canceled(o: RestoreObserved) -> Step | None:
-    if not (o.request.cancel or o.identity.deleting):
+    if not o.is_canceled:
         return None
     why = "by spec.cancel" if o.request.cancel else "because the object was deleted"
     message = f"canceled {why} before the volume was ready; nothing of it is kept"

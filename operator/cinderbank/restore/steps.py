@@ -27,7 +27,7 @@ from cinderbank.facts import (
     Warned,
     size_gib,
 )
-from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.bank import BackupDescription, source_of
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
 from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapSet, Undone
@@ -235,30 +235,12 @@ BEING_MADE = frozenset({"creating", "downloading"})
 NEWEST_THAT_FITS = "NewestThatFits"
 
 
-def source_of(found: BackupDescription) -> VolumeFacts:
-    """The backed-up volume, as it was then. Its status is empty."""
-    return VolumeFacts(
-        id=found.volume_id,
-        name=found.volume_name,
-        status="",
-        size_gib=size_gib(found.size_bytes),
-        description=found.volume_description,
-        volume_type=found.volume_type,
-        availability_zone=found.availability_zone,
-        bootable=found.bootable,
-        metadata=dict(found.volume_metadata),
-        image_metadata=dict(found.image_metadata),
-        encrypted=found.encryption is not None,
-        encryption=found.encryption,
-    )
-
-
 def id_of(target: ImageId | Device) -> str:
     return target.volume_id if isinstance(target, Device) else target
 
 
 def is_about_metadata(error: CinderbankError) -> bool:
-    """True if Cinder has refused a whole request for an entry of its metadata. restore.fidelity then sets each by itself."""
+    """True if Cinder has refused a whole request for an entry of its metadata. image_properties.py then sets each by itself."""
     return error.status_code in (400, 413) and "metadata" in error.message.lower()
 
 

@@ -24,7 +24,7 @@ def cleaning_seconds(o: Observed) -> float:
 
 def ends_empty_handed(o: Observed) -> bool:
     """True for a run that is canceled or deleted, and has created nothing. No service that is down or refuses may hold it up."""
-    return (o.request.cancel or o.identity.deleting) and intents.has_nothing_in_cloud(o.memory)
+    return o.is_canceled and intents.has_nothing_in_cloud(o.memory)
 
 
 def is_hopeless(error: CinderbankError, memory: Memory) -> bool:

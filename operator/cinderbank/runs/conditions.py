@@ -30,7 +30,7 @@ from cinderbank.runs.cleanup import IN_ORDER_SECONDS
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
 from cinderbank.runs.rules import HELD, is_stubborn
 from cinderbank.runs.stall import cause_of, is_lasting
-from cinderbank.runs.state import LastError, Memory, Outcome, Phase, Temporary
+from cinderbank.runs.state import Memory, Outcome, Phase, Temporary
 
 PHASE_MESSAGES = {
     Phase.PENDING: "checking what spec names",
@@ -71,14 +71,14 @@ def phase_of(memory: Memory, deleting: bool, phases: Sequence[tuple[str, Phase]]
         return Phase.DELETING
     if memory.outcome is not None:
         return memory.outcome.phase if memory.outcome.final else Phase.CLEANING_UP
-    trouble = _trouble(memory)
+    trouble = memory.current_error
     if trouble is not None and trouble.reason == NO_TRANSFER_SLOT:
         return Phase.QUEUED
     return next((phase for step, phase in phases if intents.find(memory, step)), Phase.PENDING)
 
 
 def kstatus(s: Situation) -> tuple[Condition, ...]:
-    outcome, trouble = s.memory.outcome, _trouble(s.memory)
+    outcome, trouble = s.memory.outcome, s.memory.current_error
     if s.working_reason == HELD:
         return stalled(HELD, s.working_message)
     if s.deleting and trouble is not None:
@@ -105,13 +105,8 @@ def _after(s: Situation, outcome: Outcome) -> tuple[Condition, ...]:
 
 def _doing(s: Situation) -> tuple[str, str]:
     """Reason and message of what holds the run up, or else of its work."""
-    found = _trouble(s.memory) or cause_of(s.memory)
+    found = s.memory.current_error or cause_of(s.memory)
     return (s.working_reason, s.working_message) if found is None else (found.reason, found.message)
-
-
-def _trouble(memory: Memory) -> LastError | None:
-    """The error that the operator is backing off from. None if the last tick succeeded."""
-    return memory.last_error if memory.failures > 0 else None
 
 
 def ready(reason: str, message: str) -> tuple[Condition, ...]:
@@ -153,7 +148,7 @@ def blocked(error: CinderbankError) -> tuple[Condition, ...]:
 def accepted(s: Situation) -> Condition:
     if s.memory.source is not None or s.memory.claim is not None:
         return Condition("Accepted", "True", "Accepted", "everything that spec names was found")
-    outcome, trouble = s.memory.outcome, _trouble(s.memory)
+    outcome, trouble = s.memory.outcome, s.memory.current_error
     if outcome is not None:
         return Condition("Accepted", "False", outcome.reason, outcome.message)
     if trouble is not None:
@@ -163,10 +158,10 @@ def accepted(s: Situation) -> Condition:
 
 def cleaned_up(s: Situation) -> Condition:
     outcome, left = s.memory.outcome, ", ".join(f"{t.kind} {t.id}" for t in s.temporaries)
-    if outcome is not None and outcome.final and intents.has_lost(s.memory):
+    if s.memory.is_final and intents.has_lost(s.memory):
         message = "the cloud did not answer a request. If it still takes effect within an hour, its result is deleted"
         return Condition("CleanedUp", "False", "Settling", f"{message}. Left: {left}" if left else message)
-    if outcome is not None and outcome.final:
+    if s.memory.is_final:
         return Condition("CleanedUp", "True", "CleanedUp", "no temporary resource is left in the cloud")
     if outcome is None:
         if not left and not s.is_observed and any(intents.find(s.memory, step) for step in intents.MADE_IN_CLOUD):

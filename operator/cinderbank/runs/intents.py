@@ -97,6 +97,13 @@ def begun(memory: M, step: str, now: datetime, *, creates: bool) -> M:
     return put(memory, Intent(step=step, at=now, tries=tries))
 
 
+def track_since(memory: M, step: str, now: datetime, *, holds: bool) -> M:
+    """Memory in which the intent `step` says since when a condition holds. It is removed when the condition ends."""
+    if not holds:
+        return drop(memory, step)
+    return memory if find(memory, step) else begun(memory, step, now, creates=False)
+
+
 def ended(memory: M, step: str, now: datetime, *, is_known: bool) -> M:
     """Memory after the request of `step` returned or failed. `is_known` is true if its result is known."""
     return _with_lost(memory, step, -1) if is_known else _changed(memory, step, at=now)
@@ -136,6 +143,12 @@ def answered(memory: M, step: str, resource_id: str) -> M:
 def done(memory: M, step: str) -> M:
     """Memory after the effect of `step` was confirmed."""
     return _changed(memory, step, seen=True)
+
+
+def is_for(memory: Memory, step: str, resource_id: str | None) -> bool:
+    """True if the latest intent of `step` names this resource."""
+    intent = find(memory, step)
+    return intent is not None and intent.resource_id == resource_id
 
 
 def is_done(memory: Memory, step: str) -> bool:
@@ -216,8 +229,7 @@ def tries_reset(memory: M, step: str) -> M:
 
 def delete_begun(memory: M, step: str, resource_id: str, now: datetime) -> M:
     """Memory after the delete of this resource began. Repeated deletes of the same resource are counted."""
-    old = find(memory, step)
-    repeats = old.tries if old is not None and old.resource_id == resource_id else 0
+    repeats = tries(memory, step) if is_for(memory, step, resource_id) else 0
     return put(memory, Intent(step=step, at=now, tries=repeats + 1, resource_id=resource_id))
 
 

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from cinderbank.errors import format_names
 from cinderbank.facts import VolumeFacts
 
 LEFT_OUT_TAG = "cinderbank.io/properties-left-out"
@@ -62,5 +63,5 @@ def named(keys: Iterable[str], most_characters: int = 2000) -> str:
     for shown in range(len(names) - 1, 0, -1):
         if len(text) <= most_characters:
             break
-        text = f"{', '.join(names[:shown])} and {len(names) - shown} more"
+        text = format_names(names, most=shown)
     return text

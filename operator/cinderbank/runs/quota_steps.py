@@ -42,18 +42,18 @@ STUCK_CLEAN_UP = timedelta(hours=6)
 
 def part_of(memory: Memory, step: str, missing: Part) -> Part:
     """The state of the snapshot or volume that `step` creates."""
-    made, deleted = intents.find(memory, step), intents.find(memory, f"delete-{step}")
+    made = intents.find(memory, step)
     if memory.outcome is not None:
         return Part.NONE if made is None else Part.LEAVING
     if made is not None and not made.resource_id and intents.find(memory, intents.LOST + step):
         return Part.WANTED  # requested, without an answer
-    if made is None or not made.resource_id or (deleted is not None and deleted.resource_id == made.resource_id):
+    if made is None or not made.resource_id or intents.is_for(memory, f"delete-{step}", made.resource_id):
         return missing
     return Part.HELD
 
 
 def standing_of(need: Need, memory: Memory, now: datetime) -> Standing:
-    error = memory.last_error if memory.failures else None
+    error = memory.current_error
     is_queued = error is not None and error.reason == NO_TRANSFER_SLOT
     has_error = memory.outcome is not None or (error is not None and not is_queued)
     is_stuck = (error is not None and needs_human(error.reason, retryable=error.retryable)) or (
@@ -117,16 +117,13 @@ def with_quota(
     try:
         found = context.ask_quota(Question(context.project, standing, seen.now, read, members, may_try, was_too_small))
     except CinderbankError as error:
-        if intents.find(memory, UNREAD_SINCE) is None:
-            memory = intents.begun(memory, UNREAD_SINCE, seen.now, creates=False)
+        memory = intents.track_since(memory, UNREAD_SINCE, seen.now, holds=True)
         unread = Shortage(frozenset(), f"the quota cannot be read: {error.message}", passes=True)
         return replace(seen, memory=memory, shortage=unread)
-    if found is None or found.passes:
-        memory = intents.drop(memory, TOO_SMALL_SINCE)
-        if memory.last_error is not None and memory.last_error.reason == QUOTA_TOO_SMALL:
-            memory = replace(memory, failures=0, next_try_at=None)
-    elif not was_too_small:
-        memory = intents.begun(memory, TOO_SMALL_SINCE, seen.now, creates=False)
+    is_too_small = found is not None and not found.passes
+    memory = intents.track_since(memory, TOO_SMALL_SINCE, seen.now, holds=is_too_small)
+    if not is_too_small and memory.last_error is not None and memory.last_error.reason == QUOTA_TOO_SMALL:
+        memory = replace(memory, failures=0, next_try_at=None)
     return replace(seen, memory=memory, shortage=found)
 
 

@@ -13,7 +13,7 @@ import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic
 
 from cinderbank.errors import (
     BrokenInvariant,
@@ -30,7 +30,7 @@ from cinderbank.runs import intents
 from cinderbank.runs.cleanup import ends_empty_handed
 from cinderbank.runs.conditions import PHASE_MESSAGES, Situation, phase_of
 from cinderbank.runs.retry import NO_TRANSFER_SLOT, as_cinderbank_error, recovered, with_error
-from cinderbank.runs.rules import as_shown
+from cinderbank.runs.rules import L, as_shown
 from cinderbank.runs.stall import WORK_FACTOR, cause_of, is_lasting, overdue, with_delay
 from cinderbank.runs.state import Identity, M, Memory, Observed, Phase, Record, Report, Temporary
 from cinderbank.runs.steps import (
@@ -45,8 +45,6 @@ from cinderbank.runs.steps import (
     TickContext,
     Wait,
 )
-
-L = TypeVar("L", bound=Observed)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,8 +122,7 @@ def tick_blocked(kind: Kind[L], record: Record, offline: Offline, error: Cinderb
     identity, request, now = record.identity, record.request, offline.clock.now()
     memory = intents.without_future(record.memory, now)
     initial = kind.observation(identity, request, memory, now, is_offline=True)
-    ended = memory.outcome is not None and memory.outcome.final
-    if (ended or ends_empty_handed(initial)) and not isinstance(kind.next_step(initial), Effect | BackOff):
+    if (memory.is_final or ends_empty_handed(initial)) and not isinstance(kind.next_step(initial), Effect | BackOff):
         return _run(kind, initial, offline)
     memory = with_error(memory, error, now=now, seed=identity.uid, performing=False, may_end=False)
     return _publish(kind, initial, offline, memory, None, None, error)

@@ -100,7 +100,7 @@ def overdue(memory: Memory, now: datetime) -> Outcome | None:
 def with_delay(memory: M, o: Observed, step: Step | None, error: CinderbankError | None) -> M:
     """Memory after a tick that decided on `step` (None if it could not observe), and ended with `error`."""
     outcome, job = memory.outcome, o.transfer
-    rests = outcome is not None and outcome.final and not o.identity.deleting
+    rests = memory.is_final and not o.identity.deleting
     if rests or outcome != o.memory.outcome or isinstance(step, Conclude | Finish):
         return replace(memory, delay=None, furthest_bytes=None)
     if outcome is None and error is None and _is_new(o.memory, step):

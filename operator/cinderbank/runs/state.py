@@ -243,6 +243,15 @@ class Memory:
         """True if a transport is chosen whose job accesses the data itself, without a Glance image."""
         return self.transport is not None and self.transport not in _THROUGH_GLANCE
 
+    @property
+    def is_final(self) -> bool:
+        return self.outcome is not None and self.outcome.final
+
+    @property
+    def current_error(self) -> LastError | None:
+        """The error that the operator is backing off from. None if the last reconciliation succeeded."""
+        return self.last_error if self.failures > 0 else None
+
 
 T = TypeVar("T")
 M = TypeVar("M", bound=Memory)
@@ -264,6 +273,14 @@ class Record:
     identity: Identity
     request: Request
     memory: Memory
+
+    @property
+    def is_canceled(self) -> bool:
+        return self.request.cancel or self.identity.deleting
+
+    @property
+    def is_ending(self) -> bool:
+        return self.memory.outcome is not None or self.is_canceled
 
 
 @dataclass(frozen=True, slots=True)

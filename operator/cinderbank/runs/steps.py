@@ -158,7 +158,7 @@ class Wait(Step):
     reason: str
     message: str
     lacks_timeout: bool = field(default=False, compare=False)
-    """True if the timeout that goes with this reason (`runs.delay.WORK`) does not apply."""
+    """True if the timeout that goes with this reason (`runs.stall.WORK`) does not apply."""
 
     def perform(self, o: Observed, context: Offline, memory: M) -> M:
         return memory
@@ -270,10 +270,18 @@ def refused_format(error: Unsupported, asked: Transport, chosen: Transport | Non
 
     Raises the error if it has another cause, or if the user requested this format: then with advice what to change.
     """
-    if error.reason == IMAGE_FORMAT_REFUSED:
-        if choice := fallback(asked, chosen, error.reason, error.message):
-            return FallBack(choice)
-        error.message = with_way_out(error.message, asked)
+    if error.reason != IMAGE_FORMAT_REFUSED:
+        raise error
+    return raw_or_raise(error, asked, chosen, error.reason, error.message)
+
+
+def raw_or_raise(
+    error: CinderbankError, asked: Transport, chosen: Transport | None, reason: str, what: str
+) -> FallBack:
+    """Fall back to a raw image. If that is not allowed, raise `error` with advice what to change."""
+    if choice := fallback(asked, chosen, reason, what):
+        return FallBack(choice)
+    error.message = with_way_out(error.message, asked)
     raise error
 
 

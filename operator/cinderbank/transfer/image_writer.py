@@ -74,7 +74,7 @@ class ImageBody(ABC):
 
     Memory in addition to an idle process, beside the store, with 4 MiB chunks, for any size of the volume: 7 chunks in
     flight (28 MiB), the stored form of those that are being decoded (16), 8 MiB that wait to be hashed, a chunk of zeros
-    (4), and an index part, stored and plain (8): 64 MiB. Packs and distance add to the first two, up to `pace.ROOM_BYTES`.
+    (4), and an index part, stored and plain (8): 64 MiB. Packs and distance add to the first two, up to `concurrency.ROOM_BYTES`.
 
     Holes cost no request. An error of a chunk ends the iteration, and so does an index that does not match the
     manifest, so the receiver never gets a complete image of a damaged backup. With `salvage`, damaged or missing data
@@ -188,7 +188,7 @@ class Layout:
     """
 
     def __init__(self, size_bytes: int, chunk_bytes: int, maps: Maps) -> None:
-        """`maps` has the allocation bitmap of each chunk (bank.index.Entry.allocation), 0 for a hole.
+        """`maps` has the allocation bitmap of each chunk (bank.format.index.Entry.allocation), 0 for a hole.
 
         Raises DataCorrupt for an impossible geometry, Unsupported (SizeNotInSectors) for a size that qcow2 cannot
         represent, BrokenInvariant when the number of bitmaps is wrong.

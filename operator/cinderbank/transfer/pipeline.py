@@ -51,7 +51,7 @@ log = logging.getLogger(__name__)
 
 # The pipeline: one thread reads, as many threads as there are cores compute, and the others upload.
 #
-#     extents ─► cut into chunks (the caller's thread) ─► Flight ─► a thread for each chunk:
+#     extents ─► cut into chunks (the caller's thread) ─► ChunkPool ─► a thread for each chunk:
 #                                                     compute slot: zero? BLAKE3, known? patch? zstd, AES
 #                                                     the store's line: PUT
 #                                                     BackupWriter: index parts, in any order
@@ -64,7 +64,7 @@ log = logging.getLogger(__name__)
 # encrypted (`Limits.computing`, 8), 8 MiB that wait for the image's hash, the index parts that miss an entry or are
 # being stored (12), and what malloc keeps between them (8): 64 MiB. With an idle process of 86 MiB this is less than
 # 160. Larger chunks are fewer, but 16 MiB chunks take 100. `known` adds its own memory; a VDI image takes a few times 4
-# bytes for each MiB of the volume. At a distance more chunks are in flight, up to `pace.ROOM_BYTES` with their copies.
+# bytes for each MiB of the volume. At a distance more chunks are in flight, up to `concurrency.ROOM_BYTES` with their copies.
 #
 # The number of chunks in flight is the only back-pressure: a slow bank stops the reader, and the reader stops Glance.
 

@@ -13,9 +13,8 @@ from cinderbank.client.cluster import Cluster, kind_named, title
 from cinderbank.client.creation import create_once, with_name
 from cinderbank.client.pvc import lookup
 from cinderbank.client.pvc.swaps import ClaimRestore, History
-from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.retry import repeats_of
-from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.errors import InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import ObjectName
 from cinderbank.ui.lists import Lists, Row

@@ -12,10 +12,9 @@ from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import Cluster, credentials_named, title
 from cinderbank.client.pvc.plan_swaps import plan_rollback_to_backup, require_still_free
 from cinderbank.client.pvc.swaps import ClaimRestore
-from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.restore.dry_run import Planned, quota_warning
 from cinderbank.client.restore.plan import start_plan
-from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.errors import InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 from cinderbank.model import ObjectName

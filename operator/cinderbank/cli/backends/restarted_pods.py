@@ -11,8 +11,7 @@ from cinderbank.cli.exit_codes import OK, TRY_AGAIN
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.lookup import pod_problems
 from cinderbank.client.pvc.swaps import ClaimRestore
-from cinderbank.client.restore.common_run import format_names
-from cinderbank.errors import Forbidden, Unavailable
+from cinderbank.errors import Forbidden, Unavailable, format_names
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 
 READY_SECONDS = 600

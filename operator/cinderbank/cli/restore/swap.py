@@ -20,10 +20,9 @@ from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.plan_swaps import plan_rollback, plan_undo
 from cinderbank.client.pvc.swaps import REPORTED_ANNOTATION, ClaimRestore, Swap
-from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.restore.plan import Earlier, PlanTable, RestorePlan, start_plan
 from cinderbank.client.restore.requests import RollbackRequest, UndoRequest
-from cinderbank.errors import CinderbankError
+from cinderbank.errors import CinderbankError, format_names
 from cinderbank.kube.objects import Raw
 
 _CONTINUED = {

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from cinderbank.api.volume_backup_policy import Retention, VolumeBackupPolicySpec, VolumePattern
-from cinderbank.client.restore.common_run import format_names
+from cinderbank.errors import format_names
 
 _MACROS = {
     "@hourly": "0 * * * *",

@@ -8,8 +8,7 @@ from urllib.parse import quote
 from cinderbank.client.cluster import Cluster, at
 from cinderbank.client.policy.descriptions import labels_text
 from cinderbank.client.pvc.lookup import claims_of_stateful_set
-from cinderbank.client.restore.common_run import format_names
-from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import claim_path
 

@@ -14,9 +14,9 @@ from cinderbank.bank.catalog.name_resolution import ORIGINAL_ENDED
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.advice import Problem, explained
 from cinderbank.client.pvc.swaps import ClaimRestore
-from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.client.spec_overrides import merged
+from cinderbank.errors import format_names
 from cinderbank.restore.pvc_state import ClaimMode
 from cinderbank.runs.pvc.creator import Creator, CreatorKind, creator_of, owner_in
 from cinderbank.runs.pvc.metadata import ClaimMetadata

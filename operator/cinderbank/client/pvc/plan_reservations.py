@@ -18,12 +18,11 @@ from cinderbank.client.pvc import disaster_recovery, operator_managed
 from cinderbank.client.pvc.lookup import owners_of_claims, volumes_of_claims
 from cinderbank.client.pvc.swaps import ClaimRestore, History
 from cinderbank.client.restore.backend import ClusterBackend
-from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest, require_one_volume
 from cinderbank.client.run_specs import claim_spec, claims_named
-from cinderbank.errors import CinderbankError, InvalidSpec
+from cinderbank.errors import CinderbankError, InvalidSpec, format_names
 from cinderbank.facts import BackupSelector
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.restore.pvc_state import ClaimMode

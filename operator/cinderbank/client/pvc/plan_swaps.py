@@ -19,13 +19,12 @@ from cinderbank.client.pvc.lookup import Selected, require_room
 from cinderbank.client.pvc.swaps import ClaimRestore, History, Swap, digest, members, replacing
 from cinderbank.client.restore import common_run, dry_run
 from cinderbank.client.restore.backend import ClusterBackend
-from cinderbank.client.restore.common_run import format_names
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.client.restore.plan import Earlier, RestorePlan
 from cinderbank.client.restore.requests import RollbackRequest, SwapRequest, UndoRequest, require_one_volume
 from cinderbank.client.run_specs import claim_spec, claims_named, old_namespace
 from cinderbank.client.spec_overrides import merged, with_fields
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.facts import GIB, Warned
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.restore.pvc_state import MOST_MEMBERS

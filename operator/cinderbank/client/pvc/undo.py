@@ -9,8 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cinderbank.client.pvc.swaps import ClaimRestore, History, Swap
-from cinderbank.client.restore.common_run import format_names
-from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.errors import InvalidSpec, SourceGone, format_names
 
 NOTHING_TO_UNDO = "NothingToUndo"
 

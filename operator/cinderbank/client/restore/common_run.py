@@ -7,7 +7,7 @@ claim, and takes each claim back in time that is ahead of the oldest.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from cinderbank.api.view import or_empty
@@ -16,7 +16,7 @@ from cinderbank.bank.catalog.name_resolution import SAME_RUN
 from cinderbank.bank.catalog.selector import PASSED_OVER
 from cinderbank.client.restore.dry_run import Planned
 from cinderbank.client.restore.mixed_runs import RUNS_DIFFER
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.facts import Warned
 
 MOST_STEPS = 16
@@ -101,11 +101,6 @@ def _runs(plans: Iterable[Planned]) -> str:
     return format_names(
         [f"{format_names([it.label for it in own])} of {_shown(_taken_at(own[0]))}" for own in runs.values()], "; "
     )
-
-
-def format_names(names: Collection[str], between: str = ", ", most: int = 10) -> str:
-    """Joins the first names, and counts the others."""
-    return between.join([*names][:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
 
 
 def _taken_at(planned: Planned) -> datetime:

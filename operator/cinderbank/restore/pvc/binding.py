@@ -10,7 +10,7 @@
 
 The names of both follow from the restore's uid and spec, so after a lost answer they can be read directly. They count
 as ours only if their label has our uid. The clean-up deletes the claim, then the PersistentVolume, then the Cinder
-volume. It never deletes a claim that existed before the restore. restore.swap has the modes Reserve and Replace.
+volume. It never deletes a claim that existed before the restore. restore.pvc.swap has the modes Reserve and Replace.
 """
 
 from __future__ import annotations
@@ -384,7 +384,7 @@ def _misfit(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> Cinderbank
 def _not_ours(
     o: RestoreObserved, found: PersistentVolumeFacts, plan: ClaimedVolume, volume: VolumeFacts
 ) -> ResourceFailed | None:
-    reserved = (found.claim_namespace, found.claim_name) == (o.identity.namespace, plan.name)
+    reserved = found.names_claim(o.identity.namespace, plan.name)
     if found.restore_uid != o.identity.uid or found.volume_handle != volume.id or not reserved:
         return name_taken(found.name)
     if found.deleting or found.phase in ("Released", "Failed"):
@@ -444,10 +444,8 @@ def claim_kept(o: RestoreObserved) -> Wait | None:
         )
         return Wait(HELD_BEAT_SECONDS, HELD, message)
     who = ""
-    if persistent.claim_name and (persistent.claim_namespace, persistent.claim_name) != (
-        o.identity.namespace,
-        asked.name,
-    ):  # the name of a claim in another namespace must not be shown
+    if persistent.claim_name and not persistent.names_claim(o.identity.namespace, asked.name):
+        # The name of a PVC in another namespace must not be shown.
         who = f"a claim other than {asked.name} has, or had, PersistentVolume {persistent.name}"
     elif claim is not None and our_claim is None and _wants(claim, persistent):
         who = f"PersistentVolumeClaim {claim.name} has the restored volume and does not belong to this restore"

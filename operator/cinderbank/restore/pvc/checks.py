@@ -16,7 +16,7 @@ from dataclasses import replace
 from cinderbank.errors import Forbidden
 from cinderbank.facts import GIB, VolumeFacts, VolumeTypeFacts, Warned
 from cinderbank.restore.placement import Placement, Why
-from cinderbank.restore.steps import RestoreObserved, Surroundings
+from cinderbank.restore.steps import RestoreObserved
 from cinderbank.runs.pvc.interface import ClaimedVolume, NewPersistentVolume, ReclaimPolicy, VolumeMode
 from cinderbank.runs.pvc.metadata import ClaimMetadata
 from cinderbank.runs.pvc.storage_class import DriverOptions, filled_in
@@ -160,12 +160,12 @@ def _options(o: RestoreObserved, claim: ClaimedVolume) -> DriverOptions:
     return filled_in(given, claim.persistent_volume, o.identity.namespace, claim.name, annotations)
 
 
-def _reclaim_policy(asked: ReclaimPolicy, o: RestoreObserved, around: Surroundings) -> ReclaimPolicy:
+def _reclaim_policy(asked: ReclaimPolicy, o: RestoreObserved) -> ReclaimPolicy:
     if asked is not ReclaimPolicy.INHERIT:
         return asked
     if o.old_volume is not None:
         return o.old_volume.own_policy
-    return ReclaimPolicy.DELETE if around.storage_class and around.storage_class.deletes else ReclaimPolicy.RETAIN
+    return ReclaimPolicy.DELETE if o.around.storage_class and o.around.storage_class.deletes else ReclaimPolicy.RETAIN
 
 
 def new_persistent_volume(o: RestoreObserved, claim: ClaimedVolume, volume: VolumeFacts) -> NewPersistentVolume:
@@ -174,7 +174,7 @@ def new_persistent_volume(o: RestoreObserved, claim: ClaimedVolume, volume: Volu
         claim,
         volume.id,
         volume.size_gib,
-        _reclaim_policy(known(o.request.claim).reclaim_policy, o, o.around),
+        _reclaim_policy(known(o.request.claim).reclaim_policy, o),
         o.identity.uid,
         volume.availability_zone if o.has_nodes_in_zone else "",
         _options(o, claim),

@@ -1,4 +1,4 @@
-"""What is checked and done until the new volume is reserved for its claim. restore.swap goes on from there."""
+"""What is checked and done until the new volume is reserved for its claim. restore.pvc.swap goes on from there."""
 
 from __future__ import annotations
 

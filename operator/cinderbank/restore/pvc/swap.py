@@ -2,14 +2,14 @@
 
 | stage | once all members of the set have reached it, each of them |
 |---|---|
-| Reserved: the new volume is whole, the old one is kept | checks for obstacles (restore.swap_checks), and commits |
+| Reserved: the new volume is whole, the old one is kept | checks for obstacles (restore.pvc.swap_checks), and commits |
 | Committed: it ends only together with its set | checks again, puts a finalizer on its claim, and deletes the claim |
 | Closed: no new Pod can use the old claim | deletes the Pods that use it |
 | Stopped: none does | removes the finalizer, creates the claim again, and waits until it is bound |
 
 So nothing is deleted before every new volume is whole, and no Pod starts on a new volume while another runs on an old
 one. An admission policy refuses the claim from every other creator meanwhile. A committed swap that is stuck or canceled
-goes on in restore.put_back. ADRs 32 and 44 have the reasons.
+goes on in restore.pvc.swap_revert. ADRs 32 and 44 have the reasons.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ def swapping(o: RestoreObserved) -> Step | None:
 def _wait_for_claim(o: RestoreObserved, swap: Swap) -> Step | None:
     if is_taken(o):
         return _complete(o)
-    if _is_canceled(o):
+    if o.is_canceled:
         return None
     _require_reserved(o)
     name = known(o.memory.claim).name
@@ -94,9 +94,9 @@ def _wait_for_claim(o: RestoreObserved, swap: Swap) -> Step | None:
 
 def _reserved(o: RestoreObserved, swap: Swap) -> Step | None:
     left = who_left(o)
-    if is_taken(o) and (left or _is_canceled(o)):
+    if is_taken(o) and (left or o.is_canceled):
         return _complete(o)  # its user has swapped this one, and may have written to it
-    if _is_canceled(o):
+    if o.is_canceled:
         return None
     if left:
         raise left
@@ -211,10 +211,6 @@ def _confirm(o: RestoreObserved, swap: Swap) -> Step | None:
 
 
 _STAGES = {SwapStage.COMMITTED: _committed, SwapStage.CLOSED: _closed, SwapStage.STOPPED: _stopped}
-
-
-def _is_canceled(o: RestoreObserved) -> bool:
-    return o.request.cancel or o.identity.deleting
 
 
 # The claim and its volumes.

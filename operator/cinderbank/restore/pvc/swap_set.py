@@ -1,11 +1,11 @@
-"""How the restores of a set wait for each other, and fail together. restore.swap has their stages."""
+"""How the restores of a set wait for each other, and fail together. restore.pvc.swap has their stages."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
 
-from cinderbank.errors import CinderbankError, ResourceFailed
+from cinderbank.errors import CinderbankError, ResourceFailed, format_names
 from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapStage
 from cinderbank.restore.steps import RestoreObserved, SwapContext
 from cinderbank.runs.retry import poll_seconds
@@ -78,4 +78,4 @@ def stage_poll_seconds(o: RestoreObserved, swap: Swap) -> float:
 
 
 def some_of(names: Sequence[str]) -> str:
-    return ", ".join(names[:NAMES_SHOWN]) + (f" and {len(names) - NAMES_SHOWN} more" * (len(names) > NAMES_SHOWN))
+    return format_names(names, most=NAMES_SHOWN)

@@ -106,10 +106,9 @@ def prepare(o: RestoreObserved) -> Step:
 
 def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
     """The next step for a volume that exists. None once it is finished."""
-    written = intents.find(o.memory, intents.WRITTEN)
-    if written is None or written.resource_id != volume.id:
+    if not intents.is_for(o.memory, intents.WRITTEN, volume.id):
         return _job(o, volume, intents.TRANSFER)
-    if not written.seen:
+    if not intents.is_done(o.memory, intents.WRITTEN):
         return detach(o, [volume]) or Detached()
     if o.request.drill:
         return _job(o, volume, intents.COMPARE)
@@ -130,13 +129,13 @@ def _finish(volume: VolumeFacts, wanted: CreateVolume) -> FinishVolume:
 
 def _job(o: RestoreObserved, volume: VolumeFacts, step: str) -> Step:
     """Start the Job that writes (TRANSFER) or compares (COMPARE) the volume, wait for it, and take its result."""
-    begun, job, compares = intents.find(o.memory, step), o.transfer, step == intents.COMPARE
+    job, compares = o.transfer, step == intents.COMPARE
     if isinstance(job, JobAbsent):
         device = device_of(o, volume)
         if not isinstance(device, Device):
             return device
         return StartComparison(device) if compares else StartTransfer(device, o.request.salvage)
-    if begun is None or begun.resource_id != volume.id:
+    if not intents.is_for(o.memory, step, volume.id):
         return CancelTransfer()  # it works on another volume
     if not isinstance(job, TransferSucceeded):
         is_needed = bool(o.memory.required_encryption) or o.memory.content_format in REFUSED_AS_RAW

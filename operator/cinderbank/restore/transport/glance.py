@@ -31,7 +31,7 @@ from cinderbank.restore.steps import (
     require_backup,
 )
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import fallback, for_restore, with_way_out
+from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED, fallback, for_restore
 from cinderbank.runs.retry import COPY_FROM_IMAGE, has_message_about, poll_seconds
 from cinderbank.runs.rules import (
     OUTAGES,
@@ -47,7 +47,7 @@ from cinderbank.runs.rules import (
     transfer_step,
 )
 from cinderbank.runs.state import Transport, TransportChoice, known
-from cinderbank.runs.steps import CancelTransfer, DeleteImage, FallBack, Step, TickContext, Wait
+from cinderbank.runs.steps import CancelTransfer, DeleteImage, FallBack, Step, TickContext, Wait, raw_or_raise
 from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES, disk_in, is_disk_of
 from cinderbank.runs.transport.glance import (
     Upload,
@@ -134,10 +134,8 @@ def _transfer_stage(o: RestoreObserved) -> Step:
 def _content_refused(o: RestoreObserved, failed: JobFailed) -> Step:
     """The backup cannot be converted to qcow2, or Glance refuses its content: use a raw image next, or fail."""
     what = "Glance refuses the qcow2 image, or this backup cannot be converted to one"
-    if choice := fallback(o.request.transport, o.memory.transport, "ImageFormatRefused", what):
-        return FallBack(choice)
-    message = with_way_out(failed.message, o.request.transport)
-    raise ResourceFailed(message, reason=failed.reason)
+    error = ResourceFailed(failed.message, reason=failed.reason)
+    return raw_or_raise(error, o.request.transport, o.memory.transport, IMAGE_FORMAT_REFUSED, what)
 
 
 def _image_stage(o: RestoreObserved, image: ImageFacts | None) -> Step:
@@ -175,8 +173,7 @@ def _active(o: RestoreObserved, image: ImageFacts) -> Step:
         return create_volume(o, wanted_volume(o, image.id))
     if not isinstance(o.transfer, TransferSucceeded):
         return StartTransfer(image.id, o.request.salvage)
-    started = intents.find(memory, intents.TRANSFER)
-    if started is None or started.resource_id != image.id:
+    if not intents.is_for(memory, intents.TRANSFER, image.id):
         return CancelTransfer()  # it belongs to another image
     require_backup(o, o.transfer)
     return ProveImage(image.id, o.transfer.lost)
@@ -245,10 +242,10 @@ def drill_stage(o: RestoreObserved) -> Step | None:
     disk_bytes = _disk_bytes(o.memory, image)
     if step := not_the_volume(o, upload, image, disk_bytes):
         return step
-    begun, transfer = intents.find(o.memory, intents.COMPARE), o.transfer
+    transfer = o.transfer
     if isinstance(transfer, JobAbsent):
         return StartComparison(image.id, disk_bytes)
-    if begun is None or begun.resource_id != image.id:
+    if not intents.is_for(o.memory, intents.COMPARE, image.id):
         return CancelTransfer()  # the transfer that filled the volume, or that compared an earlier image
     if isinstance(transfer, TransferSucceeded):
         return believed(o, transfer) if transfer.compared else CancelTransfer()

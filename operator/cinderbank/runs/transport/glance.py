@@ -38,7 +38,7 @@ from cinderbank.runs.rules import (
     timed_out,
 )
 from cinderbank.runs.state import M, Memory, Observed, Transport
-from cinderbank.runs.steps import DeleteImage, Effect, FallBack, Step, TickContext, Wait, refused_format
+from cinderbank.runs.steps import DeleteImage, Effect, FallBack, Step, TickContext, Wait, raw_or_raise, refused_format
 
 NOT_THE_VOLUME = frozenset({"ImageSizeMismatch", "ImageUnsupported"})
 """Reasons of a transfer that read a VDI image and found that it does not contain the volume."""
@@ -174,7 +174,7 @@ def not_the_volume(o: Observed, upload: Upload, image: ImageFacts, size_bytes: i
     )
     if not converted:
         message += ". This cloud cannot copy such a volume into an image"
-    return _unconverted(o, upload, DataCorrupt(message, reason="ImageSizeMismatch"))
+    return _unconverted(upload, DataCorrupt(message, reason="ImageSizeMismatch"))
 
 
 def not_readable(o: Observed, upload: Upload) -> FallBack | None:
@@ -182,10 +182,10 @@ def not_readable(o: Observed, upload: Upload) -> FallBack | None:
     failed = o.transfer
     if not isinstance(failed, JobFailed) or failed.reason not in NOT_THE_VOLUME:
         return None
-    return _unconverted(o, upload, DataCorrupt(failed.message, reason=failed.reason))
+    return _unconverted(upload, DataCorrupt(failed.message, reason=failed.reason))
 
 
-def _unconverted(o: Observed, upload: Upload, error: CinderbankError) -> FallBack:
+def _unconverted(upload: Upload, error: CinderbankError) -> FallBack:
     """The converted image is wrong or unreadable: use a raw one next, or fail."""
     reason, what = (
         "ContentIsImage",
@@ -193,10 +193,7 @@ def _unconverted(o: Observed, upload: Upload, error: CinderbankError) -> FallBac
     )
     if error.reason == "ImageUnsupported":
         reason, what = "ConversionFailed", "the image that Cinder created cannot be read"
-    if choice := fallback(upload.asked, upload.transport, reason, what):
-        return FallBack(choice)
-    error.message = with_way_out(error.message, upload.asked)
-    raise error
+    return raw_or_raise(error, upload.asked, upload.transport, reason, what)
 
 
 def _no_conversion(o: Observed, upload: Upload) -> FallBack | None:
