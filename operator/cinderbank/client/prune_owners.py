@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from cinderbank.bank.catalog.listing import begun_at
-from cinderbank.client.catalog.from_bank import Listed
+from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.pruning import is_of_an_operator
 from cinderbank.errors import InvalidSpec
 from cinderbank.lineage import IMPORTER_TAG, maker_of
@@ -46,17 +46,17 @@ class Pruner:
     """The owner of the imports that may be pruned."""
 
 
-def projects_of(backups: Iterable[Listed]) -> set[str]:
+def projects_of(backups: Iterable[BackupRow]) -> set[str]:
     return {maker_of(each.point.tags).project for each in backups} - {""}
 
 
-def recent_without_maker(backups: Iterable[Listed], now: datetime) -> list[Listed]:
+def recent_without_maker(backups: Iterable[BackupRow], now: datetime) -> list[BackupRow]:
     recent = (each for each in backups if _is_recent(each, now) and not each.point.unreadable)
     of_clouds = (each for each in recent if IMPORTER_TAG not in each.point.tags)
     return [each for each in of_clouds if not is_of_an_operator(each) and not maker_of(each.point.tags).project]
 
 
-def refusals(backups: Sequence[Listed], pruner: Pruner) -> dict[str, str]:
+def refusals(backups: Sequence[BackupRow], pruner: Pruner) -> dict[str, str]:
     """`backups` are all of one site. Returns, by id, why a backup must stay: the end of a sentence that begins with
     "N backups". Raises InvalidSpec if it is not clear which of several projects is meant."""
     projects = projects_of(backups)
@@ -69,7 +69,7 @@ def refusals(backups: Sequence[Listed], pruner: Pruner) -> dict[str, str]:
     active = projects_of(each for each in backups if _is_recent(each, pruner.now)) - {own}
     other_writer = pruner.other_operator or _other_project(backups, active, pruner)
 
-    def refusal(backup: Listed) -> str:
+    def refusal(backup: BackupRow) -> str:
         maker = maker_of(backup.point.tags)
         if (importer := backup.point.tags.get(IMPORTER_TAG)) is not None:
             other = f"were imported by another owner; to prune them, give --imported-by {importer[:64]}"
@@ -89,7 +89,7 @@ def refusals(backups: Sequence[Listed], pruner: Pruner) -> dict[str, str]:
     return {backup_id: why for backup_id, why in found if why}
 
 
-def _has_older_writer(backups: Sequence[Listed], now: datetime) -> bool:
+def _has_older_writer(backups: Sequence[BackupRow], now: datetime) -> bool:
     """True if somebody has made a backup without a maker after a project had begun to record itself."""
     first = min((each.point.key.backup_id for each in backups if maker_of(each.point.tags).project), default=None)
     return first is not None and any(each.point.key.backup_id > first for each in recent_without_maker(backups, now))
@@ -105,7 +105,7 @@ def _of_operator(namespace: str, pruner: Pruner) -> str:
     return active and f"{left}, because {active}"
 
 
-def _other_project(backups: Sequence[Listed], active: Collection[str], pruner: Pruner) -> str:
+def _other_project(backups: Sequence[BackupRow], active: Collection[str], pruner: Pruner) -> str:
     within = f"within {SILENT_AFTER.days} days"
     if active:
         return f"project {min(active)} has made a backup under this site name {within}"
@@ -115,5 +115,5 @@ def _other_project(backups: Sequence[Listed], active: Collection[str], pruner: P
     return ""
 
 
-def _is_recent(backup: Listed, now: datetime) -> bool:
+def _is_recent(backup: BackupRow, now: datetime) -> bool:
     return now - begun_at(backup.point.key.backup_id) < SILENT_AFTER

@@ -10,13 +10,15 @@ from zoneinfo import ZoneInfo
 from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog.listing import FUTURE, begun_at
-from cinderbank.client.catalog.from_bank import Listed
+from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.facts import VolumeId
 from cinderbank.policy.retention import LEAST_DELETES_PER_RUN, Retention, Verdict, judge, needed_together
 from cinderbank.policy.volume_selection import Child, ChildState
 
 
-def verdicts_on(backups: Sequence[Listed], retention: Retention, zone: ZoneInfo, now: datetime) -> tuple[Verdict, ...]:
+def verdicts_on(
+    backups: Sequence[BackupRow], retention: Retention, zone: ZoneInfo, now: datetime
+) -> tuple[Verdict, ...]:
     """The backups are of one site, and the name of a verdict's child is the id of its backup. One that is damaged or
     cannot be read never counts as good, and is never deleted."""
     begun: dict[str, datetime] = {}
@@ -28,7 +30,7 @@ def verdicts_on(backups: Sequence[Listed], retention: Retention, zone: ZoneInfo,
     return judge(rules, children, zone, needed=needed_together(rules, children, zone, lines))
 
 
-def default_limit(backups: Sequence[Listed], last_deleted_at: datetime | None) -> int:
+def default_limit(backups: Sequence[BackupRow], last_deleted_at: datetime | None) -> int:
     """Returns how many backups one call may delete: enough to keep up with any schedule, but not a whole history after
     a typing error in the rules. Backups count as new since the site's last deletion, but for 1 to 8 days before the newest."""
     times = [begun_at(each.point.key.backup_id) for each in backups]
@@ -40,20 +42,20 @@ def default_limit(backups: Sequence[Listed], last_deleted_at: datetime | None) -
     return max(LEAST_DELETES_PER_RUN, 2 * len(volumes), 2 * sum(at > since for at in times))
 
 
-def is_of_an_operator(backup: Listed) -> bool:
+def is_of_an_operator(backup: BackupRow) -> bool:
     """Its VolumeBackup may have a hold, of which the bank does not know."""
     point = backup.point
     return lineage.OBJECT_TAG in point.tags or "/" in (lineage.run_of({}, point.backup_name) or "")
 
 
-def _run_of(backup: Listed) -> str:
+def _run_of(backup: BackupRow) -> str:
     point = backup.point
     return (
         lineage.run_of(point.tags, point.backup_name) or (backup.server and backup.server.set_id) or point.key.backup_id
     )
 
 
-def _child(backup: Listed, run_at: datetime, now: datetime) -> Child:
+def _child(backup: BackupRow, run_at: datetime, now: datetime) -> Child:
     point, server = backup.point, backup.server
     state = ChildState.LOST if point.problem else ChildState.WORKING if point.at > now + FUTURE else ChildState.GOOD
     size = point.tags.get(lineage.SET_SIZE_TAG, "")[:3]

@@ -416,6 +416,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "cli.backends.interface": {"Catalogue": "Catalog"},
     "cli.help_cache": {"Words": "CommandHelp", "words_of": "cached_help"},
     "cli.restore.confirm": {"Sheet": "PlanTable"},
+    "client.catalog.from_bank": {"Listed": "BackupRow"},
     "client.restore.common_run": {"some": "format_names"},
     "client.retry": {"Repeats": "RetryPlan"},
     "client.run_specs": {

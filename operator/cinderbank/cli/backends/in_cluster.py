@@ -26,7 +26,7 @@ from cinderbank.cli.progress import Progress, report
 from cinderbank.client.advice import has_delivered, has_failed, is_reserved, is_stalled
 from cinderbank.client.cancellation import TooLate, cancel, too_late
 from cinderbank.client.catalog import from_cluster
-from cinderbank.client.catalog.from_bank import Listed
+from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.catalog.sync import Synced, synced
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.specs import selecting
@@ -71,7 +71,7 @@ class InCluster:
         """The bank after a new sync of its catalog. `get` changes nothing, and says how old the catalog is instead."""
         return Synced(self._bank) if "kind" in vars(self._arguments) else synced(self.cluster, self._bank)
 
-    def _listed(self) -> list[Listed]:
+    def _listed(self) -> list[BackupRow]:
         return from_cluster.in_cluster(self.cluster, BackupBank(self._synced.bank).metadata.name)
 
     def catalog_state(self) -> str:

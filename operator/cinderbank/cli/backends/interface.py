@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.catalog.from_bank import Listed
+from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.restore.backend import PlanningBackend
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.facts import VolumeFacts
@@ -31,7 +31,7 @@ class Order(NamedTuple):
 class Catalog(NamedTuple):
     """The backups from which the set of a server is chosen."""
 
-    listed: Sequence[Listed]
+    listed: Sequence[BackupRow]
     elsewhere: Sequence[Point] = ()
     """Backups that cannot be restored from this bank, but explain why a set is not the newest."""
     may_lag: bool = False

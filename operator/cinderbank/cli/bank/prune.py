@@ -25,7 +25,7 @@ from cinderbank.cli.exit_codes import DAMAGED, OK, TRY_AGAIN, UNCHECKED, USAGE
 from cinderbank.cli.output import formats
 from cinderbank.cli.retention_options import KEEP, retention_of, zone_of
 from cinderbank.client.catalog import from_bank
-from cinderbank.client.catalog.from_bank import Listed
+from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.prune_owners import refusals
 from cinderbank.client.pruning import default_limit, is_of_an_operator, verdicts_on
 from cinderbank.errors import Forbidden, InvalidSpec
@@ -105,7 +105,7 @@ def _rules(arguments: argparse.Namespace) -> retention.Retention:
     return Retention.read(asked | {"maxDeletesPerRun": arguments.max_deletes}, "retention").to_domain()
 
 
-def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Listed]:
+def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, BackupRow]:
     """By their ids. Says what it leaves out."""
     keys = [PointKey(*each) for each in listing.sealed_keys(bank.store, listing.Filter(bank.site))]
     if not keys and (others := [each for each in state.sites(bank.store) if each != bank.site]):
@@ -144,7 +144,7 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Li
 
 
 def _proven(
-    bank: StoredBank, backups: dict[str, Listed], rules: retention.Retention, zone: ZoneInfo
+    bank: StoredBank, backups: dict[str, BackupRow], rules: retention.Retention, zone: ZoneInfo
 ) -> Sequence[Verdict]:
     """Before a volume loses a backup, the chunks of its newest one are looked up. Marks it in `backups` if some lack."""
     verdicts = verdicts_on(list(backups.values()), rules, zone, bank.now())
@@ -164,7 +164,7 @@ def _proven(
         verdicts = verdicts_on(list(backups.values()), rules, zone, bank.now())
 
 
-def _show(verdicts: Sequence[Verdict], backups: dict[str, Listed], arguments: argparse.Namespace) -> None:
+def _show(verdicts: Sequence[Verdict], backups: dict[str, BackupRow], arguments: argparse.Namespace) -> None:
     rows = [
         {
             "backupID": each.child.name,

@@ -12,13 +12,13 @@ from cinderbank.bank.verify import store_check
 from cinderbank.cli.bank.import_owner import default_owner
 from cinderbank.cli.bank_config.from_cluster import writer_of
 from cinderbank.cli.bank_config.location import ClusterBank
-from cinderbank.client.catalog.from_bank import Listed
+from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.prune_owners import Pruner, projects_of, recent_without_maker
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.lineage import maker_of
 
 
-def pruner_of(bank: StoredBank, backups: Sequence[Listed], arguments: argparse.Namespace) -> Pruner:
+def pruner_of(bank: StoredBank, backups: Sequence[BackupRow], arguments: argparse.Namespace) -> Pruner:
     """Logs in to the cloud only if that can change the result. Raises what the store, the cluster and the cloud raise."""
     markers, now, writer, namespaces = store_check.markers(bank.store, bank.site), bank.now(), "", set[str]()
     if isinstance(arguments.bank, ClusterBank):

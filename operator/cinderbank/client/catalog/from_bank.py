@@ -22,7 +22,7 @@ from cinderbank.facts import PointKey, VolumeId
 from cinderbank.ports.bank import Choice, Described
 
 
-class Listed(NamedTuple):
+class BackupRow(NamedTuple):
     """One row of a list of backups, whether it comes from a bank or from a cluster."""
 
     point: Point
@@ -30,7 +30,7 @@ class Listed(NamedTuple):
     bootable: bool = True
 
 
-def in_bank(bank: StoredBank, most: int) -> list[Listed]:
+def in_bank(bank: StoredBank, most: int) -> list[BackupRow]:
     """Reads the newest `most` backups."""
     return read(bank, StoredCatalog(bank).newest(Choice(most), frozenset(), bank.now()).keys)
 
@@ -69,18 +69,18 @@ def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
     return found + [each.point for each in read(bank, sorted(around_restores(found, listed).difference(keys)))]
 
 
-def read(bank: StoredBank, keys: Sequence[PointKey]) -> list[Listed]:
+def read(bank: StoredBank, keys: Sequence[PointKey]) -> list[BackupRow]:
     damaged = StoredCatalog(bank).damaged(set(keys))
     return list(filter(None, for_each(lambda key: row_of(bank, key, DAMAGED if key in damaged else ""), keys, READERS)))
 
 
-def row_of(bank: StoredBank, key: PointKey, fault: str = "") -> Listed | None:
+def row_of(bank: StoredBank, key: PointKey, fault: str = "") -> BackupRow | None:
     """None if the backup was never committed, or was deleted in the meantime."""
     seen = StoredCatalog(bank).look(key)
     if not isinstance(seen, Described):
-        return None if seen is None else Listed(Point(key, begun_at(key.backup_id), unreadable=seen))
+        return None if seen is None else BackupRow(Point(key, begun_at(key.backup_id), unreadable=seen))
     point = Point.of(seen.about, fault, seen.fingerprint)
-    return Listed(point, Server.from_text(seen.about.server), seen.about.bootable)
+    return BackupRow(point, Server.from_text(seen.about.server), seen.about.bootable)
 
 
 def volumes_called(bank: StoredBank, name: str, site: str | None) -> list[VolumeId]:

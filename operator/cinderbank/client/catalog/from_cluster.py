@@ -14,7 +14,7 @@ from cinderbank.backup.server_metadata import Server
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog.listing import begun_at
 from cinderbank.bank.catalog.selector import DAMAGED, NOT_ALL_SEARCHED, Point, by_volume, has_tags, is_in_time
-from cinderbank.client.catalog.from_bank import Listed
+from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.facts import BackupId, BackupSelector, PointKey, VolumeId, Warned
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw
@@ -69,7 +69,7 @@ def _tags(backup: VolumeBackup) -> dict[str, str]:
     return tags | {tag: each.status.lower() for tag, each in results.items() if each.type}
 
 
-def made_in(cluster: Cluster, bank: str) -> Iterator[Listed]:
+def made_in(cluster: Cluster, bank: str) -> Iterator[BackupRow]:
     """The backups that the VolumeBackups of the namespace have made in this BackupBank."""
     return _listed(raw for raw in cluster.all(VOLUME_BACKUP) if VolumeBackup(raw).spec.bank_ref.name == bank)
 
@@ -86,21 +86,21 @@ def made_elsewhere(cluster: Cluster, bank: str, wanted: BackupSelector) -> list[
     return [own[0] for own in by_volume(fitting).values()]
 
 
-def in_cluster(cluster: Cluster, bank: str) -> list[Listed]:
+def in_cluster(cluster: Cluster, bank: str) -> list[BackupRow]:
     """Reads the RecoveryPoints of a BackupBank, and its VolumeBackups. A problem that either shows counts."""
     found = {each.point.key: each for each in made_in(cluster, bank)}
     for point, server, bootable in _listed(cluster.all(RECOVERY_POINT, f"{BANK_LABEL}={bank}")):
-        made = found.setdefault(point.key, Listed(point))
+        made = found.setdefault(point.key, BackupRow(point))
         if not (point.unreadable and point.unreadable.reason == "Pending"):
             fault = point.fault or made.point.fault
-            found[point.key] = Listed(replace(point, fault=fault), server or made.server, bootable)
+            found[point.key] = BackupRow(replace(point, fault=fault), server or made.server, bootable)
     return list(found.values())
 
 
-def _listed(objects: Iterable[Raw]) -> Iterator[Listed]:
+def _listed(objects: Iterable[Raw]) -> Iterator[BackupRow]:
     for raw in objects:
         if point := point_of(raw):
-            yield Listed(point, *_server_and_bootable(raw))
+            yield BackupRow(point, *_server_and_bootable(raw))
 
 
 def _server_and_bootable(raw: Raw) -> tuple[Server | None, bool]:

@@ -257,7 +257,7 @@ def _sets(members: Iterable[Member]) -> Iterator[ServerSet]:
                 yield ServerSet(site, server, taken_at, tuple(good.values()), missing, lineage=lineage)
 
 
-def members_of(listed: Iterable[from_bank.Listed]) -> list[Member]:
+def members_of(listed: Iterable[from_bank.BackupRow]) -> list[Member]:
     """The readable backups that describe a server."""
     return [
         Member(*point.key, point.at, point.tags, server, bool(point.fault), point.metadata, bootable, point.fingerprint)
