@@ -3,6 +3,7 @@
 import json
 from argparse import Namespace
 from pkgutil import resolve_name
+from types import SimpleNamespace
 
 import pytest
 
@@ -44,3 +45,14 @@ def test_swap_takes_the_proposal_of_its_caller(specs, code, capsys):
     proposal = None if specs is None else swaps.Proposal(specs, "claim", [{"claim": it} for it in specs], [])
     assert swaps.swap(Cluster(FakeKube(), "team"), arguments, lambda _: proposal) == code
     assert ("Pods that restart" in capsys.readouterr().out) == bool(specs)
+
+
+def test_the_proposal_decides_whether_a_swap_is_possible():
+    arguments = parse("restore", restore, ["--claim", "data", "--replace", "--dry-run"])
+    proposal = swaps.Proposal({"data": {}}, "claim", [], [BAD])
+    assert swaps.swap(Cluster(FakeKube(), "team"), arguments, lambda _: proposal) == 0
+
+
+def test_the_arguments_need_not_come_from_argparse():
+    arguments = SimpleNamespace(dry_run=False, yes=True)
+    assert agreement.agreed({"good": {}}, lambda _: [GOOD], arguments) == ([GOOD], 0)

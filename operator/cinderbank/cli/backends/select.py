@@ -56,7 +56,7 @@ SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, CREDENTIALS, *CLUSTER, OUTPUT)
 
 def request_of(kind: type[R], arguments: argparse.Namespace) -> R:
     """Converts parsed options to the typed request that client/ takes."""
-    return kind(**{each.name: vars(arguments)[each.name] for each in fields(kind) if each.name in arguments})
+    return kind(**{each.name: vars(arguments)[each.name] for each in fields(kind) if each.name in vars(arguments)})
 
 
 def is_local(arguments: argparse.Namespace) -> bool:

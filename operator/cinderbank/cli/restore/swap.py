@@ -50,8 +50,8 @@ def run_swap(cluster: Cluster, arguments: argparse.Namespace, planner: Callable[
             return _continue(cluster, arguments, found, _CONTINUED[plan.earlier])
         if not _cancel(cluster, arguments, found):
             return TRY_AGAIN
-    if (code := review(plan, arguments)) is not None:
-        return code if plan.objects else FAILED
+    if review(plan, arguments) is not None:
+        return OK if arguments.dry_run and plan.objects else FAILED
     try:
         created = list(start_plan(cluster, plan))
     except BaseException:
