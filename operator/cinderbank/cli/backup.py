@@ -10,10 +10,9 @@ from dataclasses import asdict
 
 from cinderbank.cli.backends.interface import Backend, Order, Project
 from cinderbank.cli.backends.select import SHARED, backend_of, request_of
-from cinderbank.cli.cluster import say
 from cinderbank.cli.command import AGREEMENT, Option, names, options, pairs
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.output.formats import Row, print_json
+from cinderbank.cli.output.formats import Row, print_json, say
 from cinderbank.cli.restore.confirm import show_sheet
 from cinderbank.cli.volume_lookup import Named, project_if_reachable, resolved
 from cinderbank.client.advice import Problem

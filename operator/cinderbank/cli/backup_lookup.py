@@ -18,13 +18,13 @@ from cinderbank.cli.bank_config.file import open_backup, open_bank
 from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, SITE_NAME, Option, typed_by
 from cinderbank.cli.exit_codes import INTERRUPTED
-from cinderbank.cli.output.formats import clean
+from cinderbank.cli.output.formats import say
 from cinderbank.cli.time_options import AT
 from cinderbank.client.catalog.from_bank import history_in_bank
 from cinderbank.client.times import TIME_EXAMPLES, past_time
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, BackupSelector, Chosen, VolumeId
-from cinderbank.runs.pvc import interface as pvc_interface
+from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 
 WHICH = "name or id that the volume had, claim/[NAMESPACE/]NAME, or one backup: its id, backup/NAME or point/NAME"
 CHOICE = (
@@ -79,7 +79,7 @@ def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[Stor
         reader = open_backup(bank, BackupId(given), site)
         about = reader.manifest.description
         volume, moment = about.volume_name or about.volume_id, f"{about.snapshot_at:%Y-%m-%d %H:%M:%S}Z"
-        print(clean(f"Backup {about.backup_id} of {volume} at {about.site}, from {moment}."), file=sys.stderr)
+        say(f"Backup {about.backup_id} of {volume} at {about.site}, from {moment}.")
         yield bank, reader
 
 
@@ -89,7 +89,7 @@ def newest_backup(
     """Site and id of the newest backup of a volume or claim. Prints the warnings of the search. Raises SourceGone."""
     chosen = _newest(bank, given, namespace, site, as_of)
     for each in chosen.warnings:
-        print(clean(f"Warning: {each.message}"), file=sys.stderr)
+        say(f"Warning: {each.message}")
     return chosen.site, chosen.backup_id
 
 
@@ -108,7 +108,7 @@ def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_o
             tags = _claim_tags(bank, given, namespace, site, as_of)
             of_claim = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of)) if tags else found
             if isinstance(of_claim, Chosen):
-                print(clean(f"No backup of a volume {given} fits, so this is the claim {given}."), file=sys.stderr)
+                say(f"No backup of a volume {given} fits, so this is the claim {given}.")
                 found = of_claim
     if not isinstance(found, Chosen):
         message = found.message
@@ -131,7 +131,7 @@ def _claim_tags(
         raise InvalidSpec(
             f"several namespaces have that claim: give {' or '.join(f'{it}/{name}' for it in sorted(namespaces))}"
         )
-    return {f"{pvc_interface.TAG}namespace": namespaces.pop(), f"{pvc_interface.TAG}name": name} if namespaces else None
+    return {CLAIM_NAMESPACE_TAG: namespaces.pop(), CLAIM_NAME_TAG: name} if namespaces else None
 
 
 @contextmanager

@@ -48,11 +48,6 @@ def command(arguments: argparse.Namespace, *words: str) -> str:
     return aimed(f"`{shell_line(['cinderbank', *words])}`", arguments)
 
 
-def say(text: str) -> None:
-    """Prints a line that is not part of the result."""
-    print(clean(text), file=sys.stderr, flush=True)
-
-
 def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = None, width: int = LABEL_WIDTH) -> None:
     """Prints each value that is set behind its label. A terminal gets wrapped lines."""
     file = file or sys.stdout

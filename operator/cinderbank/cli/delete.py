@@ -11,11 +11,11 @@ from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.layout import is_backup_id
 from cinderbank.cli.backends.select import TIMEOUT
 from cinderbank.cli.bank_config.location import is_without_cluster
-from cinderbank.cli.cluster import cluster_of, command, print_labeled, problem_lines, say
+from cinderbank.cli.cluster import cluster_of, command, print_labeled, problem_lines
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.object_lookup import names_of, needs_attention
-from cinderbank.cli.output.formats import print_json
+from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.restore.confirm import asked
 from cinderbank.client.advice import problems
 from cinderbank.client.catalog.from_cluster import point_of

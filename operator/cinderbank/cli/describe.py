@@ -16,7 +16,7 @@ from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import NEWEST, age_of, catalogue_state, cells_of, named_objects, next_step
 from cinderbank.cli.output.formats import print_json
 from cinderbank.client.advice import activity, explained, problems, remarks
-from cinderbank.client.cluster import at, title
+from cinderbank.client.cluster import at, is_over, title
 from cinderbank.client.diagnostics.operator_status import absence, has_worked_lately
 from cinderbank.client.object_lock import shown_lock
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
@@ -46,7 +46,7 @@ def describe(arguments: argparse.Namespace) -> int:
     for number, raw in enumerate(objects):
         own = [each for each in events if at(each, "regarding.uid") == typed(raw).metadata.uid][-NEWEST:]
         found, step = problems(raw), next_step(raw, arguments)
-        if absent and not _has_ended(raw):  # its status may look well, but is old
+        if absent and not is_over(raw):  # its status may look well, but is old
             found = [explained("NotSeen", absent), *(each for each in found if each.reason != "NotSeen")]
         items.append({"object": raw, "problems": list(map(asdict, found)), "next": step, "events": own})
         if arguments.output != "json":
@@ -60,11 +60,6 @@ def describe(arguments: argparse.Namespace) -> int:
     if arguments.output == "json":
         print_json({"items": items})
     return OK
-
-
-def _has_ended(raw: Raw) -> bool:
-    found = typed(raw)
-    return isinstance(found, Run) and found.status.completed_at is not None
 
 
 def _facts(raw: Raw) -> Iterator[tuple[str, object]]:

@@ -7,12 +7,12 @@ from contextlib import suppress
 
 from cinderbank.api.view import typed
 from cinderbank.cli.backends.select import CLOUD
-from cinderbank.cli.cluster import CREDENTIALS, cluster_of, command, say
+from cinderbank.cli.cluster import CREDENTIALS, cluster_of, command
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.get_volumes import get_volumes
 from cinderbank.cli.object_lookup import NEWEST, catalogue_state, cells_of, moment_of, names_of, needs_attention
-from cinderbank.cli.output.formats import print_json, print_table
+from cinderbank.cli.output.formats import print_json, print_table, say
 from cinderbank.client.catalog.from_cluster import claim_in, point_of
 from cinderbank.client.catalog.restored_volumes import restored_text
 from cinderbank.client.cluster import WORDS, kind_named, title

@@ -9,9 +9,8 @@ from cinderbank.bank.catalog.selector import Point, by_volume
 from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.backends.interface import Backend
 from cinderbank.cli.backends.select import backend_of
-from cinderbank.cli.cluster import say
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.output.formats import Row, print_json, print_table
+from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.volume_lookup import project_if_reachable
 from cinderbank.client.catalog.restored_volumes import restored_text
 from cinderbank.errors import InvalidSpec, SourceGone

@@ -34,10 +34,11 @@ from cinderbank.bank.store.versions import LockMode
 from cinderbank.cli import init_failover
 from cinderbank.cli.bank_config.location import is_without_cluster
 from cinderbank.cli.bank_config.warnings import of_first_key, of_lock, of_new_bank
-from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines, say
+from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, SITE_NAME, Option, number, options
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import asked
 from cinderbank.cli.time_options import AT
 from cinderbank.client.advice import is_ready, problems
@@ -304,9 +305,9 @@ def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Ra
     """Returns the keys that the Secret is to have."""
     stored, keys = cluster.secret(name) or {}, {}
     bank = BackupBank(old)
-    have_worked = bank.status.bank_id and bank.condition("Ready").reason != "BankCredentialsRefused"
     paths = {key: vars(arguments)[f"{key}-file".replace("-", "_")] for key in S3_KEYS}
     are_refused = bank.condition("Ready").reason == "BankCredentialsRefused"
+    have_worked = bank.status.bank_id and not are_refused
     is_exported = bool(os.environ.get(S3_KEYS[ACCESS_KEY_ID]))
     # A prepared Secret goes before the personal keys in a file.
     are_stored = stored.keys() >= paths.keys() and (have_worked or not (is_exported or are_refused))

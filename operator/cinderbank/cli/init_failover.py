@@ -9,8 +9,9 @@ from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy, VolumeRestore
 from cinderbank.cli.backends.in_cluster import watch
-from cinderbank.cli.cluster import command, say
+from cinderbank.cli.cluster import command
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import report
 from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL
 from cinderbank.client.advice import has_delivered, is_stalled, problems

@@ -6,11 +6,11 @@ import argparse
 import sys
 from contextlib import suppress
 
-from cinderbank.cli.cluster import cluster_of, say
+from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, number, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import named_objects
-from cinderbank.cli.output.formats import clean, print_json
+from cinderbank.cli.output.formats import clean, print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.time_options import moment
 from cinderbank.client.cluster import Cluster, is_over, title

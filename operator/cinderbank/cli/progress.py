@@ -9,10 +9,10 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeRestore
-from cinderbank.cli.cluster import print_labeled, problem_lines, say
+from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.object_lookup import run_of
-from cinderbank.cli.output.formats import bar_text, clean, print_json, print_table
+from cinderbank.cli.output.formats import bar_text, clean, print_json, print_table, say
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.client.advice import Problem, activity, has_delivered, is_ready, problems
 from cinderbank.client.cluster import title

@@ -6,8 +6,9 @@ import argparse
 
 from cinderbank.cli.backends.in_cluster import named_runs, start
 from cinderbank.cli.backends.select import TIMEOUT, WAIT
-from cinderbank.cli.cluster import OBJECTS, SET, cluster_of, say
+from cinderbank.cli.cluster import OBJECTS, SET, cluster_of
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, options
+from cinderbank.cli.output.formats import say
 from cinderbank.client.retry import repeats_of
 
 

@@ -16,10 +16,10 @@ from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
 from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.bank_config.location import OF_CLUSTER, is_without_cluster
-from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines, say
+from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines
 from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, Option, duration, names, options, pairs, text, typed_by
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.output.formats import print_json
+from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.restore.confirm import asked
 from cinderbank.cli.retention_options import KEEP, retention_of, zone_of

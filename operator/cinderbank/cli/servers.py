@@ -12,8 +12,9 @@ from datetime import UTC, datetime
 from cinderbank.api.view import VolumeRestore
 from cinderbank.backup.sets import MOST_MEMBERS
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.cli.cluster import print_labeled, say
+from cinderbank.cli.cluster import print_labeled
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import is_ready
 from cinderbank.client.clouds import connected
 from cinderbank.client.cluster import POLL_SECONDS, title

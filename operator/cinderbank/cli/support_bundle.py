@@ -9,10 +9,10 @@ import tarfile
 import time
 from functools import partial
 
-from cinderbank.cli.cluster import cluster_of, say
+from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.output.formats import print_json
+from cinderbank.cli.output.formats import print_json, say
 from cinderbank.client.diagnostics.support_bundle import collect
 
 

@@ -12,8 +12,9 @@ from functools import partial
 from cinderbank.cli.bank_config.file import open_backup, open_bank
 from cinderbank.cli.bank_config.from_cluster import bank_file_of
 from cinderbank.cli.bank_config.location import ClusterBank
-from cinderbank.cli.cluster import cluster_of, say
+from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, Option, options
+from cinderbank.cli.output.formats import say
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.file_restore.filesystems import Volume, opened

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from cinderbank.bank.layout import is_uuid
 from cinderbank.cli.backends.interface import Backend, Project
-from cinderbank.cli.cluster import say
+from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import Problem
 from cinderbank.client.catalog.restored_volumes import restored_text
 from cinderbank.errors import CinderbankError, InvalidSpec

@@ -11,7 +11,7 @@ from cinderbank.client.cluster import kind_and_name
 from cinderbank.client.spec_overrides import merged, with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.runs.pvc import interface as pvc_interface
+from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 
 
 @dataclass(kw_only=True)
@@ -123,7 +123,7 @@ def claim_spec(
     arguments: RestoreRequest, bank: str, credentials: Raw, source: tuple[str, str], until: datetime | None = None
 ) -> Raw:
     """Returns the spec that restores the newest backup of this namespace and claim, up to `until` and to --as-of."""
-    selector: Raw = {"tags": {f"{pvc_interface.TAG}namespace": source[0], f"{pvc_interface.TAG}name": source[1]}}
+    selector: Raw = {"tags": {CLAIM_NAMESPACE_TAG: source[0], CLAIM_NAME_TAG: source[1]}}
     if until:
         selector["asOf"] = min(until, arguments.as_of or until).isoformat()
     return restore_spec(arguments, selected(arguments, bank, selector), credentials)

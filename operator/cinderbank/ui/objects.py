@@ -12,6 +12,7 @@ from cinderbank.client.cancellation import TooLate
 from cinderbank.client.cluster import Cluster, kind_named, title
 from cinderbank.client.creation import create_once, with_name
 from cinderbank.client.pvc import lookup
+from cinderbank.client.pvc.plan_swaps import require_still_free
 from cinderbank.client.pvc.swaps import ClaimRestore, History
 from cinderbank.client.retry import repeats_of
 from cinderbank.errors import InvalidSpec, SourceGone, format_names
@@ -19,7 +20,7 @@ from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTOR
 from cinderbank.model import ObjectName
 from cinderbank.ui.lists import Lists, Row
 from cinderbank.ui.object_cache import item_of
-from cinderbank.ui.plans import Mutation, Plan, Right, done
+from cinderbank.ui.plans import Mutation, Plan, Right, done, started
 
 
 class _OfObject(Mutation):
@@ -52,7 +53,6 @@ class Retry(_OfObject):
         raw = self.found(cluster)
         repeats = repeats_of(cluster, [raw])
         bodies = list(map(with_name, repeats.bodies))
-        names = [each["metadata"]["name"] for each in bodies]
         lines = _about(raw) | {"Ended as": AnyKind(raw).condition("Ready").reason}
         if self.kind == VOLUME_RESTORE:
             status = VolumeRestore(raw).status
@@ -64,10 +64,8 @@ class Retry(_OfObject):
 
         def start() -> Raw:
             if repeats.claims:
-                present = History(cluster.all(VOLUME_RESTORE))
-                present.require_free(repeats.claims, present.swap_of(names[0]))
-            created = [title(create_once(cluster, each)) for each in bodies]
-            return done(f"Created {format_names(created)}.", "activity", names[0] if len(names) == 1 else "")
+                require_still_free(cluster, repeats.claims, bodies[0])
+            return started([create_once(cluster, each) for each in bodies])
 
         return Plan(lines, f"A new {self.what} with the same spec begins. The old object stays.", start, repeats.notes)
 
@@ -119,7 +117,8 @@ class Delete(_OfObject):
     def plan(self, cluster: Cluster, lists: Lists) -> Plan:
         planned = deletion.deletion_of(cluster, raw := self.found(cluster))
         field = {VOLUME_BACKUP: "name", RECOVERY_POINT: "point"}.get(self.kind)
-        rows = [it for it in lists.rows["backups"] if field and (it["namespace"], it[field]) == self._key]
+        key = self.namespace, self.name
+        rows = [it for it in lists.rows["backups"] if field and (it["namespace"], it[field]) == key]
 
         def start() -> Raw:
             with suppress(SourceGone):  # the answer to an earlier start was lost, or somebody else was faster
@@ -132,10 +131,6 @@ class Delete(_OfObject):
 
         lines = _about(raw) | {"Data as of": [each["time"] for each in rows]}
         return Plan(lines, planned.effect, start, list(_last_backups(lists, rows)))
-
-    @property
-    def _key(self) -> tuple[str, str]:
-        return self.namespace, self.name
 
 
 def _last_backups(lists: Lists, rows: Sequence[Row]) -> Iterator[str]:

@@ -10,7 +10,8 @@ from dataclasses import dataclass, field
 
 from cinderbank.api.kinds import PLURALS
 from cinderbank.client.advice import Problem
-from cinderbank.client.cluster import Cluster, credentials_of, credentials_text
+from cinderbank.client.cluster import Cluster, credentials_of, credentials_text, title
+from cinderbank.client.restore.common_run import format_names
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.model import GROUP, ApiModel, ObjectName
@@ -33,6 +34,12 @@ class Plan:
 def done(text: str, view: str = "", search: str = "") -> Raw:
     """What the page says after a start, and the list that it shows then."""
     return {"done": text, "view": view, "search": search}
+
+
+def started(runs: Sequence[Raw]) -> Raw:
+    """The answer after these backups or restores were created."""
+    search = runs[0]["metadata"]["name"] if len(runs) == 1 else ""
+    return done(f"Created {format_names([title(each) for each in runs])}.", "activity", search)
 
 
 class Mutation(ApiModel):

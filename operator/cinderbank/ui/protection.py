@@ -22,7 +22,7 @@ from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.client import LIST_CHUNK
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.ui.lists import Lists, Volume
-from cinderbank.ui.plans import Mutation, Plan, Right, done
+from cinderbank.ui.plans import Mutation, Plan, Right, done, started
 from cinderbank.ui.policies import shown_runs
 
 
@@ -108,7 +108,7 @@ class BackUp(_OfVolume):
         body = with_name(new(VOLUME_BACKUP, self.label(lists), spec, self.known(lists).name))
 
         def start() -> Raw:
-            return done(f"Created {title(create_once(cluster, body))}.", "activity", body["metadata"]["name"])
+            return started([create_once(cluster, body)])
 
         warnings = [*self.doubts(lists)]
         if any(phase == "running" for _, phase in self.known(lists).attempts):

@@ -20,7 +20,7 @@ from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 from cinderbank.model import ObjectName
 from cinderbank.restore.pvc_state import MOST_MEMBERS
 from cinderbank.ui.lists import Lists, Row
-from cinderbank.ui.plans import Mutation, Plan, Right, done, suggested_credentials
+from cinderbank.ui.plans import Mutation, Plan, Right, started, suggested_credentials
 
 
 class RollBack(Mutation):
@@ -53,11 +53,8 @@ class RollBack(Mutation):
         first = plan.objects[claims[0]]
 
         def start() -> Raw:
-            require_still_free(cluster, plan)
-            created = [title(each) for each in start_plan(cluster, plan)]
-            return done(
-                f"Created {format_names(created)}.", "activity", first["metadata"]["name"] if len(created) == 1 else ""
-            )
+            require_still_free(cluster, claims, first)
+            return started(list(start_plan(cluster, plan)))
 
         lines = {
             "Claims": [

@@ -56,3 +56,7 @@ def test_the_proposal_decides_whether_a_swap_is_possible():
 def test_the_arguments_need_not_come_from_argparse():
     arguments = SimpleNamespace(dry_run=False, yes=True)
     assert agreement.agreed({"good": {}}, lambda _: [GOOD], arguments) == ([GOOD], 0)
+
+
+def test_the_members_of_servers_are_listed_under_the_released_path():
+    assert resolve_name("cinderbank.client.servers:members_in_cluster")(Cluster(FakeKube(), "team"), "main") == []

@@ -17,10 +17,10 @@ from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli.backends.interface import Catalog, Finish, Order, Project
 from cinderbank.cli.backends.restarted_pods import wait_for_pods
-from cinderbank.cli.cluster import command, print_labeled, say
+from cinderbank.cli.cluster import command, print_labeled
 from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.object_lookup import catalogue_state, named_objects, next_step, run_of
-from cinderbank.cli.output.formats import print_json
+from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.progress import Progress, report
 from cinderbank.client.advice import has_delivered, has_failed, is_reserved, is_stalled

@@ -30,8 +30,8 @@ from cinderbank.bank.verify.store_check import validate
 from cinderbank.cli.backends.interface import Catalog, Finish, Order, Project
 from cinderbank.cli.bank_config.file import BankFile, opened_bank
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, file_or_url
-from cinderbank.cli.cluster import say
 from cinderbank.cli.exit_codes import BUG, INTERRUPTED, OK, TRY_AGAIN
+from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import Progress, report
 from cinderbank.client.advice import Problem, explained
 from cinderbank.client.catalog import from_bank

@@ -6,8 +6,9 @@ import argparse
 import time
 from collections.abc import Sequence
 
-from cinderbank.cli.cluster import command, say
+from cinderbank.cli.cluster import command
 from cinderbank.cli.exit_codes import OK, TRY_AGAIN
+from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.lookup import pod_problems
 from cinderbank.client.pvc.swaps import ClaimRestore

@@ -14,8 +14,9 @@ from cinderbank.bank.history.point_in_time import shown
 from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.backends.interface import Backend
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, OF_CLUSTER, is_without_cluster
-from cinderbank.cli.cluster import CREDENTIALS, SET, cluster_of, say
+from cinderbank.cli.cluster import CREDENTIALS, SET, cluster_of
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration
+from cinderbank.cli.output.formats import say
 from cinderbank.cli.time_options import AT
 from cinderbank.client.run_specs import RunRequest
 from cinderbank.errors import CinderbankError, InvalidSpec

@@ -116,7 +116,7 @@ def check(arguments: argparse.Namespace) -> int:
     else:
         if formats.print_table("backupID site volumeID outcome problem lostBytes", found):
             print()
-        _print_tally(checker, flaws, arguments)
+        _print_tally(checker, flaws)
         if forgotten:
             print(f"{forgotten['forgotten']} differences forgotten that drills had found in {arguments.backup}")
     if tally.damaged or tally.flaws:
@@ -183,7 +183,7 @@ def flaw_document(flaw: Defect) -> dict[str, Any]:
     }
 
 
-def _print_tally(checker: Checker, flaws: Sequence[Defect], arguments: argparse.Namespace) -> None:
+def _print_tally(checker: Checker, flaws: Sequence[Defect]) -> None:
     tally, plan = checker.tally, checker.plan
     for flaw in flaws:
         print(clean(flaw.problem))

@@ -76,10 +76,8 @@ def copy(arguments: argparse.Namespace) -> int:
         for target in targets.values():
             require_fit(target)
         copied = [_copy(each.description, source, targets[each.description.site], arguments) for each in found]
-    if arguments.output == "json":
-        formats.print_json({"backups": copied})
-        return OK
-    formats.print_table("backupID site volumeID sizeBytes storedBytes sharedBytes copyID", copied)
+    columns = "backupID site volumeID sizeBytes storedBytes sharedBytes copyID"
+    formats.print_result(arguments.output, {"backups": copied}, columns, copied)
     return OK
 
 
@@ -114,10 +112,8 @@ def _show(arguments: argparse.Namespace) -> int:
         {"backupID": it.backup_id, "site": it.site, "volumeID": it.volume_id, "sizeBytes": it.size_bytes}
         for it in found
     ]
-    if arguments.output == "json":
-        formats.print_json({"backups": [], "plan": rows})
-    else:
-        formats.print_table("backupID site volumeID sizeBytes", rows)
+    document = {"backups": [], "plan": rows}
+    formats.print_result(arguments.output, document, "backupID site volumeID sizeBytes", rows)
     print("nothing was copied, and the target bank was not opened", file=sys.stderr)
     return OK
 

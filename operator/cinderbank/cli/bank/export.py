@@ -111,7 +111,7 @@ def _export(bank: StoredBank, arguments: argparse.Namespace) -> int:
         export = Export(
             backup.geometry, pieces_of(backup), sink, arguments.workers or backup.flight(DEFAULT_WORKERS + 2)
         )
-        export.write_all(lambda done: bar.tell(*_progress(done, about.size_bytes)))
+        export.write_all(lambda done: bar.tell_bytes(done, about.size_bytes))
         sink.keep()
     _tell(arguments, about.size_bytes, about, None)
     return OK
@@ -127,7 +127,7 @@ def _salvage(bank: StoredBank, arguments: argparse.Namespace) -> int:
         size_bytes = remains.geometry.size_bytes
         with open_sink(arguments.file, size_bytes, arguments.overwrite) as sink, Bar() as bar:
             salvage = Salvage(remains, sink, arguments.workers or _flight_of_remains(bank, remains))
-            salvage.write_all(lambda done: bar.tell(*_progress(done, size_bytes)))
+            salvage.write_all(lambda done: bar.tell_bytes(done, size_bytes))
             sink.keep()
     about = None if remains.manifest is None else remains.manifest.description
     _tell(arguments, size_bytes, about, salvage)
@@ -152,10 +152,6 @@ def _volume(bank: StoredBank, left: FoundSession) -> VolumeId | None:
             file=sys.stderr,
         )
     return found
-
-
-def _progress(done: int, size: int) -> tuple[float, str]:
-    return 100.0 * done / size, f"{shown_bytes(done)} of {shown_bytes(size)}"
 
 
 def _tell(

@@ -84,7 +84,7 @@ def gc(arguments: argparse.Namespace) -> int:
         # A key of JSON never goes away. A collection does not list foreign objects, so their number is not known.
         formats.print_json({**_renamed(asdict(report)), "foreignKeys": None})
     else:
-        _print_report(report, arguments)
+        _print_report(report)
     if held:
         print(held, file=sys.stderr)
     if report.refused_deletes:
@@ -122,7 +122,7 @@ def _renamed(value: Any) -> Any:
     return value
 
 
-def _print_report(report: CollectReport, arguments: argparse.Namespace) -> None:
+def _print_report(report: CollectReport) -> None:
     sessions = _renamed([asdict(each) for each in report.sessions[:MAX_TOLD_SESSIONS]])
     if formats.print_table("backupID site why objects bytes", sessions):
         print()

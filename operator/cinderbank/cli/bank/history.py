@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from typing import Any
 
 from cinderbank.bank.history.losses import Fate, History, Life, best_time, first_damage
@@ -66,7 +65,7 @@ def history(arguments: argparse.Namespace) -> int:
         "newerUnreadable": sum(bool(life.problem and at and life.sealed_at > at) for life in hit),
     }
     if problems := [life.problem for life in hit if life.problem]:
-        print(formats.clean(f"{len(problems)} backups could not be read: {problems[0]}"), file=sys.stderr)
+        formats.say(f"{len(problems)} backups could not be read: {problems[0]}")
     if arguments.output == "json":
         formats.print_json({"backups": [_row(life) for life in hit], **summary})
     else:

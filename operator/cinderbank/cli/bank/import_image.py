@@ -5,13 +5,11 @@ from __future__ import annotations
 import argparse
 import re
 import signal
-import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from cinderbank.api.run_status import shown_bytes
 from cinderbank.bank import layout
 from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.verify.store_check import require_fit
@@ -102,24 +100,27 @@ def import_image(arguments: argparse.Namespace) -> int:
     # The input comes first, so that a wrong one creates no bank.
     with _interrupted_by_sigterm(), open_disk(arguments.file, arguments.format, arguments.size) as disk:
         if disk.is_in_use:
-            _say(
+            formats.say(
                 f"Warning: {arguments.file} is mounted or in use. If anything writes to it during the import, the backup"
                 " is not consistent; unmount it, or import a snapshot."
             )
         row: dict[str, Any] = {"name": asked.name, "owner": asked.owner, "volumeID": asked.volume_id}
         row |= {"sizeBytes": disk.size_bytes, "bootable": asked.bootable}
         if arguments.dry_run:
-            _print({"backups": [], "plan": [row]}, "name owner volumeID sizeBytes", row, arguments)
-            _say("nothing was imported, and the bank was not opened")
+            formats.print_result(
+                arguments.output, {"backups": [], "plan": [row]}, "name owner volumeID sizeBytes", [row]
+            )
+            formats.say("nothing was imported, and the bank was not opened")
             return OK
         made = _store(asked, disk, arguments)
     about = made.description
     row = {"backupID": about.backup_id, "bankID": made.bank_id, "site": about.site, **row, "baseID": about.base_id}
     row |= {"storedBytes": about.stored_bytes, "sharedBytes": about.reused_bytes, "zeroBytes": made.zero_bytes}
     row |= {"encrypted": made.hash_key is not None, "contentHash": about.content_hash}
-    _print({"backups": [row]}, "backupID name owner sizeBytes storedBytes sharedBytes zeroBytes", row, arguments)
+    columns = "backupID name owner sizeBytes storedBytes sharedBytes zeroBytes"
+    formats.print_result(arguments.output, {"backups": [row]}, columns, [row])
     if about.content_format in REFUSED_AS_RAW:
-        _say(
+        formats.say(
             f"Warning: the stored bytes look like a {about.content_format} image. A restored volume holds that file, not"
             " the disk in it, and Cinder accepts it only with some transports (docs/transport.md)."
         )
@@ -150,8 +151,7 @@ def _checked(option: str, given: list[tuple[str, str]]) -> dict[str, str]:
 
 def _store(asked: Import, disk: LocalDisk, arguments: argparse.Namespace) -> Manifest:
     def tell(progress: TransferProgress) -> None:
-        done, total = progress.bytes_processed, progress.bytes_total
-        bar.tell(100 * done / total, f"{shown_bytes(done)} of {shown_bytes(total)}")
+        bar.tell_bytes(progress.bytes_processed, progress.bytes_total)
 
     with open_bank(arguments.bank, writes=True, creates=True) as bank, formats.Bar() as bar:
         bank.require_writable()
@@ -171,14 +171,3 @@ def _interrupted_by_sigterm() -> Iterator[None]:
         yield
     finally:
         signal.signal(signal.SIGTERM, before)
-
-
-def _print(document: formats.Row, columns: str, row: formats.Row, arguments: argparse.Namespace) -> None:
-    if arguments.output == "json":
-        formats.print_json(document)
-    else:
-        formats.print_table(columns, [row])
-
-
-def _say(text: str) -> None:
-    print(formats.clean(text), file=sys.stderr)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
@@ -85,13 +84,13 @@ def prune(arguments: argparse.Namespace) -> int:
             require_fit(bank)
             for backup_id in going:
                 delete_until_done(bank, bank.site, backup_id)
-                _say(f"deleted {backup_id}", arguments)
+                formats.say(f"deleted {backup_id}")
     _show(verdicts, backups, arguments)
     if going and not (arguments.yes or arguments.dry_run):
         return USAGE
     troubled = [backups[each.child.name].point for each in verdicts if each.child.state is ChildState.LOST]
     for point in troubled[:10]:
-        _say(f"{point}: {point.problem}", arguments)
+        formats.say(f"{point}: {point.problem}")
     if troubled:
         return DAMAGED if any(not each.is_locked for each in troubled) else UNCHECKED
     is_behind = arguments.max_deletes is None and any(Why.DELETES_LIMITED in each.why for each in verdicts)
@@ -109,9 +108,8 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Ba
     """By their ids. Says what it leaves out."""
     keys = [PointKey(*each) for each in listing.sealed_keys(bank.store, listing.Filter(bank.site))]
     if not keys and (others := [each for each in state.sites(bank.store) if each != bank.site]):
-        _say(
-            f"site {bank.site} has no backups; only a site itself deletes its own. There are: {', '.join(others)}",
-            arguments,
+        formats.say(
+            f"site {bank.site} has no backups; only a site itself deletes its own. There are: {', '.join(others)}"
         )
     objects, tags = objects_of(arguments.bank), dict(arguments.tag).items()
     everything = from_bank.read(bank, keys)
@@ -125,7 +123,7 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Ba
     own = [each for each in found if each.point.key.backup_id not in refused]
     left = [each.point.key.backup_id for each in found if each.point.key.backup_id in refused]
     for why, count in Counter(refused[each] for each in left).items():
-        _say(f"{count} backups {why}", arguments)
+        formats.say(f"{count} backups {why}")
     if not own and any(not is_of_an_operator(each) and each.point.key.backup_id not in objects for each in found):
         raise Forbidden(
             f"no backup of site {bank.site} is known to be of this project or host, so nothing was deleted. Check the"
@@ -176,18 +174,12 @@ def _show(verdicts: Sequence[Verdict], backups: dict[str, BackupRow], arguments:
         }
         for each in sorted(verdicts, key=lambda it: (it.child.volume_id, it.child.point_at))
     ]
-    if arguments.output == "json":
-        formats.print_json({"deleted": arguments.yes, "backups": rows})
-    else:
-        formats.print_table("backupID snapshotAt volumeID kept why name", rows)
+    document = {"deleted": arguments.yes, "backups": rows}
+    formats.print_result(arguments.output, document, "backupID snapshotAt volumeID kept why name", rows)
     kept = sum(each.kept for each in verdicts)
-    _say(f"{len(rows) - kept} backups {'were' if arguments.yes else 'would be'} deleted, {kept} are kept", arguments)
+    formats.say(f"{len(rows) - kept} backups {'were' if arguments.yes else 'would be'} deleted, {kept} are kept")
     if later := sum(Why.DELETES_LIMITED in each.why for each in verdicts):
-        _say(f"{later} more are left for the next time; --max-deletes raises that limit", arguments)
+        formats.say(f"{later} more are left for the next time; --max-deletes raises that limit")
     if kept < len(rows):
         after = "`cinderbank bank gc --run` frees what is left of them" if arguments.yes else "add --yes to delete them"
-        _say(after, arguments)
-
-
-def _say(text: str, arguments: argparse.Namespace) -> None:
-    print(formats.clean(text), file=sys.stderr)
+        formats.say(after)

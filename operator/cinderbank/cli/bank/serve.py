@@ -12,7 +12,7 @@ from pathlib import Path
 from cinderbank.cli.backup_lookup import CHOICE, WHICH, one_backup
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
-from cinderbank.cli.output.formats import clean
+from cinderbank.cli.output.formats import say
 from cinderbank.nbd.server import served, uri_of
 
 
@@ -36,7 +36,7 @@ def serve(arguments: argparse.Namespace) -> int:
 
     @lru_cache(maxsize=1000)  # a client asks again and again
     def tell(message: str) -> None:
-        print(clean(f"I/O error: {message}"), file=sys.stderr)
+        say(f"I/O error: {message}")
 
     with one_backup(arguments.backup, arguments) as (bank, reader):
         if reader.manifest.description.encryption is not None:

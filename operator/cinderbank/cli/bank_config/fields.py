@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import re
-import sys
 from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, unquote
 
 from cinderbank import user_yaml
-from cinderbank.cli.output.formats import clean
+from cinderbank.cli.output.formats import say
 from cinderbank.errors import InvalidSpec
 from cinderbank.stores.s3.user_credentials import aws_endpoint, split_url, usual_store
 from cinderbank.text_files import read_text
@@ -34,7 +33,7 @@ def fields_of_file(path: Path) -> Any:
         raise InvalidSpec(f"bank file {path}: {error.strerror}{hint}") from error
 
     def warn(name: str, count: int) -> None:
-        print(clean(f"Warning: bank file {path} has {name[:80]} {count} times; the last counts."), file=sys.stderr)
+        say(f"Warning: bank file {path} has {name[:80]} {count} times; the last counts.")
 
     try:
         found = user_yaml.load_as_text(text, f"bank file {path}", typed=_NOT_TEXT, on_repeated=warn)

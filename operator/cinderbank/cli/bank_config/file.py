@@ -6,7 +6,6 @@ It contains names of files, and never a secret. This module also finds the backu
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
@@ -36,7 +35,7 @@ from cinderbank.bank.store.versions import SEE_THE_PAST, LockMode
 from cinderbank.cli.bank_config.fields import MAX_FILE_BYTES, fields_of_file, fields_of_url
 from cinderbank.cli.bank_config.location import BankPlace, ClusterBank, file_or_url
 from cinderbank.cli.bank_config.warnings import of_new_bank
-from cinderbank.cli.output.formats import camel, clean
+from cinderbank.cli.output.formats import camel, say
 from cinderbank.client.times import exact_time
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
@@ -368,7 +367,7 @@ def opened_bank(file: BankFile, store: Store, *, writes: bool, creates: bool, at
     if isinstance(store, FilesystemStore):
         directories.remember(store.path)
     if is_new:
-        print(clean(of_new_bank(store.where(), file.site, is_encrypted=bool(file.key_files))), file=sys.stderr)
+        say(of_new_bank(store.where(), file.site, is_encrypted=bool(file.key_files)))
     return bank
 
 

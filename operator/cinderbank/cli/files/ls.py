@@ -39,10 +39,8 @@ def ls(arguments: argparse.Namespace) -> int:
                 {"name": each.name, "type": each.type, "label": each.label, "sizeBytes": each.size_bytes}
                 for each in volume.file_systems
             ]
-            if arguments.output == "json":
-                formats.print_json({"backupID": backup_id, "fileSystems": systems})
-            else:
-                formats.print_table("name type label sizeBytes", systems)
+            document = {"backupID": backup_id, "fileSystems": systems}
+            formats.print_result(arguments.output, document, "name type label sizeBytes", systems)
             return OK
         mount(volume, arguments)
         rows = (row for path in paths or [b"/"] for row in _rows(volume, path))

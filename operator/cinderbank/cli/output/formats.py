@@ -33,6 +33,19 @@ def clean(text: str) -> str:
     return "".join(c if c.isprintable() else "?" for c in text)
 
 
+def say(text: str) -> None:
+    """Prints a line that is not part of the result."""
+    print(clean(text), file=sys.stderr, flush=True)
+
+
+def print_result(output: str, document: Row, columns: str, rows: Iterable[Row]) -> None:
+    """Prints the document for `--output json`, and otherwise the table."""
+    if output == "json":
+        print_json(document)
+    else:
+        print_table(columns, rows)
+
+
 def print_table(columns: str, rows: Iterable[Row]) -> int:
     """Print rows while they are read, aligned in blocks of 1000. Returns their number.
 
@@ -131,6 +144,9 @@ class Bar:
         line = f"{bar_text(percent, BAR_CHARACTERS)} {percent:5.1f} %  {text}"
         print(Verbatim("\r" + clean(line).ljust(self._length)), end="", file=sys.stderr, flush=True)
         self._length = len(line)
+
+    def tell_bytes(self, done: int, total: int) -> None:
+        self.tell(100 * done / total, f"{shown_bytes(done)} of {shown_bytes(total)}")
 
     def clear(self) -> None:
         """Remove the bar; call it before anything else is printed."""

@@ -8,9 +8,9 @@ from collections.abc import Iterable, Sequence
 from contextlib import redirect_stdout
 from dataclasses import asdict
 
-from cinderbank.cli.cluster import print_labeled, problem_lines, say
+from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.output.formats import Row, print_json, print_table
+from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.output.streams import loss_of
 from cinderbank.client.restore.plan import PlanTable, RestorePlan
 from cinderbank.client.times import told

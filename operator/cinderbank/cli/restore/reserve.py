@@ -8,9 +8,8 @@ from dataclasses import replace
 
 from cinderbank.cli.backends.in_cluster import InCluster, watch
 from cinderbank.cli.backends.select import request_of
-from cinderbank.cli.cluster import say
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
-from cinderbank.cli.output.formats import print_json
+from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.progress import report
 from cinderbank.cli.restore.confirm import review
 from cinderbank.client.advice import has_delivered, is_stalled

@@ -12,9 +12,9 @@ from functools import partial
 from cinderbank.cli.backends.in_cluster import InCluster, follow, watch
 from cinderbank.cli.backends.restarted_pods import wait_for_pods
 from cinderbank.cli.backends.select import request_of
-from cinderbank.cli.cluster import command, print_labeled, say
+from cinderbank.cli.cluster import command, print_labeled
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
-from cinderbank.cli.output.formats import print_json, print_table
+from cinderbank.cli.output.formats import print_json, print_table, say
 from cinderbank.cli.restore.confirm import review, show_sheet
 from cinderbank.client.advice import is_ready, is_stalled
 from cinderbank.client.cluster import Cluster

@@ -109,10 +109,10 @@ def plan_swap(cluster: Cluster, request: SwapRequest, propose: Proposer) -> Rest
     return _earlier(Earlier.STUCK, begun.members)
 
 
-def require_still_free(cluster: Cluster, plan: RestorePlan) -> None:
-    """Raises InvalidSpec if another restore has taken one of the PVCs since the plan was made."""
-    history, first = History(cluster.all(VOLUME_RESTORE)), next(iter(plan.objects.values()))
-    history.require_free(plan.objects, history.swap_of(first["metadata"]["name"]))
+def require_still_free(cluster: Cluster, claims: Collection[str], member: Raw) -> None:
+    """Raises InvalidSpec if a restore outside the set of `member` has taken one of the PVCs since the plan was made."""
+    history = History(cluster.all(VOLUME_RESTORE))
+    history.require_free(claims, history.swap_of(member["metadata"]["name"]))
 
 
 def _read_state(cluster: Cluster) -> Now:

@@ -10,11 +10,9 @@ from datetime import datetime
 from cinderbank.api.recovery_point import shown_text
 from cinderbank.backup.server_metadata import AttachedVolume, Server
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
-from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import divergence, name_resolution, selector
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.catalog import from_bank, from_cluster
-from cinderbank.client.cluster import Cluster
+from cinderbank.client.catalog import from_bank
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, Warned
 from cinderbank.lineage import (
@@ -264,13 +262,3 @@ def members_of(listed: Iterable[from_bank.BackupRow]) -> list[Member]:
         for point, server, bootable in listed
         if server and not point.unreadable
     ]
-
-
-def members_in_cluster(cluster: Cluster, bank: str) -> list[Member]:
-    """Reads the RecoveryPoints of a BackupBank, and the VolumeBackups that do not have one yet."""
-    return members_of(from_cluster.in_cluster(cluster, bank))
-
-
-def members_in_bank(bank: StoredBank) -> list[Member]:
-    """Reads the manifests of the newest MOST_MANIFESTS backups. Unreadable ones are left out."""
-    return members_of(from_bank.in_bank(bank, MOST_MANIFESTS))
