@@ -8,7 +8,7 @@ import signal
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import UTC, datetime
+from datetime import datetime
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
@@ -19,23 +19,15 @@ from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, SITE_NAME, Option, typed_by
 from cinderbank.cli.exit_codes import INTERRUPTED
 from cinderbank.cli.output.formats import say
-from cinderbank.cli.time_options import AT
+from cinderbank.cli.time_options import AS_OF_HELP, AT, read_as_of
 from cinderbank.client.catalog.from_bank import history_in_bank
-from cinderbank.client.times import TIME_EXAMPLES, past_time
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupId, BackupSelector, Chosen, VolumeId
 from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
 
 WHICH = "name or id that the volume had, claim/[NAMESPACE/]NAME, or one backup: its id, backup/NAME or point/NAME"
 CHOICE = (
-    Option(
-        "--as-of",
-        # The end of that second: a snapshot time that is copied from a table must select its backup.
-        type=typed_by(lambda text: past_time(text, datetime.now(UTC)).replace(microsecond=999_999)),
-        metavar="TIME",
-        help=f"take the newest backup up to this time: {TIME_EXAMPLES}. Without a zone it is local time; a day alone means"
-        " its end",
-    ),
+    Option("--as-of", type=typed_by(read_as_of), metavar="TIME", help=AS_OF_HELP),
     Option("--site", type=SITE_NAME, help="only backups that this site wrote"),
     AT,
     BANK,

@@ -1,11 +1,11 @@
-"""The option --at, and the type of options that are a time in a bank."""
+"""The options --at and --as-of, and the type of options that are a time in a bank."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime
 
 from cinderbank.cli.command import Option, typed_by
-from cinderbank.client.times import boundary
+from cinderbank.client.times import TIME_EXAMPLES, boundary, past_time
 
 
 def moment(given: str) -> datetime:
@@ -13,6 +13,15 @@ def moment(given: str) -> datetime:
     return typed_by(lambda text: boundary(text, datetime.now(UTC)))(given)
 
 
+def read_as_of(given: str) -> datetime:
+    """Returns the end of that second: a snapshot time that is copied from a table must select its backup."""
+    return past_time(given, datetime.now(UTC)).replace(microsecond=999_999)
+
+
+AS_OF_HELP = (
+    f"take the newest backup up to this time: {TIME_EXAMPLES}. Without a zone it is local time; a day alone"
+    " means its end"
+)
 AT = Option(
     "--at",
     type=moment,

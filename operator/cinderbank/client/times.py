@@ -14,7 +14,7 @@ from cinderbank.errors import InvalidSpec
 TIME_EXAMPLES = '"yesterday 18:00", "monday 6:30 UTC", "3 hours ago", 2026-11-22 or 2026-11-22T18:00Z'
 
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_MONTHS = (
+MONTHS = (
     "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
     "december",
 )  # fmt: skip
@@ -164,7 +164,7 @@ def _zone(parts: dict[str, str], day: date, clock: time | None, local: tzinfo | 
 
 
 def _month(text: str) -> int:
-    names = {name: number for number, full in enumerate(_MONTHS, 1) for name in (full, full[:3])}
+    names = {name: number for number, full in enumerate(MONTHS, 1) for name in (full, full[:3])}
     return names.get(text) or int(text)
 
 

@@ -22,6 +22,7 @@ from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.model import ApiModel, ObjectName
 from cinderbank.ui.backup_history import DAY_SECONDS
+from cinderbank.ui.file_browser import Source
 from cinderbank.ui.lists import Lists, Row, lists_of
 from cinderbank.ui.mutations import Mutations
 from cinderbank.ui.object_cache import ObjectCache
@@ -45,11 +46,7 @@ class View(ApiModel):
     """When the present night began where the user is. By default at noon UTC."""
 
 
-class Backup(ApiModel):
-    namespace: ObjectName
-    bank: ObjectName
-    site: str
-    backup_id: str
+class Backup(Source):
     name: str = ""
     """Its VolumeBackup, if it has one."""
 

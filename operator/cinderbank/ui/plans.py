@@ -11,8 +11,7 @@ from dataclasses import dataclass, field
 from cinderbank.api.kinds import PLURALS
 from cinderbank.client.advice import Problem
 from cinderbank.client.cluster import Cluster, credentials_of, credentials_text, title
-from cinderbank.client.restore.common_run import format_names
-from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.errors import Forbidden, InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.model import GROUP, ApiModel, ObjectName
 from cinderbank.ui.lists import Lists

@@ -6,7 +6,6 @@ import argparse
 import dataclasses
 import sys
 from collections.abc import Iterable
-from datetime import UTC, datetime
 
 from cinderbank.cli.backends.in_cluster import InCluster
 from cinderbank.cli.backends.interface import Backend, Finish
@@ -18,13 +17,12 @@ from cinderbank.cli.restore.confirm import review
 from cinderbank.cli.restore.pvc_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.cli.restore.swap import replace, undo
-from cinderbank.cli.time_options import AT
+from cinderbank.cli.time_options import AS_OF_HELP, AT, read_as_of
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.plan_volumes import plan_all, plan_named
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest
 from cinderbank.client.restore.servers import members_of
 from cinderbank.client.run_specs import RestoreRequest, restore_specs
-from cinderbank.client.times import TIME_EXAMPLES, past_time
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import Warned
 from cinderbank.kube.objects import VOLUME_RESTORE
@@ -37,8 +35,7 @@ class _AsOf(argparse.Action):
         self, parser: object, namespace: argparse.Namespace, values: object, option_string: object = None
     ) -> None:
         try:
-            # The end of that second: a snapshot time that is copied from a table must select its backup.
-            namespace.as_of = past_time(str(values), datetime.now(UTC)).replace(microsecond=999_999)
+            namespace.as_of = read_as_of(str(values))
         except InvalidSpec as error:
             raise argparse.ArgumentError(self, error.message) from None
         namespace.as_of_text = values
@@ -69,13 +66,7 @@ OF_SERVER = (
     names("--claim", "restore this PersistentVolumeClaim, as a claim of the same name", "[NAMESPACE/]NAME"),
     names("--server", "restore all volumes of the server with this name or id, and wait (docs/servers.md)"),
     Option("--all", action="store_true", help="restore every volume of one site in the catalogue of the bank"),
-    Option(
-        "--as-of",
-        action=_AsOf,
-        metavar="TIME",
-        help=f"take the newest backup up to this time: {TIME_EXAMPLES}. Without a zone it is local time; a day"
-        " alone means its end",
-    ),
+    Option("--as-of", action=_AsOf, metavar="TIME", help=AS_OF_HELP),
     Option("--site", type=SITE_NAME, help="only backups that this site wrote"),
     pairs("--tag", "NAME=VALUE", "only backups with this tag"),
     Option("--name", help="name of the new volume; by default the old name"),

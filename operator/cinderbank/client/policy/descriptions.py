@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from cinderbank.api.volume_backup_policy import Retention, VolumeBackupPolicySpec, VolumePattern
+from cinderbank.client.times import MONTHS
 from cinderbank.errors import format_names
 
 _MACROS = {
@@ -16,10 +17,6 @@ _MACROS = {
     "@yearly": "0 0 1 1 *",
 }
 _DAYS = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday")
-_MONTHS = (
-    "January", "February", "March", "April", "May", "June",
-    "July", "August", "September", "October", "November", "December",
-)  # fmt: skip
 
 
 def described(spec: VolumeBackupPolicySpec) -> dict[str, str]:
@@ -72,7 +69,7 @@ def _times(minutes: list[int], hours: list[int]) -> str:
 
 def _days(day: str, month: str, weekday: str) -> str:
     """Empty for every day."""
-    months = "" if month == "*" else _listed([_MONTHS[each - 1] for each in _numbers(month, 1, 12, _MONTHS)])
+    months = "" if month == "*" else _listed([MONTHS[each - 1].title() for each in _numbers(month, 1, 12, MONTHS)])
     if day != "*":
         if weekday != "*":  # whether one or both must match depends on their spelling
             raise ValueError(weekday)
