@@ -17,7 +17,7 @@ from cinderbank.client.clouds import connected
 from cinderbank.client.cluster import WORDS, Cluster, at, is_over, title
 from cinderbank.client.diagnostics.findings import Finding, Level, text_of, tried
 from cinderbank.client.diagnostics.operator_status import absence, has_worked_lately, operators, setting
-from cinderbank.errors import Forbidden, Permanent
+from cinderbank.errors import Forbidden, Permanent, format_names
 from cinderbank.facts import QuotaLeft, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
@@ -51,8 +51,7 @@ def examine(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] |
 
 
 def _some(names: Sequence[str]) -> str:
-    more = len(names) - NAMES_SHOWN
-    return ", ".join(names[:NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
+    return format_names(names, most=NAMES_SHOWN)
 
 
 # The cluster.
