@@ -2,6 +2,6 @@
 
 import sys
 
-from cinderbank.compat.importer import Finder
+from cinderbank.compat.import_hook import Finder
 
 sys.meta_path.insert(0, Finder())

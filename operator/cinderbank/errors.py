@@ -1,6 +1,6 @@
 """Every error that cinderbank raises, and whether a retry can help.
 
-The modules that call an SDK (openstack/, s3/, kube/) translate each of its errors into one of these.
+The modules that call an SDK (openstack/, stores/, kube/) translate each of its errors into one of these.
 
 CinderbankError
 ├─ Retryable             may succeed unchanged: retried with back-off

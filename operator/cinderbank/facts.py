@@ -154,7 +154,7 @@ class Attachment:
     """Empty if Nova does not say. Then it is not known whether it is the boot disk."""
     is_boot: bool
     whole_server: str | None = None
-    """If the server has no other volume: the JSON text of its backup.server.Server."""
+    """If the server has no other volume: the JSON text of its backup.server_metadata.Server."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,8 +9,8 @@ import pytest
 from cinderbank.bank.format.records import MAX_TEXT
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, Unavailable, Unsupported
 from cinderbank.runs.intents import RESTORE_TAG, UNFINISHED, without_tags
-from cinderbank.runs.properties import LEFT_OUT_TAG, MOST_CHARACTERS, MOST_VALUE_CHARACTERS, storable
 from cinderbank.runs.state import Transport
+from cinderbank.runs.volume_properties import LEFT_OUT_TAG, MOST_CHARACTERS, MOST_VALUE_CHARACTERS, storable
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, every, run
 from tests.crash.test_backup import assert_backed_up

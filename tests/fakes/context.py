@@ -49,12 +49,12 @@ class FakeContext(Context):
     def job_access(self, *opened: Any, **target: Any) -> Any:
         """No job of a test reaches a bank by itself."""
 
-    # kube.records.StatusWriter
+    # kube.status_writer.StatusWriter
 
     def write_if_worth_it(self, raw: Raw, status: dict[str, Any]) -> None:
         raw["status"] = status
 
-    # kube.records.KubeEvents
+    # kube.status_writer.KubeEvents
 
     def say(self, about: Raw, reason: str, message: str, *, warning: bool = False) -> None:
         self.said.append((reason, warning))

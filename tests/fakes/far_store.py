@@ -29,7 +29,7 @@ class FarStore(MemoryStore):
         self._sorted: list[str] = []
 
     def cost(self, work: Callable[[], object]) -> Cost:
-        """Run `work`, which MUST send its requests from this thread or through `side_by_side`."""
+        """Run `work`, which MUST send its requests from this thread or through `run_parallel`."""
         self.requests.clear()
         self.round_trips = 0
         context = copy_context()

@@ -36,7 +36,7 @@ def claim_tags(number: int) -> dict[str, str]:
 
 
 class LargeBank:
-    """`bank.store.ObjectStore`, with pages as S3 has them. Volume N has the name vol-N and the claim shop/data-N, and
+    """`bank.store.interface.ObjectStore`, with pages as S3 has them. Volume N has the name vol-N and the claim shop/data-N, and
     all are backed up once an hour. Each backup has a seal, a manifest and an index part, in two copies."""
 
     def __init__(self, backups: int, volumes: int) -> None:

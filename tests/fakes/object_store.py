@@ -48,7 +48,7 @@ def _hooked(hook: Callable[[int, str, str], object], count: int, verb: str, key:
 
 
 class MemoryStore:
-    """`bank.store.ObjectStore`. Set `honours_conditions` to False for a store like rclone's."""
+    """`bank.store.interface.ObjectStore`. Set `honours_conditions` to False for a store like rclone's."""
 
     def __init__(self) -> None:
         self.objects: dict[str, bytes] = {}

@@ -21,7 +21,7 @@ class Kept:
 
 
 class VersionedMemoryStore(MemoryStore):
-    """`bank.versions.VersionedStore`. Each write takes 10 ms.
+    """`bank.store.versions.VersionedStore`. Each write takes 10 ms.
 
     Like MinIO, it keeps the time of a version whose lock is extended. With `moves_times` it is like SeaweedFS. With
     `lists_late` too it is like radosgw, which lists the new time only once another version has replaced this one.

@@ -28,7 +28,7 @@ RULES = [
     "runs/conditions",
     "runs/stall",
     "runs/transport/disk_size",
-    "runs/properties",
+    "runs/volume_properties",
     "restore/handover",
     "runs/intents",
     "runs/state",

@@ -1,7 +1,7 @@
 """The status fields that VolumeBackup and VolumeRestore have in common.
 
 There are two sorts of fields. The operator reads back what it has to remember; these fields have the names of
-`runs.record.Memory`. All others are only shown to users and come from `Report`.
+`runs.state.Memory`. All others are only shown to users and come from `Report`.
 
 Nothing that is read is trusted, because anyone who may patch a status may have written it. An invalid value that has to
 be remembered raises InvalidSpec: a guess could leave resources behind in the cloud. Invalid values of other fields are

@@ -10,11 +10,11 @@ from cinderbank.backup.steps import BackupMemory, BackupObserved, DeletionPolicy
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BankFacts, Condition
 from cinderbank.ports.bank import BackupDescription, source_of
-from cinderbank.runs.properties import LEFT_OUT_TAG
 from cinderbank.runs.pvc.interface import ClaimedVolume, from_tags, is_object_name
 from cinderbank.runs.retry import concluded
 from cinderbank.runs.state import Outcome, Phase, known
 from cinderbank.runs.steps import Step, TickContext, Wait
+from cinderbank.runs.volume_properties import LEFT_OUT_TAG
 
 ADOPTED = "Adopted"
 SEARCHING = "SearchingBank"

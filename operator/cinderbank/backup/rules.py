@@ -58,7 +58,6 @@ from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSp
 from cinderbank.facts import BANK_GONE, GIB, JobRunning, TransferSucceeded, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of, is_hopeless
-from cinderbank.runs.properties import not_backed_up
 from cinderbank.runs.pvc.interface import source_problem
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import (
@@ -83,6 +82,7 @@ from cinderbank.runs.state import Outcome, Phase
 from cinderbank.runs.steps import AddFinalizer, BackOff, ChooseTransport, Conclude, DeleteSnapshot, Finish, Step, Wait
 from cinderbank.runs.transport.device import device_kept
 from cinderbank.runs.transport.interface import chosen, clean_up_abandoned
+from cinderbank.runs.volume_properties import not_backed_up
 
 DELETABLE_SNAPSHOT = frozenset({"available", "error", "error_deleting"})
 NAMED_AT_MOST = 5

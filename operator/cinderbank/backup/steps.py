@@ -28,10 +28,10 @@ from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import is_hopeless
-from cinderbank.runs.properties import NOT_BACKED_UP, not_backed_up, storable
 from cinderbank.runs.pvc.interface import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
 from cinderbank.runs.state import Memory, Observed, Request, known
 from cinderbank.runs.steps import Effect, Step, TickContext
+from cinderbank.runs.volume_properties import NOT_BACKED_UP, not_backed_up, storable
 
 
 class DeletionPolicy(StrEnum):

@@ -464,7 +464,7 @@ class StoredBank:
         sealed = state.read_seal(self.store, site, backup_id)
         with suppress(StoreFull):
             self.pin_remains(BaseRef(site, backup_id, None if sealed is None else sealed.key.volume_id), reader)
-        # As in W2 (bank.commit): a deletion sees only pins that were written before its tombstone.
+        # As in W2 (bank.data.commit): a deletion sees only pins that were written before its tombstone.
         if self._find_at(site, backup_id) is None:
             self.unpin(reader)
             raise SourceGone(f"backup {backup_id} of site {site} was deleted", reason="BackupNotFound")

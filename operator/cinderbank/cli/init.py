@@ -194,7 +194,7 @@ def _fail_over(arguments: argparse.Namespace) -> int:
 
 
 def _take_over(cluster: Cluster, model: Raw, arguments: argparse.Namespace) -> tuple[list[Raw], bool]:
-    """Returns the same as `failover.protect`."""
+    """Returns the same as `init_failover.protect`."""
     if BackupBank(model).spec.at:
         raise InvalidSpec(
             f"{title(model)} is a point-in-time view of its bucket; begin a new bank (docs/stolen-keys.md)"

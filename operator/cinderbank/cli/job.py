@@ -29,7 +29,7 @@ from cinderbank.cli.command import Option, options, parse
 from cinderbank.cli.registry import importing
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, naming
 from cinderbank.facts import JobFailed, TransferSucceeded
-from cinderbank.jobs import heap
+from cinderbank.jobs import heap_trimming
 from cinderbank.jobs.credential_renewal import keys_in
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, Result, load, tell, termination_message
 from cinderbank.ports.cloud import ImageData, KeyManager
@@ -135,7 +135,7 @@ STACK_BYTES = 1 << 20
 def _bound(job: Job) -> None:
     """Limit the time and the memory of this process: a cloud or an S3 store can answer without an end."""
     threading.stack_size(STACK_BYTES)
-    heap.watch()
+    heap_trimming.watch()
     kind = type(job.request)
     chunks_bytes = CHUNKS * max(bank.chunk_bytes for bank in job.access.banks)
     most_bytes = MOST_BYTES.get(kind, MOST_OF_OTHERS_BYTES + chunks_bytes)

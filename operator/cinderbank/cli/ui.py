@@ -20,9 +20,9 @@ from cinderbank.facts import BackupId
 from cinderbank.file_restore.filesystems import Volume, opened
 from cinderbank.file_restore.guestfish import require_program
 from cinderbank.ui.actions import Actions
-from cinderbank.ui.appliance import Appliance
 from cinderbank.ui.downloads import Downloads
 from cinderbank.ui.file_browser import FileBrowser, Source
+from cinderbank.ui.guestfs_appliance import Appliance
 from cinderbank.ui.server import Server
 
 

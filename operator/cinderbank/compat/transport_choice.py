@@ -1,6 +1,6 @@
 """The Python names with which version 0.3.0 chose between Glance and a device. Nothing in this package calls them.
 
-They exist for scripts that import them (moved.py). Those that say what transport Auto prefers give today's answer.
+They exist for scripts that import them (import_paths.py). Those that say what transport Auto prefers give today's answer.
 """
 
 from __future__ import annotations

@@ -81,7 +81,7 @@ class JobAccess:
     target: BankConfig | None = None
     """The bank that a copy is written to."""
     denied_networks: tuple[str, ...] = ()
-    """The networks that the job must not connect to, as `network.deny` takes them."""
+    """The networks that the job must not connect to, as `address_filter.deny` takes them."""
     renewal_seconds: Annotated[float, Field(ge=0)] = 0.0
     """How long the job waits for new S3 keys in its job file when the store no longer accepts its keys."""
 

@@ -57,7 +57,7 @@ class BackupDescription:
     encryption: VolumeEncryption | None = None
     """Set for an encrypted volume. Its key is then in the manifest, and the data is ciphertext."""
     server: str | None = None
-    """The server that had the volume: the JSON text of a backup.server.Server."""
+    """The server that had the volume: the JSON text of a backup.server_metadata.Server."""
 
 
 def source_of(found: BackupDescription) -> VolumeFacts:

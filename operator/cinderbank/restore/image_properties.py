@@ -21,9 +21,9 @@ from cinderbank.restore.placement import MOST_WARNINGS
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.intents import without_tags
-from cinderbank.runs.properties import NOT_RESTORED, is_put_back, named
 from cinderbank.runs.state import known
 from cinderbank.runs.steps import Effect, Step, TickContext
+from cinderbank.runs.volume_properties import NOT_RESTORED, is_put_back, named
 
 
 @dataclass(frozen=True, slots=True)

@@ -92,7 +92,6 @@ from cinderbank.restore.unfinished import unfinished
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import each_of
 from cinderbank.runs.image_format import with_way_out
-from cinderbank.runs.properties import NOT_BACKED_UP, not_backed_up
 from cinderbank.runs.quota_steps import without_quota
 from cinderbank.runs.retry import COPY_FROM_IMAGE, SCHEDULE, cinder_failure, has_message_about, poll_seconds
 from cinderbank.runs.rules import (
@@ -131,6 +130,7 @@ from cinderbank.runs.steps import (
 )
 from cinderbank.runs.transport.device import device_kept
 from cinderbank.runs.transport.interface import chosen, clean_up_abandoned
+from cinderbank.runs.volume_properties import NOT_BACKED_UP, not_backed_up
 
 
 def next_step(o: RestoreObserved) -> Step:

@@ -66,7 +66,7 @@ def translated(error: OSError, root: str, key: str = "", *, writes: bool = False
 
 
 class FilesystemStore:
-    """`bank.store.ObjectStore` in an existing directory; thread-safe. Close it when done.
+    """`bank.store.interface.ObjectStore` in an existing directory; thread-safe. Close it when done.
 
     The directory is opened at the first use, and the store stays with it: once another one is at its path, or its
     bank.json has vanished, Unavailable is raised. The first write takes the HostLock. Reading writes nothing.

@@ -17,8 +17,8 @@ from cinderbank.file_restore.archive import as_tar, shown
 from cinderbank.file_restore.filesystems import File, Volume, top_name
 from cinderbank.kube.objects import Raw
 from cinderbank.model import ApiModel, ObjectName
-from cinderbank.ui.appliance import Appliance, NotYet
 from cinderbank.ui.downloads import Download, Downloads
+from cinderbank.ui.guestfs_appliance import Appliance, NotYet
 
 ROWS = 100
 WAIT_SECONDS = 1.0

@@ -58,7 +58,7 @@ def test_more_than_the_quota_is_over_quota(real_site: RealSite) -> None:
 
 
 def test_a_key_that_image_metadata_does_not_take(real_site: RealSite) -> None:
-    """Why restore.fidelity leaves such keys out: one of them, and all are refused."""
+    """Why restore.image_properties leaves such keys out: one of them, and all are refused."""
     volume_id = real_site.blank_volume()
     with pytest.raises(InvalidSpec, match="does not match"):
         real_site.cinder.set_image_metadata(volume_id, {"os_type": "linux", "a,b": "x"})
@@ -68,7 +68,7 @@ def test_a_key_that_image_metadata_does_not_take(real_site: RealSite) -> None:
 
 
 def test_what_an_attachment_shows_among_the_metadata(real_site: RealSite) -> None:
-    """Why restore.fidelity leaves CINDERS_OWN out."""
+    """Why restore.image_properties leaves CINDERS_OWN out."""
     volume_id = real_site.blank_volume()
     real_site.attach(volume_id)
     try:

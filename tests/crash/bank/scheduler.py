@@ -167,7 +167,7 @@ class Scheduler:
 
 
 class SteppedStore:
-    """`bank.store.ObjectStore` of one actor: each request, and each page of a LIST, is a step."""
+    """`bank.store.interface.ObjectStore` of one actor: each request, and each page of a LIST, is a step."""
 
     def __init__(self, scheduler: Scheduler, actor: Actor) -> None:
         self._scheduler = scheduler

@@ -42,7 +42,7 @@ def test_two_sites_at_once_lose_no_backup(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", sampled(range(min(SEEDS, 100) // 3), 1))
 def test_two_operators_under_one_site_name_lose_nothing(seed: int) -> None:
-    """Which is a mistake that is told (bank.health); ids of sessions are unique all the same."""
+    """Which is a mistake that is told (bank.verify.store_check); ids of sessions are unique all the same."""
     schedule = Interleaving(seed, sites=(SITE,), has_patches=seed % 2 == 1)
     schedule.run(backups=3)
     assert len(schedule.invariant.completed) >= 3

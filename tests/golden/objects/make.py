@@ -80,9 +80,9 @@ def runs(release, flattens=False):
     else:
         from cinderbank.backup.api import VolumeBackupSpec, VolumeBackupStatus
         from cinderbank.restore.api import VolumeRestoreSpec, VolumeRestoreStatus
+        from cinderbank.runs.record import Transport
 
         from cinderbank.facts import LostRanges
-        from cinderbank.runs.record import Transport
 
         writers = {"VolumeBackup": VolumeBackupStatus.of, "VolumeRestore": VolumeRestoreStatus.of}
 
@@ -265,8 +265,9 @@ def policies(release):
         verify = {"schedule": "0 5 * * *", "samplePercent": 10}
         spec = {"drill": {"every": 2}, "verify": verify, "retention": {"keepLast": 1}}
     else:
-        from tests.unit.policy.children import volume
         from tests.unit.policy.test_work import House
+
+        from tests.unit.policy.children import volume
 
         spec = {"drill": {"interval": "48h"}, "retention": {"keepLast": 1}}
 

@@ -90,7 +90,7 @@ def test_the_table_imports_nothing_before_it_is_asked():
     code = (
         "import sys, cinderbank.ports, cinderbank.banks; print(*sorted(m for m in sys.modules if 'cinderbank.' in m))"
     )
-    importer = ["cinderbank.compat", "cinderbank.compat.import_paths", "cinderbank.compat.importer"]
+    importer = ["cinderbank.compat", "cinderbank.compat.import_hook", "cinderbank.compat.import_paths"]
     assert in_new_process(code) == ["cinderbank.banks", *importer, "cinderbank.ports"]
 
 

@@ -32,7 +32,7 @@ from cinderbank.bank.store.interface import Body, Listed, body_bytes
 from cinderbank.bank.store.parallel import RequestLimiter
 from cinderbank.bank.verify.check import Checker, Level, Plan
 from cinderbank.facts import MIB, Device
-from cinderbank.jobs import heap
+from cinderbank.jobs import heap_trimming
 from cinderbank.ports.jobs import CopyTransfer, RestoreTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
@@ -97,7 +97,7 @@ def noise(size_bytes: int) -> bytes:
 
 
 def main() -> None:
-    heap.watch()
+    heap_trimming.watch()
     os.chdir(sys.argv[1])
     geometry, device = Geometry(SIZE_BYTES, int(sys.argv[2]) * MIB), Device(VOLUME, "", SIZE_BYTES, path="device")
     stores, meter = (FarFiles("one"), FarFiles("other")), ProgressMeter(SIZE_BYTES, lambda progress: None)

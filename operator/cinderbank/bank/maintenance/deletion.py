@@ -2,10 +2,10 @@
 
     PUT the tombstone       from now on it is not a backup, and not a base of a new one
     DELETE seal, intent     so that it is not a backup even when the tombstone is lost
-    PUT the roll            lists the remaining backups, which may need its chunks (bank.inventory)
+    PUT the roll            lists the remaining backups, which may need its chunks (bank.metadata.inventory)
     DELETE chunks           those that no other backup needs, if that is little work
 
-A collection (bank.collect) deletes the rest: what is much work, what is pinned, and what cannot be decided now. A full
+A collection (bank.maintenance.gc) deletes the rest: what is much work, what is pinned, and what cannot be decided now. A full
 store accepts no tombstone: there the seal is deleted first, which ends the backup as well.
 
 Deletions and collections complete a plan before they delete anything: it is what a dry run shows, and what the share of

@@ -1,11 +1,11 @@
 """Collects garbage: deletes what no backup needs any more, while backups, restores and deletions run.
 
-    restore lost copies of small objects               bank.repair
+    restore lost copies of small objects               bank.maintenance.repair
     end sessions without a heartbeat                   this module
-    list the objects of the bank                       bank.inventory
-    decide per volume what may be deleted, and why     bank.needs, the one rule of all deletions
-    compare it with what is stored, and delete         bank.deletion
-    delete manifests and index parts without chunks    bank.deletion; the tombstones are kept for a while
+    list the objects of the bank                       bank.metadata.inventory
+    decide per volume what may be deleted, and why     bank.maintenance.references, the one rule of all deletions
+    compare it with what is stored, and delete         bank.maintenance.deletion
+    delete manifests and index parts without chunks    bank.maintenance.deletion; the tombstones are kept for a while
 
 No object is deleted because another one is missing, so collections need no lock and no order between them:
 docs/adr/0015, docs/how-it-works.md, tests/model. A collection may be killed or suspended between any two requests.

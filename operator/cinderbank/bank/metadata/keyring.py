@@ -9,7 +9,7 @@ A removed KEK decrypts nothing in the bank. Somebody who has it, and a copy of t
 decrypt what was encrypted until then. Later backups are safe because of the new data key, even when that person deletes
 and replays objects in the bucket:
 
-    a new KEK can use the old data keys for reading only                    (bank.crypto)
+    a new KEK can use the old data keys for reading only                    (bank.format.crypto)
     the newest data key, and removed KEKs, are recorded outside             (BackupBank status.encryption)
     the markers in the bucket protect operators that have neither record    (these can be deleted)
 """

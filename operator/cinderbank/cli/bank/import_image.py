@@ -23,7 +23,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferProgress
 from cinderbank.process import SystemClock, UlidMint, keep_freed_memory
 from cinderbank.runs.image_format import REFUSED_AS_RAW
-from cinderbank.runs.properties import is_put_back
+from cinderbank.runs.volume_properties import is_put_back
 from cinderbank.transfer.disk_import.backup import Import, run_import
 from cinderbank.transfer.disk_import.image_formats import FORMATS
 from cinderbank.transfer.disk_import.local_disk import LocalDisk, open_disk

@@ -135,7 +135,7 @@ class BankReconciler:
     ) -> BankFound | CinderbankError:
         try:
             require_enough(spec, self._context.transfer_slots)
-            # The id that we sign with tells writers apart that use the same site name (bank.health). BackupBanks of one
+            # The id that we sign with tells writers apart that use the same site name (bank.verify.store_check). BackupBanks of one
             # cluster may, as namespaces can share a cloud; two clusters may not.
             writer = self._cluster_uid() or key.uid
             # It uses a new client, so that no cache hides a change.

@@ -24,7 +24,7 @@ from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.owner_cache import GAP
 from cinderbank.controllers.policy.adoption import confirm_gone, gone_since, recall
 from cinderbank.controllers.policy.compat_checks import verify
-from cinderbank.controllers.policy.compat_group import holds_snapshot, release, with_members
+from cinderbank.controllers.policy.compat_volume_group import holds_snapshot, release, with_members
 from cinderbank.controllers.policy.objects import COPIES_MISSING, PolicyObjects
 from cinderbank.controllers.policy.ownership import Refusals
 from cinderbank.controllers.policy.sets import divide, sets_of, units_of

@@ -74,7 +74,7 @@ class VolumeHandles(Cache[tuple[str, str], str]):
 
 
 class KubeClaims:
-    """Implements `runs.claim.Claims` for one namespace. `refusal` says why volumes of this cloud must not become
+    """Implements `runs.pvc.interface.Claims` for one namespace. `refusal` says why volumes of this cloud must not become
     PersistentVolumes; None allows it."""
 
     def __init__(

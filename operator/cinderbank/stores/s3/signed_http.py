@@ -1,6 +1,6 @@
 """Sends signed HTTP requests to one S3 bucket.
 
-This includes region, proxies and TLS. Failed requests are not retried here (see s3.store).
+This includes region, proxies and TLS. Failed requests are not retried here (see stores.s3.store).
 
 The SDK of MinIO creates the signatures. Its own requests are not used: they hash every body (five times the CPU of
 everything else), cannot send If-None-Match with one, and take any 404 for a missing object. The signature is sent in a

@@ -1,4 +1,4 @@
-"""Implements the object store of a bank (`bank.store.ObjectStore`) on S3.
+"""Implements the object store of a bank (`bank.store.interface.ObjectStore`) on S3.
 
 An object, or a bucket, is absent only when an S3 error document says so: other responses with status 404 count as an
 outage. A listing ends only with a complete response that says it is the last page. Features that a store lacks are
@@ -27,18 +27,6 @@ from cinderbank.bank.store.versions import NO_IDS, BucketLock, Retention, Versio
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
 from cinderbank.stores.s3.bandwidth import PIECE_BYTES, Bandwidth
 from cinderbank.stores.s3.credential_renewal import MOST_RENEWALS, Keys, Renewal, StoredKeys
-from cinderbank.stores.s3.documents import (
-    NAMESPACE,
-    bucket_lock_of,
-    page_of,
-    retention_document,
-    retention_of,
-    root_of,
-    text_of,
-    versions_page_of,
-    was_never_versioned,
-    whole,
-)
 from cinderbank.stores.s3.errors import (
     CREDENTIALS,
     LOCKED,
@@ -54,6 +42,18 @@ from cinderbank.stores.s3.errors import (
 from cinderbank.stores.s3.put_headers import Checksum, lock_headers
 from cinderbank.stores.s3.signed_http import ERROR_BODY_BYTES, S3Credentials, S3Location, S3Requests, refusal_of
 from cinderbank.stores.s3.web_identity import AssumedKeys, WebIdentity
+from cinderbank.stores.s3.xml_documents import (
+    NAMESPACE,
+    bucket_lock_of,
+    page_of,
+    retention_document,
+    retention_of,
+    root_of,
+    text_of,
+    versions_page_of,
+    was_never_versioned,
+    whole,
+)
 
 T = TypeVar("T")
 Row = TypeVar("Row", bound=Listed | Version)
@@ -84,7 +84,7 @@ DELETES_AT_ONCE = 8
 
 
 class S3Store:
-    """`bank.versions.VersionedStore` on one bucket and prefix; thread-safe. Close it when done.
+    """`bank.store.versions.VersionedStore` on one bucket and prefix; thread-safe. Close it when done.
 
     When a store refuses `If-None-Match`, it is not used again: PUTs then overwrite. When a store refuses to delete many
     objects at once, each is deleted with a request of its own. A PUT that is refused without a specific code is repeated

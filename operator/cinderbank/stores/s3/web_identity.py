@@ -65,7 +65,7 @@ class WebIdentity:
 
 
 class AssumedKeys:
-    """`renewal.Keys` of a role. They are renewed after half of their life; while that fails, they serve to its end."""
+    """`credential_renewal.Keys` of a role. They are renewed after half of their life; while that fails, they serve to its end."""
 
     def __init__(self, identity: WebIdentity, store: S3Location, clock: Callable[[], float] = time.time) -> None:
         """Sends no request. Raises InvalidSpec as `connections` does."""

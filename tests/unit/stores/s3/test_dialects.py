@@ -12,8 +12,8 @@ from cinderbank import cli
 from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.bank.store.versions import LockMode, Retention, Version
 from cinderbank.errors import Unsupported
-from cinderbank.stores.s3.documents import retention_document, versions_page_of
 from cinderbank.stores.s3.errors import LOCKED, NO_RIGHT, meaning
+from cinderbank.stores.s3.xml_documents import retention_document, versions_page_of
 from tests.fakes.backups import back_up, sample
 from tests.fakes.s3_server import CREDENTIALS, Answer, error, on, serving
 from tests.fakes.signatures import signed_region

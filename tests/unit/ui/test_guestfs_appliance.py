@@ -16,9 +16,9 @@ import pytest
 
 from cinderbank.cli.ui import open_volume
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.ui.appliance import Appliance, NotYet
 from cinderbank.ui.downloads import Downloads
 from cinderbank.ui.file_browser import FileBrowser
+from cinderbank.ui.guestfs_appliance import Appliance, NotYet
 from tests.fakes.backups import BACKUP, SITE
 
 SOURCE = {"namespace": "shop", "bank": "main", "site": SITE, "backupID": BACKUP}
