@@ -13,7 +13,6 @@ from datetime import timedelta
 from cinderbank.bank.collect import CollectRules, collect
 from cinderbank.bank.crypto import KeyEncryptionKey
 from cinderbank.bank.reader import BackupReader
-
 from tests.fakes.backups import SITE, bank_on
 from tests.fakes.object_store import MemoryStore
 

@@ -16,7 +16,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from cinderbank.bank.index import Geometry
-
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import ProgressMeter
 from tests.fakes.backups import BACKUP, IMAGE, OTHER_BACKUP, SITE, VOLUME, backup_transfer, bank_on

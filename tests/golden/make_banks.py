@@ -19,10 +19,9 @@ from datetime import timedelta
 from importlib import import_module
 from pathlib import Path
 
+from cinderbank.bank import layout
 from cinderbank.bank.collect import collect
 from cinderbank.bank.crypto import KeyEncryptionKey
-
-from cinderbank.bank import layout
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from tests.fakes.backups import CHUNK, IMAGE, NOW, READER, SITE, VOLUME, backup_transfer, bank_on

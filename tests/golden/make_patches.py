@@ -12,7 +12,6 @@ import sys
 from pathlib import Path
 
 from cinderbank.bank.collect import CollectRules, collect
-
 from tests.fakes.backups import CHUNK, SITE
 from tests.fakes.volumes import BACKUPS, database
 from tests.golden.make_banks import Story

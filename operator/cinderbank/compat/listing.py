@@ -1,4 +1,4 @@
-"""Released functions of `bank.catalog.listing` that today's code does not call."""
+"""Released functions of `bank.catalog` that today's code does not call."""
 
 from collections.abc import Iterator
 from datetime import datetime

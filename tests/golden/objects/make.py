@@ -79,10 +79,9 @@ def runs(release, flattens=False):
         bank.sha512_of = transfers.sha512_of = lambda content: content.encode().hex()  # a status needs hex digits
     else:
         from cinderbank.backup.api import VolumeBackupSpec, VolumeBackupStatus
+        from cinderbank.facts import LostRanges
         from cinderbank.restore.api import VolumeRestoreSpec, VolumeRestoreStatus
         from cinderbank.runs.record import Transport
-
-        from cinderbank.facts import LostRanges
 
         writers = {"VolumeBackup": VolumeBackupStatus.of, "VolumeRestore": VolumeRestoreStatus.of}
 
@@ -164,9 +163,8 @@ def state_of(site, kind, spec, status):
 
 def shortcut(release):
     """Yields what is left if the operator is killed after any effect or tick, without the states that repeat."""
-    from tests.crash.test_shortcut import TROUBLES
-
     from cinderbank.errors import OutcomeUnknown, Unavailable
+    from tests.crash.test_shortcut import TROUBLES
 
     def late_image(site):
         TROUBLES["lost answer"](site)
@@ -259,15 +257,13 @@ def on_the_shortcut(kind, name, trouble):
 def policies(release):
     if release == FIRST:
         from tests.unit.kube.test_policies import House
-
         from tests.unit.policy.children import volume
 
         verify = {"schedule": "0 5 * * *", "samplePercent": 10}
         spec = {"drill": {"every": 2}, "verify": verify, "retention": {"keepLast": 1}}
     else:
-        from tests.unit.policy.test_work import House
-
         from tests.unit.policy.children import volume
+        from tests.unit.policy.test_work import House
 
         spec = {"drill": {"interval": "48h"}, "retention": {"keepLast": 1}}
 

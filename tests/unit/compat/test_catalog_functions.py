@@ -1,4 +1,4 @@
-"""Tests the released functions of `bank.catalog.listing` that today's code does not call."""
+"""Tests the released functions of `bank.catalog` that today's code does not call."""
 
 from datetime import UTC, datetime
 
